@@ -4,7 +4,7 @@
 //! Blocking, as the other clients of these tests. What went wrong is told with what the browser said and showed.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::Cell,
     io::{BufRead, BufReader},
     path::Path,
     process::{Child, Command, Stdio},
@@ -18,14 +18,12 @@ use fantoccini::{
 use http::Method;
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
+use tempfile::TempPath;
 
-use crate::http_client::runtime;
+use crate::{http_client::runtime, preload};
 
 /// How long a page may take for anything.
 const PATIENCE: Duration = Duration::from_secs(30);
-
-/// The browser drops what it is loading when the machine gets another network, as it does when Docker makes one.
-pub const NETWORK_CHANGED: &str = "ERR_NETWORK_CHANGED";
 
 /// A name that leads to this computer, and that the browser does not trust as it trusts `localhost`: just as
 /// `http://bramble.local` is to the browsers of its users.
@@ -110,8 +108,7 @@ pub struct Browser {
     client: Client,
     driver: Child,
     clicks: Cell<u32>,
-    /// What it said and nobody has asked for yet.
-    said: RefCell<Vec<String>>,
+    _steady_network: TempPath,
 }
 
 /// Chromium without windows, as Debian has it: not the script in `/usr/bin`, which the driver would end in its place.
@@ -121,10 +118,11 @@ const PROGRAM: &str = "/usr/lib/chromium/chromium-headless-shell";
 const DRIVER_ATTEMPTS: u32 = 5;
 
 /// Starts a driver; answers it with its port.
-fn start_driver() -> Option<(Child, u16)> {
+fn start_driver(preload: &Path) -> Option<(Child, u16)> {
     let cure = "On Debian, as root: apt-get install chromium-headless-shell chromium-driver";
     let mut driver = Command::new("chromedriver")
         .arg("--port=0")
+        .env("LD_PRELOAD", preload)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -147,8 +145,9 @@ fn start_driver() -> Option<(Child, u16)> {
 impl Browser {
     /// Starts one, with nothing remembered.
     pub fn start() -> Self {
+        let steady_network = preload::library("steady_network");
         let (driver, port) = (0..DRIVER_ATTEMPTS)
-            .find_map(|_| start_driver())
+            .find_map(|_| start_driver(&steady_network))
             .expect("chromedriver finds a port");
 
         let args = [
@@ -184,7 +183,7 @@ impl Browser {
             client,
             driver,
             clicks: Cell::new(0),
-            said: RefCell::default(),
+            _steady_network: steady_network,
         };
         browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
         browser
@@ -259,11 +258,9 @@ impl Browser {
         self.run(&format!("return {expression};"), Vec::new())
     }
 
-    /// Waits until an expression in the page is true. Where parts of the page were dropped with a network, it is loaded again, as a
-    /// person would do after a while.
+    /// Waits until an expression in the page is true.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
         let deadline = Instant::now() + PATIENCE;
-        let mut is_whole = true;
         let script = format!("return {expression};");
         loop {
             // While a page is left for another there is nothing to ask.
@@ -276,22 +273,8 @@ impl Browser {
                     self.story()
                 ),
             }
-            if is_whole && deadline - Instant::now() < PATIENCE / 2 {
-                is_whole = false;
-                if self.has_lost_a_part() {
-                    self.reload();
-                }
-            }
             thread::sleep(Duration::from_millis(30));
         }
-    }
-
-    fn has_lost_a_part(&self) -> bool {
-        self.listen();
-        let mut said = self.said.borrow_mut();
-        let before = said.len();
-        said.retain(|line| !line.contains(NETWORK_CHANGED));
-        said.len() < before
     }
 
     /// Where the browser is, what it shows and what it said.
@@ -408,15 +391,10 @@ impl Browser {
 
     /// What the browser said since it was last asked: errors and warnings, policies broken among them.
     pub fn console(&self) -> Vec<String> {
-        self.listen();
-        self.said.take()
-    }
-
-    fn listen(&self) {
         let entries = self.extension("se/log", json!({"type": "browser"}));
         let said = entries.as_array().into_iter().flatten();
-        let said = said.map(|entry| format!("{} {}", entry["level"], entry["message"]));
-        self.said.borrow_mut().extend(said);
+        said.map(|entry| format!("{} {}", entry["level"], entry["message"]))
+            .collect()
     }
 
     /// The requests that were made since it was last asked.

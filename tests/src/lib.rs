@@ -4,6 +4,7 @@
 //! - [`table`]: Pis with cards in them, powered on and off
 //! - [`hosts`]: real processes on machines of their own, as far as the network goes
 //! - [`reserved`]: addresses for programs that a test starts
+//! - [`preload`]: stand-ins for parts of the system
 //! - [`rogue`]: somebody who wants to be taken for a bramble
 //! - [`docker`]: a Docker Engine of a test's own
 //! - [`in_process`]: whole nodes in the test's own process, on a clock that the test moves
@@ -22,6 +23,7 @@ pub mod http_client;
 pub mod in_process;
 pub mod loops;
 pub mod plot;
+pub mod preload;
 pub mod reserved;
 pub mod rogue;
 pub mod sim;

@@ -1,9 +1,9 @@
 //! Lights on pins of the header, by the GPIO character device: the real program with a `/dev` of its own, in which
-//! `fake/gpio.c` stands in for the kernel's side of the chips.
+//! `preload/gpio.c` stands in for the kernel's side of the chips.
 
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Output},
 };
 
@@ -11,25 +11,18 @@ use hardware::light::{
     Frame,
     lamp::{END_CLOCKS, encode},
 };
-use tests::demo::program;
+use tests::{demo::program, preload};
 
 /// A machine with these chips, each with its label, its number of lines and what else its file says.
 struct Machine {
     folder: tempfile::TempDir,
-    fake: PathBuf,
+    fake: tempfile::TempPath,
 }
 
 impl Machine {
     fn with(chips: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let fake = folder.path().join("gpio.so");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/fake/gpio.c");
-        let built = Command::new("cc")
-            .args(["-shared", "-fPIC", "-Wall", "-Werror", "-o"])
-            .args([&fake, &source])
-            .status()
-            .unwrap();
-        assert!(built.success());
+        let fake = preload::library("gpio");
         fs::create_dir(folder.path().join("dev")).unwrap();
         let machine = Self { folder, fake };
         for (chip, text) in chips {
@@ -48,7 +41,7 @@ impl Machine {
             .args(["--mount", "sh", "-c"])
             .arg(r#"mount --bind "$1" /dev && shift && LD_PRELOAD="$1" && export LD_PRELOAD && shift && exec "$@""#)
             .arg("sh")
-            .args([&self.dev(""), &self.fake, &program()])
+            .args([&*self.dev(""), &*self.fake, &*program()])
             .args(["lights", "--demo", "--light", light, "--each", "0.6"])
             .output()
             .unwrap()

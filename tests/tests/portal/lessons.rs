@@ -1,11 +1,11 @@
 //! A lesson: a teacher at the projector, and three pupils, one after the other at a tablet and a laptop that are handed on.
 
 use serde_json::{Value, json};
-use tests::browser::{Browser, NETWORK_CHANGED, Screen};
+use tests::browser::{Browser, Screen};
 
 use crate::{
     code::write,
-    visit::{Visit, invoke, open_whole},
+    visit::{Visit, invoke},
 };
 
 /// Complaints of browsers about answers that belong to this test.
@@ -83,7 +83,7 @@ fn a_class_joins_writes_is_helped_paused_and_goes_home() {
     // The first one scans the picture, the others type; two have the same name.
     let scanned = format!("{}/join?code={code}", visit.origin);
     pupil.screen(Screen::phone(false));
-    open_whole(&pupil, &scanned);
+    pupil.open(&scanned);
     join(&pupil, "Zoë");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
     // Examples call the functions that pupils deploy, which are in a namespace of their own.
@@ -97,7 +97,7 @@ fn a_class_joins_writes_is_helped_paused_and_goes_home() {
     shows(teacher, "Zoë", "ready");
 
     pupil.screen(Screen::projector(true));
-    open_whole(&pupil, &format!("{}/join", visit.origin));
+    pupil.open(&format!("{}/join", visit.origin));
     pupil.fill("input[name=code]", "wrong words");
     join(&pupil, "zoë");
     pupil.wait(
@@ -119,24 +119,24 @@ fn a_class_joins_writes_is_helped_paused_and_goes_home() {
     shows(teacher, "Zoë B.", "handler.py, line 2");
 
     // Others' functions can be read and run, and nothing is offered that would be refused.
-    open_whole(&pupil, &format!("{}/ui/functions/zoe/hello/code", visit.origin));
+    pupil.open(&format!("{}/ui/functions/zoe/hello/code", visit.origin));
     run(&pupil, "Hello, world!");
     assert!(pupil.text("#state").contains("not change it"));
-    open_whole(&pupil, &format!("{}/ui/functions/zoe/hello", visit.origin));
+    pupil.open(&format!("{}/ui/functions/zoe/hello", visit.origin));
     pupil.wait(
         "the function",
         "document.querySelector('#status').textContent === 'ready'",
     );
     assert_eq!(is_seen(&pupil, "#scale"), false);
     assert_eq!(is_seen(&pupil, "nav.main a[href='/ui/lessons']"), false);
-    open_whole(&pupil, &own);
+    pupil.open(&own);
     pupil.wait(
         "their own code",
         "document.querySelector('.cm-content')?.textContent.includes('nmae')",
     );
 
     pupil.screen(Screen::phone(true));
-    open_whole(&pupil, &scanned);
+    pupil.open(&scanned);
     join(&pupil, "李");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
     shows(teacher, "李", "Nothing to run yet");
@@ -161,7 +161,7 @@ fn a_class_joins_writes_is_helped_paused_and_goes_home() {
     }
 
     // Whoever comes back finds their work.
-    open_whole(&pupil, &scanned);
+    pupil.open(&scanned);
     join(&pupil, "zoë b.");
     pupil.click("#yes");
     pupil.wait(
@@ -180,7 +180,6 @@ fn a_class_joins_writes_is_helped_paused_and_goes_home() {
     let complaints = pupil.console().into_iter();
     let complaints: Vec<String> = complaints
         .filter(|line| !EXPECTED.iter().any(|words| line.contains(words)))
-        .filter(|line| !line.contains(NETWORK_CHANGED))
         .collect();
     assert!(complaints.is_empty(), "{complaints:#?}");
 }

@@ -3,7 +3,6 @@
 use std::{thread::sleep, time::Duration};
 
 use serde_json::Value;
-use tests::browser::NETWORK_CHANGED;
 
 use crate::visit::Visit;
 
@@ -45,16 +44,7 @@ fn a_page_makes_load_with_start_stop_and_a_counter() {
     let answered = counter(&visit, "#answered");
     sleep(Duration::from_secs(1));
     assert_eq!(counter(&visit, "#answered"), answered, "it has stopped");
-    let complaints = browser.console();
-    let given_up = complaints
-        .iter()
-        .filter(|line| line.contains(NETWORK_CHANGED))
-        .count();
-    assert_eq!(
-        counter(&visit, "#failed"),
-        given_up as u64,
-        "but for what the browser gave up: {complaints:?}"
-    );
+    assert_eq!(counter(&visit, "#failed"), 0, "{:?}", browser.console());
     let by: Value = browser.value(
         "[...document.querySelectorAll('#who td.n')].reduce((sum, td) => sum + Number(td.textContent), 0)",
     );

@@ -6,6 +6,7 @@
 mod about;
 mod backup;
 mod beginnings;
+mod browser;
 mod code;
 mod graphs;
 mod images;

@@ -31,7 +31,7 @@ fn path_of_a_newcomer(screen: Screen) {
     browser.click("#newcomer a.primary");
     browser.click("[data-name=figlet] button.primary");
     browser.wait("the example", "document.querySelector('#body')?.value !== ''");
-    let in_vain = visit.invoke();
+    visit.invoke();
     browser.wait("the answer", "!!document.querySelector('#answer pre')");
     let node = browser.text("#answer .node");
     let answer = browser.text("#answer pre");
@@ -42,7 +42,7 @@ fn path_of_a_newcomer(screen: Screen) {
     );
     let took = began.elapsed();
 
-    let clicks = browser.clicks() - in_vain;
+    let clicks = browser.clicks();
     println!(
         "newcomer ({}): {clicks} clicks, {:.1} s; first page {weight} bytes in {} requests",
         screen.name,

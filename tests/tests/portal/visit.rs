@@ -1,10 +1,8 @@
 //! A demo, and somebody in front of its portal.
 
-use std::cell::RefCell;
-
 use serde_json::{Value, json};
 use tests::{
-    browser::{Browser, NETWORK_CHANGED, UNTRUSTED_HOST},
+    browser::{Browser, UNTRUSTED_HOST},
     demo::Demo,
 };
 
@@ -14,41 +12,17 @@ pub(crate) struct Visit {
     pub(crate) demo: Demo,
     /// The portal's origin as the browser knows it.
     pub(crate) origin: String,
-    /// What the browser complained about so far.
-    complaints: RefCell<Vec<String>>,
 }
 
-/// Goes to an address until all of it is there, and says what the browser complained about.
-pub(crate) fn open_whole(browser: &Browser, url: &str) -> Vec<String> {
-    loop {
-        browser.open(url);
-        let complaints = browser.console();
-        if !complaints.iter().any(|line| line.contains(NETWORK_CHANGED)) {
-            return complaints;
-        }
-    }
-}
-
-/// Presses *Invoke* until the call has ended with an answer; says how often that was too much, and what the browser complained
-/// about. A browser gives up all it asked for when its machine gets a network interface, as this one does with every container:
-/// people elsewhere do not see that.
-pub(crate) fn invoke(browser: &Browser) -> (u32, Vec<String>) {
-    let mut complaints = Vec::new();
-    for again in 0.. {
-        browser.click("#send");
-        browser.wait(
-            "the call's end",
-            "!document.querySelector('#send').hasAttribute('aria-busy')",
-        );
-        if browser.value("document.body.innerText.includes('No answer: the connection')") != json!(true) {
-            return (again, complaints);
-        }
-        let said = browser.console();
-        let excused = said.iter().any(|line| line.contains(NETWORK_CHANGED));
-        complaints.extend(said);
-        assert!(excused && again < 5, "no answer came");
-    }
-    unreachable!("it ends by itself")
+/// Presses *Invoke*, and waits for the answer.
+pub(crate) fn invoke(browser: &Browser) {
+    browser.click("#send");
+    browser.wait(
+        "the call's end",
+        "!document.querySelector('#send').hasAttribute('aria-busy')",
+    );
+    let broke = browser.value("document.body.innerText.includes('No answer: the connection')");
+    assert_eq!(broke, false, "no answer came: {:#?}", browser.console());
 }
 
 impl Visit {
@@ -65,7 +39,6 @@ impl Visit {
             browser,
             demo,
             origin,
-            complaints: RefCell::default(),
         }
     }
 
@@ -85,15 +58,12 @@ impl Visit {
     }
 
     pub(crate) fn open(&self, path: &str) {
-        let complaints = open_whole(&self.browser, &format!("{}{path}", self.origin));
-        self.complaints.borrow_mut().extend(complaints);
+        self.browser.open(&format!("{}{path}", self.origin));
     }
 
-    /// Presses *Invoke* until the call has ended with an answer, and says how often that was too much.
-    pub(crate) fn invoke(&self) -> u32 {
-        let (again, complaints) = invoke(&self.browser);
-        self.complaints.borrow_mut().extend(complaints);
-        again
+    /// Presses *Invoke*, and waits for the answer.
+    pub(crate) fn invoke(&self) {
+        invoke(&self.browser);
     }
 
     /// Signs in on the sign-in page; the page that was asked for comes.
@@ -113,11 +83,8 @@ impl Visit {
     /// Fails where the browser complained: an error, or a policy that was broken. `allowed` are words of the
     /// complaints that belong to the test.
     pub(crate) fn no_complaints(&self, when: &str, allowed: &[&str]) {
-        let complaints = self.complaints.take().into_iter().chain(self.browser.console());
-        let complaints: Vec<String> = complaints
-            .filter(|line| !line.contains(NETWORK_CHANGED))
-            .filter(|line| !allowed.iter().any(|words| line.contains(words)))
-            .collect();
+        let mut complaints = self.browser.console();
+        complaints.retain(|line| !allowed.iter().any(|words| line.contains(words)));
         assert!(complaints.is_empty(), "{when}: {complaints:#?}");
     }
 

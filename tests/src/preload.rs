@@ -1,0 +1,19 @@
+//! Libraries for `LD_PRELOAD`, which stand in for a part of the system. Their sources are in `preload/`.
+
+use std::{path::Path, process::Command};
+
+use tempfile::{NamedTempFile, TempPath};
+
+/// Builds `preload/NAME.c`. The library is there as long as the returned value.
+pub fn library(name: &str) -> TempPath {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("preload/{name}.c"));
+    let library = NamedTempFile::with_suffix(".so").expect("a file can be made");
+    let library = library.into_temp_path();
+    let built = Command::new("cc")
+        .args(["-shared", "-fPIC", "-Wall", "-Werror", "-o"])
+        .args([&*library, &*source])
+        .status()
+        .expect("where Rust links, there is a C compiler");
+    assert!(built.success(), "{} does not compile", source.display());
+    library
+}

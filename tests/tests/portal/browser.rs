@@ -1,0 +1,41 @@
+//! The tests' browser itself.
+
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    thread,
+};
+
+use tests::{browser::Browser, hosts::Lan};
+
+#[test]
+fn the_browser_drops_no_request_when_its_computer_gets_another_address() {
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(1, "");
+    let computer = &lan.hosts[0];
+    computer.inside(|| {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap();
+        thread::spawn(move || {
+            for mut connection in server.incoming().flatten() {
+                thread::spawn(move || {
+                    let mut lines = BufReader::new(&connection).lines().map_while(Result::ok);
+                    lines.find(String::is_empty);
+                    connection.write_all(b"HTTP/1.0 200 OK\r\n\r\nhello")
+                });
+            }
+        });
+        let browser = Browser::start();
+        browser.open(&format!("http://{address}/"));
+        // More than it has connections for: some always wait.
+        let ask = "window.answered = window.dropped = 0;
+            const ask = () => fetch('/', { method: 'POST' }).then(() => answered++, () => dropped++).then(ask);
+            for (let count = 0; count < 20; count++) ask();";
+        browser.run(ask, Vec::new());
+
+        computer.run("ip addr add 10.77.1.1/24 dev eth0");
+        browser.run("answered = 0;", Vec::new());
+        browser.wait("later answers", "answered > 200");
+        assert_eq!(browser.value("dropped"), 0);
+    });
+}
