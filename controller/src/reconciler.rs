@@ -44,7 +44,7 @@ pub(crate) async fn run(sync_server: &SyncServer, raft: &Raft, clock: Clock, sto
         let term = leading_term(&leadership);
         if term != led_in_term {
             if term.is_some() {
-                info!(?term, "leads the bramble");
+                info!(term, "leads the bramble");
                 sync_server.clear();
             }
             led_in_term = term;

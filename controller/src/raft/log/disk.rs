@@ -92,9 +92,6 @@ impl RealDisk {
 /// Free space that new parts of the log and other small files should find.
 const ROOM_BYTES: u64 = 8 << 20;
 
-/// What the kernel calls a file system in memory.
-const TMPFS_MAGIC: i64 = 0x0102_1994;
-
 impl Disk for RealDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let names = std::fs::read_dir(&self.dir)?.map(|entry| Ok(entry?.file_name().into_string().ok()));
@@ -142,15 +139,6 @@ impl Disk for RealDisk {
         rustix::fs::statvfs(&self.dir).map_or(true, |space| {
             space.f_bavail.saturating_mul(space.f_frsize) >= ROOM_BYTES + bytes
         })
-    }
-
-    /// Files in memory are written at once.
-    #[allow(
-        clippy::useless_conversion,
-        reason = "the number is shorter on 32-bit machines"
-    )]
-    fn stalls(&self) -> bool {
-        !rustix::fs::statfs(&self.dir).is_ok_and(|system| i64::from(system.f_type) == TMPFS_MAGIC)
     }
 }
 

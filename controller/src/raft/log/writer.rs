@@ -1,11 +1,10 @@
-//! Writes the log in one thread of its own, so that a stalled card blocks nothing else.
+//! Writes the log in a thread for blocking work, so that a stalled card blocks nothing else.
 //!
 //! Group commit: records that arrive during a sync form the next batch, with one sync.
 
 use std::{
     fmt, io, iter,
     sync::{Arc, Mutex, PoisonError},
-    thread,
     time::{Duration, Instant},
 };
 
@@ -15,6 +14,7 @@ use tokio::{
         mpsc::{self, UnboundedReceiver, UnboundedSender},
         oneshot,
     },
+    task::spawn_blocking,
     time::sleep,
 };
 
@@ -146,7 +146,7 @@ pub(crate) struct Writer<C: RaftTypeConfig> {
 }
 
 enum Backend<C: RaftTypeConfig> {
-    /// The queue of the thread that writes; on a simulated slow disk, of a task.
+    /// The queue of the task that has batches written.
     Queue(UnboundedSender<Job<C>>),
     /// Written at once, by the caller: for disks that never stall. `None` once closed.
     Here(Mutex<Option<LogFiles<C>>>),
@@ -165,26 +165,15 @@ impl<C: RaftTypeConfig> Writer<C> {
             tell,
             told_of_growth: 0,
         };
-        let (jobs, queue) = mpsc::unbounded_channel();
         let since = Since::default();
-        if disk.simulated_delay().is_some() {
-            tokio::spawn(simulate(log_files, queue, disk));
-        } else if disk.stalls() {
-            let since = Arc::clone(&since);
-            thread::Builder::new()
-                .name("raft-log".to_owned())
-                .spawn(move || run(log_files, queue, &since))
-                .expect("a controller that cannot start a thread cannot run");
+        let backend = if disk.simulated_delay().is_some() || disk.stalls() {
+            let (jobs, queue) = mpsc::unbounded_channel();
+            tokio::spawn(run(log_files, queue, disk, Arc::clone(&since)));
+            Backend::Queue(jobs)
         } else {
-            return Self {
-                backend: Backend::Here(Mutex::new(Some(log_files))),
-                since,
-            };
-        }
-        Self {
-            backend: Backend::Queue(jobs),
-            since,
-        }
+            Backend::Here(Mutex::new(Some(log_files)))
+        };
+        Self { backend, since }
     }
 
     /// How long the disk has been at work on the present batch.
@@ -218,43 +207,43 @@ impl<C: RaftTypeConfig> Writer<C> {
             }
         };
         if asked {
-            // If the thread has already ended, the log is closed too.
+            // If the task has already ended, the log is closed too.
             _ = wait.await;
         }
     }
 }
 
-/// The thread's loop: until it is told to close, or all senders are dropped.
-fn run<C: RaftTypeConfig>(mut log_files: LogFiles<C>, mut queue: UnboundedReceiver<Job<C>>, since: &Since) {
-    let note = |now| *since.lock().unwrap_or_else(PoisonError::into_inner) = now;
-    while let Some(first) = queue.blocking_recv() {
-        let batch = WriteBatch::gather(first, &mut queue);
-        note(Some(Instant::now()));
-        let closed = batch.write(&mut log_files);
-        note(None);
-        if let Some(closed) = closed {
-            drop(log_files);
-            _ = closed.send(());
-            return;
-        }
-    }
-}
-
-/// The same in a simulation: a batch is begun as on a real disk and is durable when its time has passed.
-async fn simulate<C: RaftTypeConfig>(
+/// Has one batch after the other written: until it is told to close, or all senders are dropped.
+async fn run<C: RaftTypeConfig>(
     mut log_files: LogFiles<C>,
     mut queue: UnboundedReceiver<Job<C>>,
     disk: Arc<dyn Disk>,
+    since: Since,
 ) {
+    let note = |now| *since.lock().unwrap_or_else(PoisonError::into_inner) = now;
     while let Some(first) = queue.recv().await {
         let batch = WriteBatch::gather(first, &mut queue);
-        if !batch.records.is_empty() {
-            sleep(disk.simulated_delay().unwrap_or_default()).await;
+        note(Some(Instant::now()));
+        if !batch.records.is_empty()
+            && let Some(delay) = disk.simulated_delay()
+        {
+            sleep(delay).await;
         }
-        if let Some(closed) = batch.write(&mut log_files) {
-            drop(log_files);
-            _ = closed.send(());
-            return;
+        let write = move || (batch.write(&mut log_files), log_files);
+        let written = match disk.stalls() {
+            true => spawn_blocking(write).await,
+            false => Ok(write()),
+        };
+        note(None);
+        match written {
+            Ok((None, files)) => log_files = files,
+            Ok((Some(closed), files)) => {
+                drop(files);
+                _ = closed.send(());
+                return;
+            }
+            // The program ends.
+            Err(_) => return,
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::{fmt, io, sync::Arc};
 
+use api::versioned::encode;
 use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder, StoredMembership,
@@ -13,6 +14,7 @@ use openraft::{
     storage::{EntryResponder, RaftStateMachine},
 };
 use tokio::sync::watch;
+use tracing::trace;
 
 use super::snapshots::{Snapshots, Stored};
 use crate::raft::{
@@ -106,6 +108,15 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
             }
             changed
         });
+        if let Some(last) = applied {
+            // The same on all controllers, as the simulation checks.
+            trace!(
+                index = last.index,
+                term = last.leader_id.term,
+                checksum = crc32fast::hash(&encode(&**state.borrow())),
+                "applied entries"
+            );
+        }
         for (proposer, answer) in answers {
             proposer.send(answer);
         }
