@@ -7,7 +7,7 @@ PROFILE ?= release
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build builtin test test-quick test-all test-list check bench dist image boot-test screenshot plot clean
+.PHONY: help demo build builtin test test-quick test-all test-list soak check bench dist image boot-test screenshot plot clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -36,6 +36,10 @@ test-all: test ## run all tests, also those that need emulated ARM computers or 
 test-list: ## print the names of all tests, and which command runs them
 	@scripts/test --list | sed 's/^/make test      /'
 	@scripts/test-all --list | sed 's/^/make test-all  /'
+
+soak: ## simulate whole nodes while things go wrong (HISTORIES=100; SEED=… of the first; NODES=…; LOG=1 prints all)
+	$(CARGO) build --locked --workspace --example soak
+	target/debug/examples/soak --histories $(or $(HISTORIES),100) $(SEED:%=--seed %) $(NODES:%=--nodes %) $(if $(LOG),--log)
 
 check: ## what has to hold before a change lands: format, lints, arrows between crates, licences
 	$(CARGO) fmt --all --check

@@ -7,8 +7,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals, ReplicaId, Timestamp,
-    images::{HeldImage, Holdings, ImageFacts, ImageSource, ImageVariant},
+    FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, ReplicaId, Timestamp,
+    images::{HeldImage, ImageFacts, ImageSource, ImageVariant},
     openfaas::FunctionDeployment,
     power::PowerAction,
     sync::{FunctionCounters, Phase, ReplicaReport, SyncRequest},
@@ -409,21 +409,14 @@ pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
         };
         (id, report)
     });
+    let facts = state
+        .node(pi(number))
+        .map_or_else(|| facts(number, 924), |node| node.facts.clone());
     SyncRequest {
-        incarnation: 1,
-        facts: state
-            .node(pi(number))
-            .map_or_else(|| facts(number, 924), |node| node.facts.clone()),
-        vitals: NodeVitals::default(),
         generation: state.generation(pi(number)),
         routes: Some(state.routes_revision()),
         replicas: Some(replicas.collect::<BTreeMap<ReplicaId, _>>()),
-        counters: Vec::new(),
-        holdings: Holdings::default(),
-        rejected_peers: Vec::new(),
-        update: None,
-        update_on_stick: None,
-        totals: Default::default(),
+        ..fixtures::report(facts)
     }
 }
 

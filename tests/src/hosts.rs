@@ -136,6 +136,15 @@ impl Lan {
         self.switch.run(&format!("ip link set port{host} {state}"));
     }
 
+    /// Cuts a host off from the other hosts, or ends that. The laptop reaches it all the time.
+    pub fn cut_off(&self, host: usize, is_cut: bool) {
+        let change = if is_cut { "-A" } else { "-D" };
+        self.hosts[host].run(&format!(
+            "iptables {change} INPUT -i eth0 ! -s 10.77.0.{LAPTOP} -j DROP && ip6tables {change} INPUT -i eth0 -j DROP \
+             && iptables {change} OUTPUT -o eth0 ! -d 10.77.0.{LAPTOP} -j DROP && ip6tables {change} OUTPUT -o eth0 -j DROP"
+        ));
+    }
+
     /// Switches all hosts on at the same time.
     pub fn power_on(&mut self) {
         self.hosts.iter_mut().for_each(Host::power_on);

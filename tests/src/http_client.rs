@@ -19,7 +19,7 @@ use tokio::{
 use crate::following::Following;
 
 /// One runtime for all clients of a test program.
-pub(crate) fn runtime() -> &'static Runtime {
+pub fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
         Builder::new_multi_thread()
@@ -112,6 +112,12 @@ impl Client {
         self
     }
 
+    /// The same, for paths below this one.
+    pub fn below(mut self, path: &str) -> Self {
+        self.base.push_str(path);
+        self
+    }
+
     /// The same, from this address of the computer.
     pub fn from_address(mut self, address: IpAddr) -> Self {
         let mut connector = HttpConnector::new();
@@ -142,7 +148,7 @@ impl Client {
     }
 
     /// The exchange that [`Self::try_send`] waits for, for a runtime of the caller's choice.
-    pub(crate) fn exchange(
+    pub fn exchange(
         &self,
         method: &str,
         path: &str,

@@ -37,9 +37,9 @@ use crate::{
     reserved::Reserved,
     table::PASSWORD,
 };
+pub use program::node_config;
 use program::{Log, runtime};
-pub use replica::Invocation;
-use replica::{Received, answer_as_replica};
+pub use replica::{Invocation, Received, answer_as_replica};
 
 /// How far the clocks move at once. A node hears of what another one did in the same step or in the next.
 const STEP: Duration = Duration::from_millis(5);
@@ -132,7 +132,7 @@ impl Nodes {
             Arc::clone(&takes),
             Arc::clone(&received),
         ));
-        // In memory where the system has such a folder: the log is written by a thread that the clock does not wait for.
+        // In memory where the system has such a folder: all clocks wait for each sync.
         let memory = PathBuf::from("/dev/shm");
         let folder = match memory.is_dir() {
             true => tempfile::tempdir_in(memory),

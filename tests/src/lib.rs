@@ -8,6 +8,7 @@
 //! - [`rogue`]: somebody who wants to be taken for a bramble
 //! - [`docker`]: a Docker Engine of a test's own
 //! - [`in_process`]: whole nodes in the test's own process, on a clock that the test moves
+//! - [`linearizable`]: clients of the key-value store, and the check of what they saw
 //! - [`loops`], [`plot`]: the loops by which a class makes replicas appear, and a picture of what happens
 //! - [`browser`]: chromium, driven as a person would
 //! - [`dashboard`]: the queries of the Grafana dashboard
@@ -21,6 +22,7 @@ pub mod following;
 pub mod hosts;
 pub mod http_client;
 pub mod in_process;
+pub mod linearizable;
 pub mod loops;
 pub mod plot;
 pub mod preload;

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::{PASSWORD, laptop::Lease, machine::Machine};
@@ -110,6 +111,13 @@ impl Host {
             self.machine.end_everything();
             _ = node.wait();
         }
+    }
+
+    /// Has its node stand still, with all connections open; or go on.
+    pub fn pause(&self, is_paused: bool) {
+        let node = Pid::from_child(self.node.as_ref().expect("it is switched on"));
+        let signal = if is_paused { Signal::STOP } else { Signal::CONT };
+        kill_process(node, signal).expect("it is this program's child");
     }
 
     /// Whether it is switched on.

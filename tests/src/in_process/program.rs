@@ -2,18 +2,19 @@
 
 use std::{
     io,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use agent::{
     EngineConfig,
+    engine::fake::SharedFakeEngine,
     updates::{KeptVersions, Program, UpdateKey},
 };
 use api::{power::PowerAction, settings, store::Catalogue, updates::Version};
 use hardware::light::LightConfig;
-use node::{End, NodeConfig, VirtualBoard};
+use node::{End, Network, NodeConfig, VirtualBoard};
 use tokio::{
     runtime::{Builder, Runtime},
     time::sleep,
@@ -65,6 +66,48 @@ pub(super) fn runtime() -> Runtime {
         .unwrap()
 }
 
+/// The program that came with the card in `folder`.
+fn first_program(folder: &Path) -> Program {
+    Program {
+        version: Version::own(),
+        before: None,
+        key: UpdateKey::read(&folder.with_file_name("update.pub")),
+    }
+}
+
+/// A Pi 4 with 1 GB and this `bramble.toml`, which has no addresses yet.
+pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeEngine) -> NodeConfig {
+    let (settings, problems) = settings::read(card);
+    assert!(problems.is_empty(), "{problems:?}");
+    NodeConfig {
+        state: folder.to_owned(),
+        program: first_program(folder),
+        settings,
+        http: Vec::new(),
+        metrics: None,
+        node_port: None,
+        peers: Vec::new(),
+        network: Network::default(),
+        multicast: false,
+        own_network: None,
+        fast_start: true,
+        virtual_board: Some(VirtualBoard {
+            short: "pi-4b".to_owned(),
+            model: "Raspberry Pi 4 Model B".to_owned(),
+            memory_bytes: 1 << 30,
+            cores: 4,
+            serial: Some(serial.to_owned()),
+        }),
+        lights: vec![LightConfig::None],
+        screen_message: None,
+        root: PathBuf::from("/"),
+        engine: EngineConfig::Fake(engine.clone()),
+        builtin_dir: PathBuf::new(),
+        catalogue: Catalogue::default(),
+        admin_password: None,
+    }
+}
+
 impl Node {
     pub(super) fn screen(&self) -> PathBuf {
         self.folder.with_extension("screen")
@@ -77,58 +120,35 @@ impl Node {
 
     /// What runs the node next, as its card decides at each start.
     fn program(&self) -> Program {
-        let key = UpdateKey::read(&self.folder.with_file_name("update.pub"));
-        let kept = KeptVersions::new(&self.folder, key.clone());
+        let first = first_program(&self.folder);
+        let kept = KeptVersions::new(&self.folder, first.key.clone());
         while let Some(chosen) = kept.choose(Version::own()) {
             // A broken one ends, and the card decides again.
             if self.broken != Some(chosen.version) {
                 return Program {
                     version: chosen.version,
                     before: chosen.before,
-                    key,
+                    ..first
                 };
             }
         }
-        Program {
-            version: Version::own(),
-            before: None,
-            key,
-        }
+        first
     }
 
     pub(super) fn power_on(&mut self) {
         let machine = self.machine();
-        let (settings, problems) = settings::read(&self.card);
-        assert!(problems.is_empty(), "{problems:?}");
         let config = NodeConfig {
-            state: self.folder.clone(),
             program: self.program(),
-            settings,
             http: vec![self.http],
             metrics: Some(self.metrics),
             node_port: Some(self.node_port),
-            peers: Vec::new(),
             network: self.network.clone(),
-            multicast: false,
-            own_network: None,
-            fast_start: true,
-            virtual_board: Some(VirtualBoard {
-                short: "pi-4b".to_owned(),
-                model: "Raspberry Pi 4 Model B".to_owned(),
-                memory_bytes: 1 << 30,
-                cores: 4,
-                serial: Some(self.serial.clone()),
-            }),
-            lights: vec![LightConfig::None],
             screen_message: Some(self.screen()),
             root: match machine.is_dir() {
                 true => machine,
                 false => PathBuf::from("/"),
             },
-            engine: EngineConfig::Fake(self.engine.clone()),
-            builtin_dir: PathBuf::new(),
-            catalogue: Catalogue::default(),
-            admin_password: None,
+            ..node_config(&self.folder, &self.card, &self.serial, &self.engine)
         };
         let (runtime, stop) = (runtime(), CancellationToken::new());
         let ended = runtime.spawn(node::run(config, stop.clone()));

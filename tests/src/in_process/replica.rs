@@ -27,11 +27,12 @@ pub struct Invocation {
     pub body: String,
 }
 
-pub(super) type Received = Arc<Mutex<Vec<Invocation>>>;
+/// The invocations so far.
+pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
 /// Answers every request with `hello`, as a replica would: invocations after so many milliseconds, probes at once. It is too
 /// busy for the first request for `/busy`.
-pub(super) async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
+pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
     let hello = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");
         let takes = if is_probe { 0 } else { takes.load(Relaxed) };

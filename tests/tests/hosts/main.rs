@@ -14,6 +14,7 @@ mod names;
 mod partition;
 mod prometheus;
 mod rogue;
+mod under_fire;
 
 use std::time::Duration;
 

@@ -1,0 +1,162 @@
+//! The leader of 1000 nodes with 30,000 replicas, a third of which are lost at once: its time and its memory.
+//!
+//! Only what it decides is measured: reports, plans and the state, without Raft, TLS and the sending of routes.
+
+#![expect(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    reason = "a benchmark prints figures, and fails by panicking"
+)]
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use api::{
+    FunctionSpec, Memory, NodeFacts, NodeId, Timestamp,
+    sync::{Phase, ReplicaReport, SyncRequest},
+    versioned::encode,
+};
+use cluster::{
+    Action, Command, LeaderMemory, Moment, State, capacity, command::Expect, routes::routes, sync,
+};
+use serde_json::json;
+
+const NODES: u32 = 1000;
+const FUNCTIONS: usize = 300;
+const REPLICAS_EACH: usize = 100;
+
+struct Leader {
+    state: State,
+    memory: LeaderMemory,
+    now: Duration,
+    /// Its processor time so far.
+    busy: Duration,
+}
+
+fn id(node: u32) -> NodeId {
+    NodeId::from_number(u128::from(node) + 1)
+}
+
+/// The report of a node on which all is ready that it was told to run.
+fn report(state: &State, node: u32) -> SyncRequest {
+    let replicas = sync::desired(state, id(node)).into_iter().map(|(id, desired)| {
+        let report = ReplicaReport {
+            function: desired.spec.name,
+            phase: Phase::Ready,
+            reason: String::new(),
+            restarts: 0,
+            address: None,
+            usage: None,
+            source: None,
+        };
+        (id, report)
+    });
+    let facts = NodeFacts {
+        name: format!("pi-{node}"),
+        address: SocketAddr::from((Ipv4Addr::from_bits(0x0a00_0001 + node), 7443)),
+        memory: Memory::from_mib(2048),
+        ..fixtures::facts()
+    };
+    SyncRequest {
+        generation: state.generation(id(node)),
+        replicas: Some(replicas.collect()),
+        ..fixtures::report(facts)
+    }
+}
+
+impl Leader {
+    fn decide(&mut self, how: impl FnOnce(&State, &mut LeaderMemory, Moment) -> Vec<Action>) {
+        let began = Instant::now();
+        for action in how(&self.state, &mut self.memory, Moment::new(self.now)) {
+            self.state
+                .apply(Command::by_bramble(Timestamp::from_millis(0), action));
+        }
+        self.busy += began.elapsed();
+    }
+
+    /// So many nodes report once, and the leader plans four times.
+    fn second(&mut self, nodes: u32) {
+        for node in 0..nodes {
+            let report = report(&self.state, node);
+            self.decide(|state, memory, now| sync::receive(state, memory, id(node), &report, now).unwrap());
+        }
+        for _ in 0..4 {
+            self.now += Duration::from_millis(250);
+            self.decide(|state, memory, now| memory.pass(state, id(0), now));
+        }
+    }
+
+    /// Goes on until all replicas serve on so many nodes.
+    fn settle(&mut self, what: &str, nodes: u32) {
+        self.busy = Duration::ZERO;
+        let seconds = (1..600).find(|_| {
+            self.second(nodes);
+            let replicas = self.state.replicas().values();
+            replicas
+                .filter(|replica| replica.node < id(nodes) && self.state.is_serving(replica))
+                .count()
+                == FUNCTIONS * REPLICAS_EACH
+        });
+        let seconds = seconds.expect("all replicas come back");
+        println!(
+            "{what:<24} {seconds:>3} rounds of reports, {:.2} s of a processor",
+            self.busy.as_secs_f64()
+        );
+        for (node, requested) in capacity::requested(&self.state) {
+            assert!(requested.fits(capacity::for_replicas(&self.state.node(node).unwrap().facts)));
+        }
+    }
+}
+
+fn deployment(number: usize) -> Action {
+    let replicas = REPLICAS_EACH.to_string();
+    let deployment = json!({
+        "service": format!("function-{number}"),
+        "image": "bramble/env:latest",
+        "requests": {"memory": "32Mi", "cpu": "50m"},
+        "labels": {"com.openfaas.scale.min": replicas, "com.openfaas.scale.max": replicas},
+    });
+    let spec = FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "").unwrap();
+    Action::PutFunction {
+        spec: Arc::new(spec),
+        expect: Expect::Any,
+    }
+}
+
+fn main() {
+    let (state, now) = (State::default(), Duration::ZERO);
+    let mut leader = Leader {
+        memory: LeaderMemory::new(&state, Moment::new(now)),
+        state,
+        now,
+        busy: Duration::ZERO,
+    };
+    leader.decide(|_, _, _| {
+        vec![Action::Found {
+            name: "bramble".to_owned(),
+        }]
+    });
+    leader.second(NODES);
+    leader.decide(|_, _, _| (0..FUNCTIONS).map(deployment).collect());
+
+    println!("{NODES} nodes, {} replicas", FUNCTIONS * REPLICAS_EACH);
+    leader.settle("all are placed", NODES);
+    leader.settle("nothing changes", NODES);
+    leader.settle("a third is lost", NODES * 2 / 3);
+
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .unwrap();
+    let routes = serde_json::to_vec(&routes(&leader.state)).unwrap();
+    println!(
+        "memory at most {}; a snapshot has {} kB, the routes {} kB",
+        peak.trim(),
+        encode(&leader.state).len() >> 10,
+        routes.len() >> 10
+    );
+}

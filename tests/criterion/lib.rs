@@ -1,0 +1,1 @@
+//! Nothing, in place of the crate that porcupine-rs depends on and uses only in its own benchmarks.

@@ -1,0 +1,188 @@
+//! A card: a file system in memory, and what of it would outlast a power cut.
+//!
+//! Of bytes that were not synced, any sectors may be lost. Names change in order, as in the journal of ext4: the sync of any
+//! folder keeps them all.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use fastrand::Rng;
+
+const SECTOR: usize = 512;
+const SIZE: &str = "size=8g";
+
+/// The inode of each file; none for a folder.
+type Names = BTreeMap<PathBuf, Option<u64>>;
+
+/// The content of each file; none for a folder.
+type Image = BTreeMap<PathBuf, Option<Vec<u8>>>;
+
+/// Clones are the same card.
+#[derive(Clone)]
+pub(crate) struct Card {
+    pub(crate) folder: PathBuf,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    random: Rng,
+    synced_names: Names,
+    synced_bytes: BTreeMap<u64, Vec<u8>>,
+    power: Power,
+}
+
+enum Power {
+    On,
+    /// Until the middle of the next sync.
+    Failing,
+    /// With what the next start finds.
+    Off(Image),
+}
+
+impl Card {
+    pub(crate) fn new(folder: PathBuf, random: Rng) -> Self {
+        fs::create_dir_all(&folder).unwrap();
+        let state = State {
+            random,
+            synced_names: Names::new(),
+            synced_bytes: BTreeMap::new(),
+            power: Power::On,
+        };
+        let card = Self {
+            folder,
+            state: Arc::new(Mutex::new(state)),
+        };
+        card.mount(SIZE);
+        card
+    }
+
+    pub(crate) fn holds(&self, file: &Path) -> bool {
+        file.metadata().unwrap().dev() == self.folder.metadata().unwrap().dev()
+    }
+
+    /// Syncs a file or a folder, if the power lasts.
+    pub(crate) fn sync(&self, path: &Path) -> bool {
+        if !matches!(self.lock().power, Power::On) {
+            self.cut_power();
+            return false;
+        }
+        let (mut state, file) = (self.lock(), path.metadata().unwrap());
+        match file.is_dir() {
+            true => state.synced_names = names(&self.folder),
+            false => _ = state.synced_bytes.insert(file.ino(), fs::read(path).unwrap()),
+        }
+        true
+    }
+
+    pub(crate) fn cut_power_in_next_sync(&self) {
+        if !self.has_lost_power() {
+            self.lock().power = Power::Failing;
+        }
+    }
+
+    pub(crate) fn has_lost_power(&self) -> bool {
+        matches!(self.lock().power, Power::Off(_))
+    }
+
+    /// Nothing that is written from now on counts.
+    pub(crate) fn cut_power(&self) {
+        if self.has_lost_power() {
+            return;
+        }
+        let state = &mut *self.lock();
+        let now = names(&self.folder);
+        let kept = if state.random.bool() {
+            &now
+        } else {
+            &state.synced_names
+        };
+        let mut content = |inode: u64| {
+            let synced = state.synced_bytes.get(&inode).cloned().unwrap_or_default();
+            match now.iter().find(|(_, other)| **other == Some(inode)) {
+                Some((path, _)) => tear(synced, &fs::read(path).unwrap(), &mut state.random),
+                None => synced,
+            }
+        };
+        let image = kept
+            .iter()
+            .map(|(path, inode)| (path.clone(), inode.map(&mut content)));
+        state.power = Power::Off(image.collect());
+    }
+
+    /// After a power cut, leaves only what outlasted it.
+    pub(crate) fn power_on(&self) {
+        let Power::Off(image) = std::mem::replace(&mut self.lock().power, Power::On) else {
+            return;
+        };
+        // An empty one, over the old one.
+        self.mount(SIZE);
+        self.lock().synced_bytes.clear();
+        for (path, content) in image {
+            match content {
+                Some(bytes) => fs::write(&path, bytes).unwrap(),
+                None => fs::create_dir(&path).unwrap(),
+            }
+            self.sync(&path);
+        }
+        self.sync(&self.folder);
+    }
+
+    /// The next start finds it empty.
+    pub(crate) fn flash(&self) {
+        self.lock().power = Power::Off(Image::new());
+    }
+
+    pub(crate) fn set_full(&self, is_full: bool) {
+        let space = rustix::fs::statvfs(&self.folder).unwrap();
+        match is_full {
+            true => self.mount(&format!(
+                "remount,nr_blocks={}",
+                (space.f_blocks - space.f_bfree).max(1)
+            )),
+            false => self.mount(&format!("remount,{SIZE}")),
+        }
+    }
+
+    fn mount(&self, options: &str) {
+        let mut mount = Command::new("mount");
+        mount
+            .args(["-n", "-t", "tmpfs", "-o", options, "card"])
+            .arg(&self.folder);
+        assert!(mount.status().unwrap().success(), "{mount:?}");
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+}
+
+fn names(folder: &Path) -> Names {
+    let mut all = Names::new();
+    for entry in fs::read_dir(folder).unwrap().flatten() {
+        let file = entry.metadata().unwrap();
+        if file.is_dir() {
+            all.extend(names(&entry.path()));
+        }
+        all.insert(entry.path(), file.is_file().then(|| file.ino()));
+    }
+    all
+}
+
+/// What was synced, with none, some or all of the sectors that were written since.
+fn tear(mut kept: Vec<u8>, written: &[u8], random: &mut Rng) -> Vec<u8> {
+    let halves = random.u8(0..=2);
+    for (number, sector) in written.chunks(SECTOR).enumerate() {
+        if random.u8(..2) < halves {
+            let place = number * SECTOR..number * SECTOR + sector.len();
+            kept.resize(kept.len().max(place.end), 0);
+            kept[place].copy_from_slice(sector);
+        }
+    }
+    kept
+}

@@ -1,0 +1,261 @@
+//! One history: a bramble is founded, users work for a minute while things go wrong, and then all has to come right by itself.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{Memory, node::memory_for_replicas, settings::NODE_PORT};
+use fastrand::Rng;
+use serde_json::Value;
+
+use crate::{
+    faults::{Fault, some_kinds},
+    journal::Journal,
+    pi::Pi,
+    switch::Switch,
+    system,
+    turns::Turns,
+    users::{REQUEST_MIB, Users, ask, list},
+};
+
+/// How far the clocks move at once: also the least time that bytes take from node to node.
+const STEP: Duration = Duration::from_millis(10);
+
+/// How long things go wrong.
+const STORM: Duration = Duration::from_secs(60);
+
+/// How long a bramble may take to come right: a queued call waits for up to two minutes.
+const PATIENCE: Duration = Duration::from_secs(240);
+
+pub(crate) struct History {
+    now: Duration,
+    random: Rng,
+    pis: Vec<Pi>,
+    switch: Switch,
+    users: Users,
+    /// Runs what is no node.
+    outside: Turns,
+    journal: Journal,
+}
+
+impl History {
+    pub(crate) fn new(seed: u64, nodes: Option<u8>, prints: bool) -> Self {
+        let mut random = Rng::with_seed(seed);
+        fastrand::seed(random.u64(..));
+        let count = nodes.unwrap_or(random.u8(3..=6));
+        let switch = Switch::default();
+        let pis: Vec<_> = (0..count)
+            .map(|number| Pi::new(number, count, switch.clone(), random.fork()))
+            .collect();
+        let cards: Vec<_> = pis.iter().map(|pi| pi.card.clone()).collect();
+        system::on_sync(move |file| {
+            cards
+                .iter()
+                .find(|card| card.holds(file))
+                .is_none_or(|card| card.sync(file))
+        });
+        let users = Users::new(pis.iter().map(Pi::client).collect());
+        let outside = Turns::new();
+        outside.spawn(switch.clone().run());
+        outside.spawn(users.clone().answer_as_replicas());
+        Self {
+            now: Duration::ZERO,
+            random,
+            pis,
+            switch,
+            users,
+            outside,
+            journal: Journal::begin(prints),
+        }
+    }
+
+    /// Says what happened.
+    ///
+    /// # Panics
+    /// At the first promise that is broken.
+    pub(crate) fn run(&mut self) -> String {
+        self.pis.iter_mut().for_each(|pi| pi.power_on(self.now));
+        let voters = if self.pis.len() < 3 { 1 } else { 3 };
+        self.wait(|history| match history.voters()?.len() < voters {
+            true => Err("too few nodes vote".to_owned()),
+            false => Ok(()),
+        });
+        self.finish(self.users.clone().deploy_all());
+        let working = self
+            .outside
+            .spawn(self.users.clone().work(self.random.u8(..4) == 0));
+        self.pass(Duration::from_secs(2));
+        // Only now: later, a single card may have all that was acknowledged.
+        if voters > 1 && self.random.u8(..4) == 0 {
+            self.replace_a_node();
+        }
+        let faults = self.storm();
+        let calm = self.now;
+        self.users.stop.cancel();
+        self.finish(working).unwrap();
+        self.wait(Self::is_at_rest);
+        self.users.store.check().unwrap_or_else(|why| panic!("{why}"));
+
+        let seen = self.journal.lock();
+        format!(
+            "{} nodes, {faults} faults, {} terms, {} entries, {} answers of the store, at rest after {} s, log {:016x}",
+            self.pis.len(),
+            seen.leaders.len(),
+            seen.applied.values().max().expect("the journal hears of entries"),
+            self.users.store.answered(),
+            (self.now - calm).as_secs(),
+            seen.checksum(),
+        )
+    }
+
+    fn replace_a_node(&mut self) {
+        let node = self.victim();
+        self.journal.lock().note(&format!("node {node} GETS A NEW CARD"));
+        self.pis[node].unplug();
+        self.pis[node].card.flash();
+        self.pis[node].power_on(self.now);
+    }
+
+    /// Returns how many faults there were. All of them have ended then.
+    fn storm(&mut self) -> u32 {
+        let (kinds, end) = (some_kinds(&mut self.random), self.now + STORM);
+        let longest_pause = self.random.u64(3000..12_000);
+        let (mut faults, mut next, mut count) = (Vec::new(), self.now, 0);
+        while self.now < end {
+            if self.now >= next {
+                let kind = *self.random.choice(&kinds).unwrap();
+                let fault = Fault::new(kind, self.victim(), self.now, &mut self.random);
+                self.journal.lock().note(&format!("BEGINS: {fault:?}"));
+                fault.begin(&mut self.pis, &self.switch, &mut self.random);
+                faults.push(fault);
+                next = self.now + Duration::from_millis(self.random.u64(..longest_pause));
+                count += 1;
+            }
+            self.step();
+            for fault in faults.extract_if(.., |fault| fault.until.min(end) <= self.now) {
+                self.journal.lock().note(&format!("ENDS: {fault:?}"));
+                fault.end(&mut self.pis, &self.switch, self.now);
+            }
+        }
+        count
+    }
+
+    /// The latest leader, or any node.
+    fn victim(&mut self) -> usize {
+        match self.random.bool() {
+            true => *self
+                .journal
+                .lock()
+                .leaders
+                .values()
+                .last()
+                .expect("the journal hears of leaders"),
+            false => self.random.usize(..self.pis.len()),
+        }
+    }
+
+    /// The nodes that vote, once all are up. A node with a new card is told that it replaces its former self.
+    fn voters(&mut self) -> Result<Vec<usize>, String> {
+        let admin = self.users.any_node().clone();
+        let nodes = self.finish(async move {
+            let nodes = list(&admin, "/api/v1/nodes").await?;
+            if let Some(new) = nodes.iter().find(|node| node["replaces"].is_string()) {
+                let path = format!("/api/v1/nodes/{}/replace", new["name"].as_str().unwrap());
+                ask(&admin, "POST", &path, Value::Null).await;
+            }
+            Ok::<_, String>(nodes)
+        })?;
+        if let Some(node) = nodes.iter().find(|node| node["phase"] != "up") {
+            return Err(format!("the node at {} is not up", node["address"]));
+        }
+        if nodes.len() != self.pis.len() {
+            return Err(format!("{} nodes of {} are there", nodes.len(), self.pis.len()));
+        }
+        let number = |node: &Value| {
+            self.pis
+                .iter()
+                .position(|pi| node["address"] == format!("{}:{NODE_PORT}", pi.address))
+        };
+        Ok(nodes
+            .iter()
+            .filter(|node| node["votes"] == true)
+            .filter_map(number)
+            .collect())
+    }
+
+    fn is_at_rest(&mut self) -> Result<(), String> {
+        let voters = self.voters()?;
+        let wanted = self.finish(self.users.clone().look())?;
+        let mut running = BTreeMap::new();
+        for replica in self
+            .pis
+            .iter()
+            .flat_map(|pi| pi.engine.lock().list().into_values())
+        {
+            *running.entry(replica.function.name().to_owned()).or_default() += 1;
+        }
+        if running != wanted {
+            return Err(format!("the replicas are {running:?}, and should be {wanted:?}"));
+        }
+        let seen = self.journal.lock();
+        let applied: BTreeSet<_> = voters.iter().map(|node| seen.applied.get(node)).collect();
+        match applied.len() {
+            1 => Ok(()),
+            _ => Err(format!(
+                "the voters {voters:?} have applied entries up to {applied:?}"
+            )),
+        }
+    }
+
+    fn check_memory(&self) {
+        let room = memory_for_replicas(Memory::from_mib(1024));
+        for (node, pi) in self.pis.iter().enumerate() {
+            let replicas = u32::try_from(pi.engine.lock().list().len()).unwrap();
+            let requested = Memory::from_mib(replicas * REQUEST_MIB);
+            assert!(
+                requested <= room,
+                "node {node} is over its memory: its replicas request {requested} of {room}"
+            );
+        }
+    }
+
+    fn wait(&mut self, is_so: impl Fn(&mut Self) -> Result<(), String>) {
+        let deadline = self.now + PATIENCE;
+        while let Err(why) = is_so(self) {
+            assert!(self.now < deadline, "after {PATIENCE:?} without a fault, {why}");
+            self.journal.lock().note(&format!("WAITS: {why}"));
+            self.pass(Duration::from_secs(1));
+        }
+    }
+
+    /// Lets time pass until users have done this.
+    fn finish<T: Send + 'static>(&mut self, work: impl Future<Output = T> + Send + 'static) -> T {
+        let work = self.outside.spawn(work);
+        while !work.is_finished() {
+            self.step();
+        }
+        self.outside.outcome(work)
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let until = self.now + time;
+        while self.now < until {
+            self.step();
+        }
+    }
+
+    fn step(&mut self) {
+        self.now += STEP;
+        self.journal.lock().now = self.now;
+        system::begin_turn(self.now, self.now, None);
+        self.outside.run_tasks(STEP);
+        for (node, pi) in self.pis.iter_mut().enumerate() {
+            self.journal.lock().node = node;
+            pi.take_turn(self.now);
+        }
+        if self.now.subsec_millis().is_multiple_of(250) {
+            self.check_memory();
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Whole nodes in simulation: the program that Pis run, on a network, cards, clocks and random numbers that follow from a seed.
+//!
+//! ```text
+//!   users ─► node ⇄ switch ⇄ node …      faults strike all of them
+//!             ├─ card: forgets what was not synced
+//!             └─ fake engine
+//! ```
+//!
+//! - [`history`]: founding, a minute of faults, rest; [`faults`]; [`users`], and what they were promised
+//! - [`pi`]: one node's machine; [`turns`]: its threads run one at a time; [`card`]; [`switch`]
+//! - [`journal`]: what nodes log, and what has to hold of that
+//! - [`system`]: how the simulation gets between the nodes and the kernel
+//!
+//! `make soak` runs it, see docs/testing.md.
+
+#![expect(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    reason = "it prints what it found, and a history fails by panicking"
+)]
+
+mod card;
+mod faults;
+mod history;
+mod journal;
+mod pi;
+mod switch;
+mod system;
+mod turns;
+mod users;
+
+use std::{
+    process::{self, ExitCode},
+    time::Instant,
+};
+
+use lexopt::{Arg::Long, Parser, ValueExt};
+
+use history::History;
+use system::Simulator;
+
+struct Options {
+    /// Of the first history.
+    seed: u64,
+    histories: u64,
+    /// Three to six by the seed, if not said.
+    nodes: Option<u8>,
+    /// Whether all that happens is printed.
+    log: bool,
+}
+
+fn options() -> Result<Options, lexopt::Error> {
+    let mut options = Options {
+        seed: 0,
+        histories: 1,
+        nodes: None,
+        log: false,
+    };
+    let mut parser = Parser::from_env();
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Long("seed") => options.seed = parser.value()?.parse()?,
+            Long("histories") => options.histories = parser.value()?.parse()?,
+            Long("nodes") => options.nodes = Some(parser.value()?.parse()?),
+            Long("log") => options.log = true,
+            other => return Err(other.unexpected()),
+        }
+    }
+    match options.nodes {
+        Some(0) => Err("a bramble needs a node".into()),
+        _ => Ok(options),
+    }
+}
+
+fn main() -> ExitCode {
+    let options = options().unwrap_or_else(|error| {
+        eprintln!("{error}\nusage: soak [--histories 100] [--seed 17] [--nodes 96] [--log]");
+        process::exit(2)
+    });
+    if let Some(seed) = system::seed() {
+        // Also the panic of a node's task, which its runtime would swallow.
+        std::panic::set_hook(Box::new(move |panic| {
+            println!("seed {seed} FAILED: {panic}");
+            process::exit(1);
+        }));
+        let mut history = History::new(seed, options.nodes, options.log);
+        println!("seed {seed}: {}", history.run());
+        process::exit(0);
+    }
+    let (simulator, began) = (Simulator::new(), Instant::now());
+    for seed in options.seed..options.seed + options.histories {
+        if !simulator.run_this_program(seed).success() {
+            let nodes = options.nodes.map(|nodes| format!(" NODES={nodes}"));
+            println!(
+                "To see all of it: make soak SEED={seed} HISTORIES=1 LOG=1{}",
+                nodes.unwrap_or_default()
+            );
+            return ExitCode::FAILURE;
+        }
+    }
+    let seconds = began.elapsed().as_secs_f64();
+    let rate = options.histories as f64 * 3600.0 / seconds;
+    println!(
+        "{} histories in {seconds:.0} s, {rate:.0} an hour: all promises were kept",
+        options.histories
+    );
+    ExitCode::SUCCESS
+}

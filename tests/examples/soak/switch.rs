@@ -1,0 +1,106 @@
+//! The network between the nodes: each of their connections leads through here.
+//!
+//! As with TCP, bytes arrive in order or not at all; those of different connections overtake each other. What is sent into a
+//! partition arrives when that ends, however old it is by then.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr},
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use api::settings::NODE_PORT;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        TcpListener, TcpSocket, TcpStream,
+        tcp::{ReadHalf, WriteHalf},
+    },
+    time::sleep,
+};
+
+/// Where `preload/simulated.c` leads connections.
+const PORT: u16 = 7444;
+
+/// The longest time after which lost bytes are sent again.
+const RESEND: Duration = Duration::from_millis(800);
+
+/// What is wrong with the network.
+#[derive(Default)]
+pub(crate) struct Links {
+    /// Nothing gets from the first to the second.
+    pub(crate) cut: Vec<(IpAddr, IpAddr)>,
+    /// The longest delay of what a node sends and receives.
+    pub(crate) slow: BTreeMap<IpAddr, Duration>,
+    /// Nodes without power: they do not even close their connections.
+    pub(crate) off: BTreeSet<IpAddr>,
+}
+
+/// Clones are the same switch.
+#[derive(Clone, Default)]
+pub(crate) struct Switch(Arc<Mutex<Links>>);
+
+impl Switch {
+    pub(crate) fn links(&self) -> MutexGuard<'_, Links> {
+        self.0.lock().unwrap()
+    }
+
+    pub(crate) async fn run(self) {
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await.unwrap();
+        loop {
+            let (caller, from) = listener.accept().await.unwrap();
+            tokio::spawn(self.clone().connect(caller, from.ip()));
+        }
+    }
+
+    async fn connect(self, mut caller: TcpStream, from: IpAddr) {
+        let to = caller.local_addr().unwrap().ip();
+        self.cross(from, to).await;
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((from, 0).into()).unwrap();
+        let Ok(mut called) = socket.connect((to, NODE_PORT).into()).await else {
+            return;
+        };
+        let (caller, called) = (caller.split(), called.split());
+        tokio::join!(
+            self.carry(caller.0, called.1, from, to),
+            self.carry(called.0, caller.1, to, from)
+        );
+    }
+
+    async fn carry(&self, mut sender: ReadHalf<'_>, mut receiver: WriteHalf<'_>, from: IpAddr, to: IpAddr) {
+        let mut bytes = Vec::with_capacity(64 << 10);
+        loop {
+            bytes.clear();
+            _ = sender.read_buf(&mut bytes).await;
+            self.cross(from, to).await;
+            if bytes.is_empty() || receiver.write_all(&bytes).await.is_err() {
+                _ = receiver.shutdown().await;
+                return;
+            }
+        }
+    }
+
+    /// Waits as long as bytes take from one node to another.
+    async fn cross(&self, from: IpAddr, to: IpAddr) {
+        if from == to {
+            return;
+        }
+        if let Some(longest) = self.delay(from).max(self.delay(to)) {
+            sleep(longest.mul_f64(fastrand::f64())).await;
+        }
+        while self.is_cut(from, to) {
+            sleep(RESEND.mul_f64(fastrand::f64())).await;
+        }
+    }
+
+    fn delay(&self, node: IpAddr) -> Option<Duration> {
+        self.links().slow.get(&node).copied()
+    }
+
+    fn is_cut(&self, from: IpAddr, to: IpAddr) -> bool {
+        let links = self.links();
+        links.cut.contains(&(from, to)) || links.off.contains(&from) || links.off.contains(&to)
+    }
+}

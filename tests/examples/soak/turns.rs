@@ -1,0 +1,72 @@
+//! A runtime whose tasks and whose blocking work take turns, so that their order does not depend on the kernel.
+
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::Notify,
+    task::JoinHandle,
+    time::advance,
+};
+
+pub(crate) struct Turns {
+    /// Keeps the only thread for blocking work waiting. It is dropped first: the runtime waits for that thread.
+    hold: mpsc::Sender<()>,
+    runtime: Runtime,
+    idle: Arc<Notify>,
+}
+
+impl Turns {
+    pub(crate) fn new() -> Self {
+        let idle = Arc::new(Notify::new());
+        let tell = Arc::clone(&idle);
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .start_paused(true)
+            .max_blocking_threads(1)
+            .on_thread_park(move || tell.notify_waiters())
+            .build()
+            .unwrap();
+        let mut turns = Self {
+            hold: mpsc::channel().0,
+            runtime,
+            idle,
+        };
+        turns.run_blocking_work();
+        turns
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.runtime.spawn(task)
+    }
+
+    /// What a task that has finished came to.
+    pub(crate) fn outcome<T>(&self, task: JoinHandle<T>) -> T {
+        self.runtime.block_on(task).unwrap()
+    }
+
+    /// Moves the clock, and lets the tasks do all that they can.
+    pub(crate) fn run_tasks(&self, after: Duration) {
+        self.runtime.block_on(async {
+            advance(after).await;
+            self.idle.notified().await;
+        });
+    }
+
+    /// Does the blocking work that has gathered: above all, writes to the card.
+    pub(crate) fn run_blocking_work(&mut self) {
+        let ((hold, held), (tell, done)) = (mpsc::channel(), mpsc::channel());
+        self.runtime.spawn_blocking(move || {
+            tell.send(()).unwrap();
+            _ = held.recv();
+        });
+        self.hold = hold;
+        done.recv().unwrap();
+    }
+}

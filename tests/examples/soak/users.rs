@@ -1,0 +1,271 @@
+//! Users who work through any node while things go wrong, and what they were promised.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+use tests::{
+    http_client::{Answer, Client},
+    in_process::{Received, answer_as_replica},
+    linearizable::Requests,
+};
+use tokio::{
+    net::TcpListener,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+/// Where all replicas answer.
+pub(crate) const REPLICAS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
+
+/// The first one uses the key-value store; the others are deployed again and again, with up to as many replicas as there are nodes.
+const FUNCTIONS: [&str; 4] = ["store", "red", "green", "blue"];
+
+/// What each replica requests: five fit on a node, so that there is room for all only while most nodes are up.
+pub(crate) const REQUEST_MIB: u32 = 160;
+
+/// Clones are the same users.
+#[derive(Clone)]
+pub(crate) struct Users {
+    nodes: Arc<[Client]>,
+    promises: Arc<Mutex<Promises>>,
+    received: Received,
+    pub(crate) store: Requests,
+    pub(crate) stop: CancellationToken,
+}
+
+#[derive(Default)]
+struct Promises {
+    secrets: BTreeSet<String>,
+    /// The paths of queued calls, by their ids.
+    calls: BTreeMap<String, String>,
+    /// For each function, the number of the last deployment that was acknowledged.
+    deployed: BTreeMap<&'static str, u64>,
+    /// Deployments that were not acknowledged: they may count at any later time.
+    in_doubt: BTreeSet<u64>,
+    last_number: u64,
+}
+
+/// The answer, if it came in time and says yes.
+pub(crate) async fn ask(node: &Client, method: &str, path: &str, body: Value) -> Option<Answer> {
+    let body = if body.is_null() {
+        String::new()
+    } else {
+        body.to_string()
+    };
+    let answer = timeout(Duration::from_secs(5), node.exchange(method, path, body.into()));
+    answer.await.ok()?.filter(|answer| answer.status.is_success())
+}
+
+pub(crate) async fn list(node: &Client, path: &str) -> Result<Vec<Value>, String> {
+    let answer = ask(node, "GET", path, Value::Null).await;
+    let list = answer.and_then(|answer| answer.json().as_array().cloned());
+    list.ok_or_else(|| format!("{path} is not answered"))
+}
+
+impl Users {
+    pub(crate) fn new(nodes: Arc<[Client]>) -> Self {
+        Self {
+            nodes,
+            promises: Arc::default(),
+            received: Received::default(),
+            store: Requests::default(),
+            stop: CancellationToken::new(),
+        }
+    }
+
+    pub(crate) async fn answer_as_replicas(self) {
+        let listener = TcpListener::bind(REPLICAS).await.unwrap();
+        answer_as_replica(listener, Arc::new(200.into()), self.received).await;
+    }
+
+    pub(crate) async fn deploy_all(self) {
+        for function in FUNCTIONS {
+            assert!(
+                self.deploy("POST", function, self.nodes.len()).await,
+                "a bramble without faults refuses {function:?}"
+            );
+        }
+    }
+
+    /// Works until `stop`. With `ballast` the log grows so fast that snapshots are written and sent.
+    pub(crate) async fn work(self, ballast: bool) {
+        let mut users = JoinSet::new();
+        for node in self.nodes.iter().take(6) {
+            let (store, pause) = (node.clone().below("/kv/~store"), Duration::from_secs(1));
+            users.spawn(
+                self.store
+                    .clone()
+                    .make(store, fastrand::u64(..), pause, self.stop.clone()),
+            );
+        }
+        for function in &FUNCTIONS[1..] {
+            users.spawn(self.clone().look_after(function, ballast));
+        }
+        users.join_all().await;
+    }
+
+    async fn look_after(self, function: &'static str, ballast: bool) {
+        while !self.stop.is_cancelled() {
+            match fastrand::u8(..8) {
+                0 => {
+                    _ = self
+                        .deploy("PUT", function, fastrand::usize(1..=self.nodes.len()))
+                        .await
+                }
+                1 | 2 => self.queue_call(function).await,
+                3 if ballast => self.write_ballast().await,
+                3 | 4 => {
+                    _ = ask(
+                        self.any_node(),
+                        "GET",
+                        &format!("/function/{function}"),
+                        Value::Null,
+                    )
+                    .await
+                }
+                _ => self.keep_secret().await,
+            }
+            sleep(Duration::from_millis(fastrand::u64(..2500))).await;
+        }
+    }
+
+    async fn deploy(&self, method: &str, name: &'static str, replicas: usize) -> bool {
+        let (number, replicas) = (self.next_number(), replicas.to_string());
+        let deployment = json!({
+            "service": name,
+            "image": "bramble/env:latest",
+            "requests": {"memory": format!("{REQUEST_MIB}Mi")},
+            "labels": {"com.openfaas.scale.min": replicas, "com.openfaas.scale.max": replicas, "number": number.to_string()},
+        });
+        let answer = ask(self.any_node(), method, "/system/functions", deployment).await;
+        match answer {
+            Some(_) => _ = self.promises().deployed.insert(name, number),
+            None => _ = self.promises().in_doubt.insert(number),
+        }
+        answer.is_some()
+    }
+
+    async fn keep_secret(&self) {
+        let name = format!("secret-{}", self.next_number());
+        let secret = json!({"name": name, "value": "x"});
+        if ask(self.any_node(), "POST", "/system/secrets", secret)
+            .await
+            .is_some()
+        {
+            self.promises().secrets.insert(name);
+        }
+    }
+
+    async fn write_ballast(&self) {
+        let secret = json!({"name": "ballast", "value": "x".repeat(300_000)});
+        ask(self.any_node(), "POST", "/system/secrets", secret).await;
+        ask(
+            self.any_node(),
+            "DELETE",
+            "/system/secrets",
+            json!({"name": "ballast"}),
+        )
+        .await;
+    }
+
+    async fn queue_call(&self, function: &str) {
+        let path = format!("/call-{}", self.next_number());
+        let address = format!("/async-function/{function}{path}");
+        if let Some(answer) = ask(self.any_node(), "POST", &address, Value::Null).await {
+            self.promises()
+                .calls
+                .insert(answer.header("x-call-id").to_owned(), path);
+        }
+    }
+
+    /// Looks for all that was acknowledged, and has each function answer through each node. Returns how many replicas each is to have.
+    pub(crate) async fn look(self) -> Result<BTreeMap<String, usize>, String> {
+        let node = self.any_node();
+        let secrets = list(node, "/system/secrets").await?;
+        let functions = list(node, "/system/functions").await?;
+        let calls = list(node, "/api/v1/calls").await?;
+        self.find_secrets(&secrets)?;
+        self.find_calls(&calls)?;
+        let wanted = self.find_functions(&functions)?;
+        for (number, node) in self.nodes.iter().enumerate() {
+            let paths = FUNCTIONS.map(|name| format!("/function/{name}"));
+            let answers = paths.iter().map(|path| ask(node, "GET", path, Value::Null));
+            if futures_util::future::join_all(answers)
+                .await
+                .iter()
+                .any(Option::is_none)
+            {
+                return Err(format!("not all functions answer through node {number}"));
+            }
+        }
+        for node in &*self.nodes {
+            if self.store.read_all(&node.clone().below("/kv/~store")).await {
+                return Ok(wanted);
+            }
+        }
+        Err("the key-value store does not answer".to_owned())
+    }
+
+    fn find_secrets(&self, listed: &[Value]) -> Result<(), String> {
+        let is_lost = |name: &&String| listed.iter().all(|secret| secret["name"] != **name);
+        match self.promises().secrets.iter().find(is_lost) {
+            Some(name) => Err(format!("{name} was acknowledged, and is lost")),
+            None => Ok(()),
+        }
+    }
+
+    /// Each has reached a replica.
+    fn find_calls(&self, listed: &[Value]) -> Result<(), String> {
+        let received = self.received.lock().unwrap();
+        for (id, path) in &self.promises().calls {
+            if received.iter().all(|call| call.path != *path) {
+                return Err(match listed.iter().find(|call| call["id"] == *id) {
+                    Some(call) => format!("{path} was acknowledged, and has not run: {call}"),
+                    None => format!("{path} was acknowledged, and is lost"),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn find_functions(&self, listed: &[Value]) -> Result<BTreeMap<String, usize>, String> {
+        let promises = self.promises();
+        let find = |(name, last): (&&str, &u64)| {
+            let lost = || format!("deployment {last} of {name} was acknowledged, and is lost");
+            let function = listed
+                .iter()
+                .find(|function| function["name"] == *name)
+                .ok_or_else(lost)?;
+            let label = |name: &str| function["labels"][name].as_str().unwrap();
+            let number = label("number").parse().unwrap();
+            match number == *last || promises.in_doubt.contains(&number) {
+                true => Ok((
+                    (*name).to_owned(),
+                    label("com.openfaas.scale.min").parse().unwrap(),
+                )),
+                false => Err(lost()),
+            }
+        };
+        promises.deployed.iter().map(find).collect()
+    }
+
+    pub(crate) fn any_node(&self) -> &Client {
+        &self.nodes[fastrand::usize(..self.nodes.len())]
+    }
+
+    fn next_number(&self) -> u64 {
+        let mut promises = self.promises();
+        promises.last_number += 1;
+        promises.last_number
+    }
+
+    fn promises(&self) -> MutexGuard<'_, Promises> {
+        self.promises.lock().unwrap()
+    }
+}

@@ -1,0 +1,107 @@
+// Hands the clocks, the random numbers, the connections and the syncs of a program over to the simulation within it
+// (examples/soak/system.rs), so that nodes run there as they are, with all their libraries.
+
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NODE_PORT 7443
+#define SWITCH_PORT 7444
+#define SECOND 1000000000
+
+// Whose turn it is, as the simulation writes it into /run/turn.
+static volatile struct {
+    uint64_t monotonic_ns, wall_ns;
+    // Of the node; zero for the simulation itself.
+    uint64_t address;
+} *turn;
+
+static uint64_t seed;
+static long (*kernel)(long, ...);
+
+__attribute__((constructor)) static void begin(void) {
+    kernel = dlsym(RTLD_NEXT, "syscall");
+    seed = strtoull(getenv("SIMULATED_SEED"), NULL, 10);
+    unsetenv("LD_PRELOAD");
+    int file = open("/run/turn", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (file < 0 || ftruncate(file, sizeof *turn) != 0) abort();
+    turn = mmap(NULL, sizeof *turn, PROT_READ, MAP_SHARED, file, 0);
+}
+
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    // Years ahead of the kernel's clock, which therefore wakes no thread that waits for a time.
+    uint64_t now = clock == CLOCK_REALTIME ? turn->wall_ns : turn->monotonic_ns + (uint64_t)SECOND * SECOND;
+    time->tv_sec = now / SECOND;
+    time->tv_nsec = now % SECOND;
+    return 0;
+}
+
+// SplitMix64.
+ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
+    for (size_t at = 0; at < length; at++) {
+        uint64_t mixed = seed += 0x9e3779b97f4a7c15;
+        mixed = (mixed ^ mixed >> 30) * 0xbf58476d1ce4e5b9;
+        mixed = (mixed ^ mixed >> 27) * 0x94d049bb133111eb;
+        ((uint8_t *)buffer)[at] = mixed ^ mixed >> 31;
+    }
+    return length;
+}
+
+// ring asks for random numbers by the number of the call.
+long syscall(long number, ...) {
+    long word[6];
+    va_list words;
+    va_start(words, number);
+    for (int at = 0; at < 6; at++) word[at] = va_arg(words, long);
+    va_end(words);
+    if (number == SYS_getrandom) return getrandom((void *)word[0], word[1], word[2]);
+    return kernel(number, word[0], word[1], word[2], word[3], word[4], word[5]);
+}
+
+// Else the kernel holds small pieces back, by its own clock.
+static void send_at_once(int socket) {
+    setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+}
+
+int listen(int socket, int backlog) {
+    send_at_once(socket);
+    return kernel(SYS_listen, socket, SOMAXCONN);
+}
+
+// A node that calls another one reaches the switch, which knows both by the connection's addresses.
+int connect(int socket, const struct sockaddr *address, socklen_t length) {
+    if (address->sa_family != AF_INET) return kernel(SYS_connect, socket, address, length);
+    struct sockaddr_in to = *(const struct sockaddr_in *)address;
+    if (turn->address != 0 && to.sin_port == htons(NODE_PORT)) {
+        struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(turn->address)};
+        if (bind(socket, (struct sockaddr *)&from, sizeof from) != 0) return -1;
+        to.sin_port = htons(SWITCH_PORT);
+    }
+    send_at_once(socket);
+    return kernel(SYS_connect, socket, &to, sizeof to);
+}
+
+// Tells the simulation the file, and hears whether its card took it.
+int fsync(int file) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = "/run/syncs"};
+    int cards = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    char taken;
+    if (connect(cards, (struct sockaddr *)&address, sizeof address) != 0) abort();
+    if (write(cards, &file, sizeof file) != sizeof file || read(cards, &taken, 1) != 1) abort();
+    close(cards);
+    errno = EIO;
+    return taken ? 0 : -1;
+}
+
+int fdatasync(int file) { return fsync(file); }

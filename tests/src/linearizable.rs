@@ -1,0 +1,227 @@
+//! Clients of the key-value store, and the check whether what they saw is linearizable: whether each request can have taken effect
+//! at one moment between its beginning and its answer. Porcupine searches for such an order.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use fastrand::Rng;
+use porcupine_rs::{Model, Operation, check_operations};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::http_client::{Answer, Client};
+
+const KEYS: usize = 4;
+
+/// How long a client waits for an answer.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// Values that are put are multiples of this, each another one: a later value tells which one it comes from.
+const APART: i64 = 1000;
+
+/// A request, with its answer.
+#[derive(Clone, Copy, Debug)]
+enum Request {
+    Get(i64),
+    Put(i64),
+    /// Adds one; without an answer, the sum is unknown.
+    Add(Option<i64>),
+}
+
+/// One key. No value counts as zero.
+#[derive(Clone, Debug)]
+struct Register;
+
+impl Model for Register {
+    type State = i64;
+    type Op = Request;
+    type Metadata = ();
+
+    fn init() -> i64 {
+        0
+    }
+
+    fn step(value: &i64, request: &Request) -> (bool, i64) {
+        match *request {
+            Request::Get(seen) => (seen == *value, *value),
+            Request::Put(new) => (true, new),
+            Request::Add(sum) => (sum.is_none_or(|sum| sum == value + 1), value + 1),
+        }
+    }
+}
+
+/// The end of a write without an answer: it may take effect at any later time, or never.
+const NEVER: i64 = i64::MAX;
+
+/// What clients asked and saw. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Requests(Arc<Mutex<Recorded>>);
+
+#[derive(Debug, Default)]
+struct Recorded {
+    /// Counts beginnings and answers: only their order matters.
+    clock: i64,
+    keys: [Vec<Operation<Register>>; KEYS],
+}
+
+impl Requests {
+    /// Reads and writes the keys below the client's address until `stop`, with up to `pause` in between.
+    pub async fn make(self, client: Client, seed: u64, pause: Duration, stop: CancellationToken) {
+        let mut random = Rng::with_seed(seed);
+        // Each write without an answer multiplies the orders to try: who gets none only reads for now.
+        let mut is_served = false;
+        while !stop.is_cancelled() {
+            let key = random.usize(..KEYS);
+            is_served = match random.u8(..4) {
+                0 if is_served => self.write(&client, key, Request::Put(self.now() * APART)).await,
+                1 if is_served => self.write(&client, key, Request::Add(None)).await,
+                _ => self.read(&client, key).await,
+            };
+            sleep(pause.mul_f64(random.f64())).await;
+        }
+    }
+
+    /// Reads every key once; says whether all were answered.
+    pub async fn read_all(&self, client: &Client) -> bool {
+        for key in 0..KEYS {
+            if !self.read(client, key).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn read(&self, client: &Client, key: usize) -> bool {
+        let began = self.now();
+        let seen = match ask(client, "GET", &format!("/{key}"), String::new()).await {
+            Some(answer) if answer.status == 200 => number(&answer),
+            Some(answer) if answer.status == 404 && answer.text().contains("keeps nothing") => 0,
+            _ => return false,
+        };
+        self.record(key, began, self.now(), Request::Get(seen));
+        true
+    }
+
+    async fn write(&self, client: &Client, key: usize, request: Request) -> bool {
+        let began = self.now();
+        let answer = match request {
+            Request::Put(value) => ask(client, "PUT", &format!("/{key}"), value.to_string()).await,
+            _ => ask(client, "POST", &format!("/{key}?add=1"), String::new()).await,
+        };
+        let (ended, request) = match answer {
+            Some(answer) if answer.status == 200 => (self.now(), Request::Add(Some(number(&answer)))),
+            Some(answer) if answer.status == 204 => (self.now(), request),
+            // The store is taken at its word.
+            Some(answer) if matches!(answer.status.as_u16(), 403 | 507) => return false,
+            Some(answer) if answer.text().contains("nothing was read or written") => return false,
+            _ => (NEVER, request),
+        };
+        self.record(key, began, ended, request);
+        ended != NEVER
+    }
+
+    /// How many requests were answered.
+    pub fn answered(&self) -> usize {
+        let recorded = self.lock();
+        let all = recorded.keys.iter().flatten();
+        all.filter(|request| request.return_time != NEVER).count()
+    }
+
+    /// # Errors
+    /// The requests for a key that no order explains.
+    pub fn check(&self) -> Result<(), String> {
+        for (key, requests) in self.lock().keys.iter().enumerate() {
+            let requests = without_unseen(requests);
+            if !check_operations(&requests) {
+                let lines: String = requests.iter().map(line).collect();
+                return Err(format!("the requests for key {key} are not linearizable:{lines}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&self, key: usize, call_time: i64, return_time: i64, op: Request) {
+        self.lock().keys[key].push(Operation {
+            client_id: None,
+            call_time,
+            return_time,
+            op,
+            metadata: None,
+        });
+    }
+
+    fn now(&self) -> i64 {
+        let mut recorded = self.lock();
+        recorded.clock += 1;
+        recorded.clock
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Recorded> {
+        self.0.lock().expect("no panic while held")
+    }
+}
+
+async fn ask(client: &Client, method: &str, path: &str, body: String) -> Option<Answer> {
+    timeout(PATIENCE, client.exchange(method, path, Bytes::from(body)))
+        .await
+        .ok()?
+}
+
+fn number(answer: &Answer) -> i64 {
+    answer.text().parse().expect("only numbers are written")
+}
+
+/// Leaves out values that were put without an answer and that nobody saw: they fit at the end of any order.
+fn without_unseen(requests: &[Operation<Register>]) -> Vec<Operation<Register>> {
+    let seen = requests.iter().filter_map(|request| match request.op {
+        Request::Get(value) | Request::Add(Some(value)) => Some(value / APART),
+        _ => None,
+    });
+    let seen: BTreeSet<i64> = seen.collect();
+    let counts = |request: &&Operation<Register>| match request.op {
+        Request::Put(value) if request.return_time == NEVER => seen.contains(&(value / APART)),
+        _ => true,
+    };
+    requests.iter().filter(counts).cloned().collect()
+}
+
+fn line(request: &Operation<Register>) -> String {
+    match request.return_time {
+        NEVER => format!("\n  from {} on: {:?}", request.call_time, request.op),
+        end => format!("\n  from {} to {end}: {:?}", request.call_time, request.op),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Request::*, *};
+
+    fn is_linearizable(history: &[(i64, i64, Request)]) -> bool {
+        let requests = Requests::default();
+        for (began, ended, request) in history {
+            requests.record(0, *began, *ended, *request);
+        }
+        requests.check().is_ok()
+    }
+
+    #[test]
+    fn an_old_value_may_be_read_only_until_the_new_one_is_acknowledged() {
+        assert!(is_linearizable(&[(1, 4, Put(1000)), (2, 3, Get(0))]));
+        assert!(!is_linearizable(&[(1, 2, Put(1000)), (3, 4, Get(0))]));
+    }
+
+    #[test]
+    fn a_write_without_an_answer_counts_late_or_never_but_not_twice() {
+        assert!(is_linearizable(&[(1, NEVER, Put(1000)), (2, 3, Get(0))]));
+        assert!(is_linearizable(&[
+            (1, NEVER, Put(1000)),
+            (2, 3, Get(0)),
+            (4, 5, Add(Some(1001)))
+        ]));
+        assert!(!is_linearizable(&[(1, NEVER, Add(None)), (2, 3, Get(2))]));
+    }
+}

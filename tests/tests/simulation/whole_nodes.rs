@@ -1,0 +1,38 @@
+//! Whole nodes in simulation (`examples/soak`): a few histories. `make soak` runs many.
+
+use std::process::Command;
+
+use tests::demo::program;
+
+/// What it prints of these histories, which have to go well.
+fn soak(arguments: &[&str]) -> Vec<String> {
+    let soak = program().with_file_name("examples/soak");
+    let output = Command::new(soak)
+        .args(arguments)
+        .output()
+        .expect("`make test` builds it");
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success(),
+        "{said}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    said.lines()
+        .filter(|line| !line.contains(" histories in "))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn whole_nodes_keep_their_promises_whatever_goes_wrong() {
+    assert_eq!(soak(&["--seed", "1", "--histories", "3"]).len(), 3);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_log_line_by_line() {
+    let [first, second] = [(); 2].map(|()| soak(&["--nodes", "3", "--log"]));
+    assert!(first.len() > 100, "{first:?}");
+    for (first, second) in first.iter().zip(&second) {
+        assert_eq!(first, second);
+    }
+}
