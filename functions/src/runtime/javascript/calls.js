@@ -211,10 +211,13 @@
       const [method, target, ...lines] = head.split("\n");
       const [path, query = ""] = target.split(/\?(.*)/s);
       const sent = new Headers(lines.map((line) => line.split(/: (.*)/s)));
+      const asked = new URLSearchParams(query);
+      // As in OpenFaaS's template, a name that is repeated has a list.
+      const valueOf = (name, all = asked.getAll(name)) => (all.length > 1 ? all : all[0]);
       const event = {
         method,
         path: host.unescape(path),
-        query: Object.fromEntries(new URLSearchParams(query)),
+        query: Object.fromEntries([...asked].map(([name]) => [name, valueOf(name)])),
         headers: Object.fromEntries([...sent].map(([name]) => [name, sent.get(name)])),
         body: parsed(content, sent.get("content-type") ?? ""),
       };

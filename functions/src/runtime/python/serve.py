@@ -53,6 +53,34 @@ class Headers(dict):
         return dict.get(self, name.title(), default)
 
 
+class Query(dict):
+    """The first value of each name, with what Flask offers in OpenFaaS's template."""
+
+    def __init__(self, text):
+        pairs = (pair.replace("+", " ").partition("=") for pair in text.split("&"))
+        self.pairs = [(decoded(name), decoded(value)) for name, _, value in pairs if name]
+        for name, value in self.pairs:
+            self.setdefault(name, value)
+
+    def get(self, name, default=None, type=None):
+        try:
+            return type(self[name]) if type else self[name]
+        except (KeyError, ValueError, TypeError):
+            return default
+
+    def getlist(self, name, type=str):
+        found = []
+        for other, value in self.pairs:
+            try:
+                found += [type(value)] if other == name else []
+            except (ValueError, TypeError):
+                pass
+        return found
+
+    def to_dict(self, flat=True):
+        return dict(self) if flat else {name: self.getlist(name) for name in self}
+
+
 class Event:
     """What was sent."""
 
@@ -61,11 +89,7 @@ class Event:
         path, _, query = target.partition("?")
         self.body = body
         self.path = decoded(path)
-        self.query = {}
-        for pair in query.split("&"):
-            name, _, value = pair.replace("+", " ").partition("=")
-            if name:
-                self.query.setdefault(decoded(name), decoded(value))
+        self.query = Query(query)
         self.headers = Headers()
         for line in lines:
             name, _, value = line.partition(": ")
@@ -152,11 +176,28 @@ def work(kind, head, body):
 
 def load():
     with loading:
-        import handler
+        handler = sys.modules.get("handler") or imported()
     handle = getattr(handler, "handle", None)
     if not callable(handle):
         raise Wrong("there is no function `handle`. Begin it with `def handle(event, context):`")
     return handle
+
+
+def imported():
+    """The handler, which is in a package as in OpenFaaS's templates: `from . import dice` works beside `import dice`."""
+    # The function's own module of that name goes first.
+    name = "_function" if {"function", "function.py"}.intersection(posix.listdir(folder)) else "function"
+    sys.modules.setdefault(name, type(sys)(name)).__path__ = [folder[:-1]]
+    handler = type(sys)("handler")
+    handler.__package__, handler.__file__ = name, folder + "handler.py"
+    sys.modules["handler"] = sys.modules[name + ".handler"] = handler
+    try:
+        with open(handler.__file__, "rb") as code:
+            exec(compile(code.read(), handler.__file__, "exec"), handler.__dict__)
+    except BaseException:
+        del sys.modules["handler"]
+        raise
+    return handler
 
 
 def values(handle):

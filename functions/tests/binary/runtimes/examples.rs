@@ -1,6 +1,7 @@
 //! The examples of the portal's editor, here and in OpenFaaS's template.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
@@ -49,7 +50,7 @@ import sys
 from types import SimpleNamespace
 
 sys.path.insert(0, sys.argv[1])
-import handler
+from function import handler
 
 event = SimpleNamespace(body=b"", headers={}, method="GET", query={}, path="/")
 answer = handler.handle(event, SimpleNamespace(hostname="localhost"))
@@ -98,9 +99,10 @@ fn a_handler_answers_the_same_behind_the_templates_of_openfaas() {
         let text = example(&format!("python/{name}.py"));
         let function = Written::python(&text);
         let here = function.running.get("");
+        symlink("1", function.folder.path().join("function")).unwrap();
         let there = Command::new("python3")
             .args(["-B", "-X", "utf8", "-c", TEMPLATE])
-            .arg(function.folder.path().join("1"))
+            .arg(function.folder.path())
             .output()
             .unwrap();
         let there = String::from_utf8(there.stdout).unwrap();

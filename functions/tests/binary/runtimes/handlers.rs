@@ -30,6 +30,40 @@ def handle(event, context):
 }
 
 #[test]
+fn python_finds_its_other_files_as_in_the_template_of_openfaas_and_by_their_bare_names() {
+    for (file, import) in [
+        ("dice.py", "from . import dice"),
+        ("dice.py", "from function import dice"),
+        ("dice.py", "import dice"),
+        ("function.py", "import function as dice"),
+    ] {
+        let handler = format!("{import}\ndef handle(event, context):\n    return dice.SIDES\n");
+        let function = Written::start(
+            "python",
+            "60s",
+            &[("handler.py", &handler), (file, "SIDES = 6\n")],
+        );
+        assert_eq!(function.running.get("").text(), "6", "{import}");
+    }
+}
+
+#[test]
+fn a_query_is_read_as_in_the_templates_of_openfaas() {
+    let ask = |function: Written| function.running.ask("GET", "/?a=1&a=2&b=x", &[], b"").text();
+    let python = r#"
+def handle(event, context):
+    query = event.query
+    return [query.get("a", type=int), query.get("b", default=0, type=int), query.getlist("a"), query.to_dict()]
+"#;
+    assert_eq!(
+        ask(Written::python(python)),
+        r#"[1, 0, ["1", "2"], {"a": "1", "b": "x"}]"#
+    );
+    let javascript = Written::javascript("module.exports = (event) => event.query");
+    assert_eq!(ask(javascript), r#"{"a":["1","2"],"b":"x"}"#);
+}
+
+#[test]
 fn python_takes_the_older_form_of_a_handler_too() {
     let function = Written::python("def handle(req):\n    return req.upper()\n");
     let answer = function.running.post("", "grüße".as_bytes());
