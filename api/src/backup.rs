@@ -47,7 +47,7 @@ impl Header {
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
     }
 
-    /// Whether it is worth saving beside `last`, the latest backup in the same place: once a day, and only if something has changed.
+    /// Whether it is worth saving on a stick that stays plugged in, and has `last`: once a day, and only if something has changed.
     pub fn is_news_after(&self, last: Option<&Self>) -> bool {
         last.is_none_or(|last| last.name != self.name && last.content != self.content)
     }

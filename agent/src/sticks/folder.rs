@@ -46,8 +46,8 @@ fn header_of(path: &Path) -> io::Result<Option<Header>> {
     Ok(Header::find(&head))
 }
 
-/// Saves the backup with this header, which is made of `pieces`, and removes the oldest ones. If it is no news, nothing is changed, and
-/// the latest one is returned.
+/// Saves the backup with this header, which is made of `pieces`, in place of one of the same day, and removes the oldest ones. If the
+/// latest one has the same content, nothing is changed, and that one is returned.
 pub(super) fn save(
     folder: &Path,
     header: &Header,
@@ -66,11 +66,16 @@ pub(super) fn save(
     earlier.retain(|file| is_of_same_bramble(file, name));
     if let Some(last) = earlier.last() {
         let last = header_of(&folder.join(last))?;
-        if !header.is_news_after(last.as_ref()) {
+        if last.as_ref().is_some_and(|last| last.content == header.content) {
             return Ok(last);
         }
     }
     let file = format!("{name}{ENDING}");
+    if earlier.contains(&file)
+        && header_of(&folder.join(&file))?.is_some_and(|today| today.salt != header.salt)
+    {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
     replace(&folder.join(&file), 0o600, |file| {
         pieces.try_for_each(|piece| file.write_all(&piece?))
     })?;
@@ -116,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stick_gets_one_backup_a_day_if_something_has_changed_and_keeps_the_last_seven() {
+    fn a_stick_gets_what_has_changed_and_keeps_the_last_backups_of_seven_days() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         for other in [
@@ -129,8 +134,8 @@ mod tests {
         }
         for day in 10..20 {
             let name = format!("class-4b-2026-11-{day}");
-            assert!(saved(folder, &name, &name));
-            assert!(!saved(folder, &name, "other"), "twice on one day");
+            assert!(saved(folder, &name, "before the lesson"));
+            assert!(saved(folder, &name, &name), "plugged in again after it");
         }
         assert!(
             !saved(folder, "class-4b-2026-11-20", "class-4b-2026-11-19"),
@@ -154,6 +159,8 @@ mod tests {
         other.salt = "another".to_owned();
         let other_file = folder.join("class-4b-2026-10-01.bramble");
         fs::write(&other_file, head(&other)).unwrap();
+        let same_day = save(folder, &header(&other.name, "b"), [].into_iter());
+        assert_eq!(same_day.unwrap_err().kind(), io::ErrorKind::AlreadyExists);
         for day in 10..20 {
             let name = format!("class-4b-2026-11-{day}");
             assert!(saved(folder, &name, &name));
