@@ -18,9 +18,9 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::{Command, Output, Stdio},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use api::{
@@ -236,7 +236,7 @@ impl KeptVersions {
         if read(&self.file(version), &self.key, Some(new))?.version != version {
             return Err(UpdateError::Damaged);
         }
-        let said = says_version(&new.join("bramble"));
+        let said = says_version(&new.join("bramble"), Duration::from_secs(60));
         let said = said.map_err(|error| UpdateError::Unusable(error.to_string()))?;
         if !said.status.success() {
             let words = String::from_utf8_lossy(&said.stderr);
@@ -285,15 +285,29 @@ fn check_room(length: Option<u64>, free: u64) -> Result<(), UpdateError> {
 }
 
 /// Runs a program that was just written. Another thread's new process may hold the file open for a moment.
-fn says_version(program: &Path) -> io::Result<Output> {
-    loop {
-        match Command::new(program).arg("--version").output() {
-            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
-                thread::sleep(Duration::from_millis(10));
-            }
-            said => return said,
+fn says_version(program: &Path, limit: Duration) -> io::Result<Output> {
+    let (began, pause) = (Instant::now(), Duration::from_millis(10));
+    let mut command = Command::new(program);
+    command
+        .arg("--version")
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
+    let mut running = loop {
+        match command.spawn() {
+            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => thread::sleep(pause),
+            started => break started?,
         }
+    };
+    while running.try_wait()?.is_none() {
+        if began.elapsed() > limit {
+            running.kill()?;
+            running.wait()?;
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        thread::sleep(pause);
     }
+    running.wait_with_output()
 }
 
 fn save(folder: &Path, trial: &Trial) -> io::Result<()> {

@@ -28,6 +28,7 @@ use std::{
 
 use api::{
     NodeId,
+    sensors::CONTROLLER_STOPPED,
     updates::{UPDATE_PATH, UpdateOrder, UpdateReport, Version},
 };
 use gateway::Gateway;
@@ -156,7 +157,10 @@ impl Updates {
             return;
         }
         let version = self.0.program.version;
-        let problem = format!("heard no leader for {} minutes", PATIENCE.as_secs() / 60);
+        let problem = format!(
+            "did not come up within {} minutes: it heard no leader, or its engine or its controller did not run",
+            PATIENCE.as_secs() / 60
+        );
         // If that cannot be saved, its starts are counted all the same.
         _ = self.write(move |kept| Ok(kept.give_up(version, problem)?)).await;
         self.start_another();
@@ -214,6 +218,9 @@ impl Updates {
             sleep(STEADY).await;
             heard.mark_unchanged();
             _ = heard.changed().await;
+            if !works(shared) {
+                continue;
+            }
             let version = self.0.program.version;
             match self.write(move |kept| Ok(kept.prove(version)?)).await {
                 Ok(()) => {
@@ -318,6 +325,17 @@ impl Updates {
         }
         Err(last)
     }
+}
+
+/// Whether the engine has answered, and the controller runs if there is to be one.
+fn works(shared: &Shared) -> bool {
+    let has_engine = shared.report.borrow().replicas.is_some();
+    has_engine
+        && shared
+            .trouble
+            .borrow()
+            .as_ref()
+            .is_none_or(|trouble| trouble.code != CONTROLLER_STOPPED)
 }
 
 #[cfg(test)]

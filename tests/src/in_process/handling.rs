@@ -60,6 +60,11 @@ impl Nodes {
         self.nodes[node].broken = Some(Version::of(version));
     }
 
+    /// Has a node's engine give no answer from now on.
+    pub fn break_engine(&self, node: usize) {
+        self.nodes[node].engine.set_reachable(false);
+    }
+
     /// Cuts the network between these nodes and all others; with none, it is whole again.
     pub fn cut_off(&self, apart: &[usize]) {
         for (number, node) in self.nodes.iter().enumerate() {

@@ -1,6 +1,6 @@
 //! New versions of this program for all Pis.
 
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use fixtures::update::UpdateFile;
 use serde_json::Value;
@@ -132,4 +132,24 @@ fn an_update_on_a_usb_stick_is_offered_and_begins_once_somebody_says_so() {
     });
     let answer = nodes.answer_to(sent).expect("the bramble answers");
     assert_eq!(answer.status, 202, "{}", answer.text());
+}
+
+#[test]
+fn a_version_that_runs_but_cannot_use_its_engine_is_left_after_five_minutes() {
+    let mut nodes = Nodes::set(1, KEY);
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, 1);
+    assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
+    nodes.break_engine(0);
+    nodes.pass(Duration::from_secs(330));
+    let told = nodes.ask(0, "GET", UPDATES, &Value::Null).json();
+    assert_eq!(told["phase"], "stopped", "{told}");
+    assert!(
+        told["sentences"]
+            .to_string()
+            .contains("did not come up within 5 minutes"),
+        "{told}"
+    );
+    assert!(!versions(&mut nodes).contains("99.0.0"));
 }

@@ -172,3 +172,15 @@ fn the_newest_signed_update_on_a_stick_is_found() {
     let (found, path) = newest_in(state.path(), &kept.key).unwrap();
     assert_eq!((found, path), (version("0.10.0"), state.path().join("b.update")));
 }
+
+#[test]
+fn a_program_that_hangs_when_it_is_tried_is_ended() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("bramble");
+    replace(&program, 0o700, |file| {
+        file.write_all(b"#!/bin/sh\nexec sleep 600\n")
+    })
+    .unwrap();
+    let said = says_version(&program, Duration::from_millis(50));
+    assert_eq!(said.unwrap_err().kind(), io::ErrorKind::TimedOut);
+}
