@@ -21,7 +21,9 @@ const COPY: &str = "copy";
 /// Makes the files and their copy equal: the copy replaces damaged files, and is renewed otherwise. Written only where they differ. A
 /// card that takes nothing more is no reason to stop.
 pub(crate) fn keep(home: &NodeDirectory) {
-    let kept = keep_identity(&home.identity_dir()).and_then(|()| keep_membership(home));
+    let kept = restore_missing(home)
+        .and_then(|()| keep_identity(&home.identity_dir()))
+        .and_then(|()| keep_membership(home));
     if let Err(error) = kept {
         warn!(error = %format!("{error:#}"), "failed to copy the node's identity");
     }
@@ -35,6 +37,24 @@ pub(crate) fn whole<T, E>(directory: &Path, load: impl Fn(&Path) -> Result<T, E>
 /// The copy of the membership of the node whose identity is in `directory`.
 pub(crate) fn of_membership(directory: &Path) -> PathBuf {
     directory.join(COPY).join("member.toml")
+}
+
+/// Brings back files of a member that the repair of a file system dropped. A node that leaves has removed the copy of its membership.
+fn restore_missing(home: &NodeDirectory) -> Result<()> {
+    let directory = home.identity_dir();
+    let membership = of_membership(&directory);
+    if !membership.exists() {
+        return Ok(());
+    }
+    let files = FILES.map(|file| (directory.join(file), directory.join(COPY).join(file)));
+    for (file, copy) in files.into_iter().chain([(home.membership_file(), membership)]) {
+        if !file.exists()
+            && let Some(text) = text_in(&copy)
+        {
+            write(&file, &text)?;
+        }
+    }
+    Ok(())
 }
 
 fn keep_identity(directory: &Path) -> Result<()> {
@@ -119,6 +139,19 @@ mod tests {
             let home = NodeDirectory::open(home.path()).unwrap();
             let (kept, again) = home.membership().unwrap().unwrap();
             assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file}");
+        }
+    }
+
+    #[test]
+    fn a_node_stays_itself_when_a_file_of_its_identity_is_gone() {
+        let (_folder, home) = home();
+        let (identity, membership) = joins(&home);
+        let files = FILES.map(|file| home.identity_dir().join(file));
+        for file in files.into_iter().chain([home.membership_file()]) {
+            fs::remove_file(&file).unwrap();
+            let home = NodeDirectory::open(home.path()).unwrap();
+            let (kept, again) = home.membership().unwrap().unwrap();
+            assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file:?}");
         }
     }
 

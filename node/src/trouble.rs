@@ -62,8 +62,8 @@ pub(crate) fn lost(reason: &str, directory: &Path) -> Warning {
              Running functions continue, but nothing can be changed."
         ),
         format!(
-            "Run `bramble recover` at another Pi, which may have a copy. Restore a backup of {} if there is none; without a backup, \
-             flash the card again and redeploy the functions.",
+            "Run `bramble recover` at another Pi, which may have a copy. If there is none, flash the card again, and bring a backup \
+             back with `bramble restore`. What was damaged is in {}.",
             directory.display()
         ),
     )

@@ -49,7 +49,12 @@ fn mount(line: &str) -> Option<Mount> {
     let (mount, system) = line.split_once(" - ")?;
     let mut words = mount.split(' ').skip(2);
     let (device, _, point, options) = (words.next()?, words.next()?, words.next()?, words.next()?);
-    let is_read_only = |options: &str| options.split(',').any(|option| option == "ro");
+    // Newer kernels have words of their own for ext4 after an error.
+    let is_read_only = |options: &str| {
+        options
+            .split(',')
+            .any(|option| matches!(option, "ro" | "emergency_ro" | "shutdown"))
+    };
     let system_read_only = system.split(' ').nth(2).is_some_and(is_read_only);
     Some(Mount {
         point: PathBuf::from(unescaped(point)),
@@ -95,8 +100,13 @@ mod tests {
 
     #[test]
     fn a_service_that_may_not_write_says_nothing_of_the_file_system() {
-        // As `ProtectSystem=strict` has it: first a writable card, then a read-only one.
-        for (system, read_only) in [("rw,errors=remount-ro", false), ("ro", true)] {
+        // As `ProtectSystem=strict` has it: first a writable card, then read-only ones.
+        for (system, read_only) in [
+            ("rw,errors=remount-ro", false),
+            ("ro", true),
+            ("rw,emergency_ro", true),
+            ("rw,shutdown", true),
+        ] {
             let line = format!("2 1 179:2 / / ro,noatime shared:1 - ext4 /dev/mmcblk0p2 {system}\n");
             let mounts = read(tree(&[("proc/self/mountinfo", &line)]).path());
             let root = holding(&mounts, Path::new("/")).unwrap();

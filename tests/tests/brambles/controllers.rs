@@ -75,8 +75,8 @@ fn the_only_controller_with_a_damaged_log_says_so_and_what_to_do() {
         let answer = table.pis[0].client().try_send("GET", "/ui/", "")?;
         (answer.status == 503 && answer.text().contains("is damaged")).then(|| answer.text())
     });
-    assert!(told.contains("Restore a backup of"), "{told}");
-    assert!(table.pis[0].log().contains("Restore a backup of"));
+    assert!(told.contains("`bramble restore`"), "{told}");
+    assert!(table.pis[0].log().contains("`bramble restore`"));
 }
 
 #[test]
