@@ -1,16 +1,28 @@
 //! `/api/v1/`: draining nodes, and shutting down or rebooting their machines.
 
+use std::time::Duration;
+
 use api::{NodeId, v1};
 use axum::{
     Extension,
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, power::order};
+use cluster::{
+    Action,
+    power::{CannotOrder, order},
+};
 use http::StatusCode;
+use tokio::time::{Instant, sleep};
 
 use super::{ApiError, V1Error, nodes::node, read};
 use crate::{Controller, auth::SignedIn, raft::ProposeError};
+
+/// How long an order for all nodes waits for those that a new leader has not heard yet: by then they have reported, or are down.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Time between two looks meanwhile.
+const LOOK: Duration = Duration::from_millis(250);
 
 /// POST `/api/v1/nodes/{name}/drain`: moves the replicas of a node to others, and places no new ones there.
 pub(crate) async fn drain(
@@ -50,17 +62,23 @@ async fn tell(
     body: &[u8],
 ) -> Result<StatusCode, ApiError> {
     let v1::Power { action } = read(body)?;
-    // Only a leader has heard from the nodes.
-    if !controller.is_followed() {
-        return Err(ProposeError::NoLeader.into());
-    }
-    let told = order(
-        &controller.state(),
-        &controller.sync_server.memory(),
-        node,
-        action,
-    );
-    let told = told.map_err(|problem| ApiError::conflict(problem.to_string()))?;
+    let deadline = Instant::now() + PATIENCE;
+    let told = loop {
+        // Only a leader has heard from the nodes.
+        if !controller.is_followed() {
+            return Err(ProposeError::NoLeader.into());
+        }
+        let told = order(
+            &controller.state(),
+            &controller.sync_server.memory(),
+            node,
+            action,
+        );
+        match told {
+            Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => sleep(LOOK).await,
+            told => break told.map_err(|problem| ApiError::conflict(problem.to_string()))?,
+        }
+    };
     controller.change(user, told).await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -61,6 +61,7 @@ function board(node) {
   const phase = h("span", { class: "status" });
   const leader = h("span", { class: "leader" }, drawing(CROWN), "leader");
   const size = h("p", { class: "faint" });
+  const needed = h("p", { class: "keep-on" }, h("b", null, "Keep on."), " Without this Pi, nothing can be changed.");
   const memory = bar("RAM");
   const promised = bar("Reserved");
   const load = bar("Load");
@@ -77,7 +78,7 @@ function board(node) {
   const picture = new URL(small ? "../board-zero.svg" : "../board.svg", import.meta.url);
   const element = h("li", { class: "board" },
     h("img", { src: picture.pathname, alt: "", width: 72, height: 48 }),
-    h("div", { class: "who" }, h("div", { class: "name" }, name, leader, phase, lit.element), size),
+    h("div", { class: "who" }, h("div", { class: "name" }, name, leader, phase, lit.element), size, needed),
     h("div", { class: "gauges" }, memory.element, promised.element, load.element, heat),
     h("div", { class: "load" }, replicas, none),
     warnings,
@@ -95,6 +96,7 @@ function board(node) {
       say(same, `Make it ${now.replaces} again`);
       asked = now.replaces;
       leader.hidden = !now.leader;
+      needed.hidden = !now.keep_on;
       lit.update(now);
       told.update(now);
       managed.update(now);
