@@ -19,8 +19,9 @@ use http::Method;
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 use tempfile::TempPath;
+use tokio::runtime::{Builder, Runtime};
 
-use crate::{http_client::runtime, preload};
+use crate::preload;
 
 /// How long a page may take for anything.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -106,6 +107,8 @@ pub struct Sent {
 #[derive(Debug)]
 pub struct Browser {
     client: Client,
+    /// Its own, so that it is driven from the network of the thread that uses it.
+    runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
     _steady_network: TempPath,
@@ -172,7 +175,11 @@ impl Browser {
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
         });
         let wishes = wishes.as_object().expect("written so").clone();
-        let client = runtime()
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("a runtime can be made");
+        let client = runtime
             .block_on(
                 ClientBuilder::new(HttpConnector::new())
                     .capabilities(wishes)
@@ -181,6 +188,7 @@ impl Browser {
             .expect("chromium starts");
         let browser = Self {
             client,
+            runtime,
             driver,
             clicks: Cell::new(0),
             _steady_network: steady_network,
@@ -190,7 +198,7 @@ impl Browser {
     }
 
     fn extension(&self, path: &'static str, body: Value) -> Value {
-        runtime()
+        self.runtime
             .block_on(self.client.issue_cmd(Extension { path, body }))
             .unwrap_or_else(|error| panic!("{path}: {error}"))
     }
@@ -219,7 +227,7 @@ impl Browser {
 
     /// Goes to an address and waits until it is loaded.
     pub fn open(&self, url: &str) {
-        runtime()
+        self.runtime
             .block_on(self.client.goto(url))
             .unwrap_or_else(|error| panic!("{url}: {error}"));
     }
@@ -230,7 +238,7 @@ impl Browser {
         let hide = "Object.defineProperty(document, 'hidden', { value: true });
             document.dispatchEvent(new Event('visibilitychange'));";
         self.run(hide, Vec::new());
-        runtime()
+        self.runtime
             .block_on(async {
                 let tab = self.client.new_window(true).await?;
                 self.client.switch_to_window(tab.handle).await
@@ -240,7 +248,8 @@ impl Browser {
 
     /// Where it is.
     pub fn address(&self) -> String {
-        let url = runtime()
+        let url = self
+            .runtime
             .block_on(self.client.current_url())
             .expect("it is somewhere");
         url.to_string()
@@ -248,7 +257,7 @@ impl Browser {
 
     /// Runs `script` in the page and answers what it returns; `arguments` are its arguments.
     pub fn run(&self, script: &str, arguments: Vec<Value>) -> Value {
-        runtime()
+        self.runtime
             .block_on(self.client.execute(script, arguments))
             .unwrap_or_else(|error| panic!("{script}: {error}"))
     }
@@ -264,7 +273,7 @@ impl Browser {
         let script = format!("return {expression};");
         loop {
             // While a page is left for another there is nothing to ask.
-            let now = runtime().block_on(self.client.execute(&script, Vec::new()));
+            let now = self.runtime.block_on(self.client.execute(&script, Vec::new()));
             match now {
                 Ok(value) if !matches!(value, Value::Null | Value::Bool(false)) => return value,
                 last => assert!(
@@ -292,7 +301,7 @@ impl Browser {
     fn find(&self, selector: &str) -> Element {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let found = runtime().block_on(async {
+            let found = self.runtime.block_on(async {
                 for element in self.client.find_all(Locator::Css(selector)).await? {
                     if element.is_displayed().await? {
                         return Ok::<_, CmdError>(Some(element));
@@ -324,7 +333,7 @@ impl Browser {
                 self.client.execute(script, vec![argument]).await?;
                 element.click().await
             };
-            match runtime().block_on(click) {
+            match self.runtime.block_on(click) {
                 Ok(()) => break,
                 // It was replaced or covered between the look and the click.
                 Err(error) => assert!(Instant::now() < deadline, "{selector}: {error}\n{}", self.story()),
@@ -342,7 +351,7 @@ impl Browser {
     /// Types into a field after what is in it. `\n` is the Enter key.
     pub fn type_into(&self, selector: &str, text: &str) {
         let element = self.find(selector);
-        runtime()
+        self.runtime
             .block_on(element.send_keys(&text.replace('\n', "\u{e007}")))
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
@@ -350,7 +359,7 @@ impl Browser {
     /// Types into a field in place of what is in it.
     pub fn fill(&self, selector: &str, text: &str) {
         let element = self.find(selector);
-        runtime()
+        self.runtime
             .block_on(async {
                 element.clear().await?;
                 element.send_keys(text).await
@@ -361,14 +370,14 @@ impl Browser {
     /// Chooses an entry of a list by its words.
     pub fn choose(&self, selector: &str, words: &str) {
         let element = self.find(selector);
-        runtime()
+        self.runtime
             .block_on(element.select_by_label(words))
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
 
     /// The words of an element, as they are seen.
     pub fn text(&self, selector: &str) -> String {
-        runtime()
+        self.runtime
             .block_on(self.find(selector).text())
             .unwrap_or_else(|error| panic!("{selector}: {error}"))
     }
@@ -384,7 +393,7 @@ impl Browser {
 
     /// Loads the page again.
     pub fn reload(&self) {
-        runtime()
+        self.runtime
             .block_on(self.client.refresh())
             .expect("a page loads again");
     }
@@ -431,7 +440,8 @@ impl Browser {
 
     /// Keeps a picture of the screen.
     pub fn picture(&self, path: &Path) {
-        let picture = runtime()
+        let picture = self
+            .runtime
             .block_on(self.client.screenshot())
             .expect("a page can be drawn");
         std::fs::write(path, picture).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -441,7 +451,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         // Ending the session ends chromium; the driver is ours alone.
-        _ = runtime().block_on(self.client.clone().close());
+        _ = self.runtime.block_on(self.client.clone().close());
         _ = self.driver.kill();
         _ = self.driver.wait();
     }

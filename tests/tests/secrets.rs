@@ -243,6 +243,21 @@ fn a_function_reads_its_secret_and_a_new_value_without_starting_again() {
     for _ in 0..9 {
         assert_eq!(client.get("/function/reads").text(), VALUE);
     }
+    for (runtime, files) in [
+        (
+            "python",
+            json!({"handler.py": "def handle(event, context):\n    return open('/var/openfaas/secrets/api-key').read()"}),
+        ),
+        (
+            "javascript",
+            json!({"handler.js": "module.exports = () => require('fs').readFileSync('/var/openfaas/secrets/api-key', 'utf8')"}),
+        ),
+    ] {
+        demo.deploy(json!({"service": runtime, "source": {"runtime": runtime, "files": files}, "secrets": ["api-key"]}));
+        assert_eq!(client.get(&format!("/function/{runtime}")).text(), VALUE);
+        let removal = json!({"functionName": runtime}).to_string();
+        assert_eq!(client.send("DELETE", "/system/functions", removal).status, 202);
+    }
     demo.deploy(reader("reads-not", &[]));
     let nothing = client.get("/function/reads-not");
     assert_eq!(

@@ -360,9 +360,8 @@ fn nodes_in_namespaces_find_each_other_lose_each_other_and_agree_on_one_name() {
         SOON,
     );
     println!("seen after {took:?}: {line}");
-    two.says(&["sees 0001", "10.77.0.1:7443"], SOON);
-    let (line, took) = two.says(&["[fe80::"], SOON);
-    println!("and over IPv6 {took:?} later: {line}");
+    // Either address may be the first one.
+    two.says(&["sees 0001", "10.77.0.1:7443", "[fe80::"], SOON);
 
     // A cable that is plugged in late.
     lan.cable(3, "down");

@@ -241,6 +241,17 @@ mod tests {
         assert!(!is_signed(&HeaderMap::new(), b"s3cret", b"hello"));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_second_build_waits_for_the_first_but_not_for_ever() {
+        let turns = BuildTurns::default();
+        let first = turns.next().await.unwrap();
+        turns.next().await.unwrap_err();
+        let mut second = std::pin::pin!(turns.next());
+        timeout(PATIENCE / 2, &mut second).await.unwrap_err();
+        drop(first);
+        assert!(second.await.is_ok());
+    }
+
     #[tokio::test]
     async fn of_a_log_without_end_the_last_lines_are_kept() {
         let (log, mut lines) = mpsc::channel(1);

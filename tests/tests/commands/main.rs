@@ -13,6 +13,7 @@ mod pins;
 mod power;
 mod show;
 mod up;
+mod upkeep;
 mod warnings;
 
 use std::{

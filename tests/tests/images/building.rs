@@ -179,13 +179,35 @@ fn a_built_in_image_is_a_base_without_any_network_and_errors_are_told() {
     assert!(has_worked && words.contains("quiet is ready"), "{words}");
     assert_eq!(world.client(0).post("/function/quiet", "HELLO").text(), "hello");
     // So does what the templates of this program make of a handler.
-    let folder = world.folder.path().join("dice");
-    fs::create_dir(&folder).unwrap();
-    let handler = "def handle(event, context):\n    return str(len(event.body))\n";
-    fs::write(folder.join("handler.py"), handler).unwrap();
-    let (is_done, said) = world.bramble(0, &["up", folder.to_str().unwrap(), "--build"]);
-    assert!(is_done && said.contains("FROM bramble/python"), "{said}");
-    assert_eq!(world.client(0).post("/function/dice", "hello").text(), "5");
+    for (runtime, file, handler) in [
+        (
+            "python",
+            "handler.py",
+            "def handle(event, context):\n    return str(len(event.body))\n",
+        ),
+        (
+            "javascript",
+            "handler.js",
+            "module.exports = async (event) => `${event.body.length}`;\n",
+        ),
+        ("shell", "handler.sh", "word=$(cat)\nprintf %s ${#word}\n"),
+    ] {
+        let folder = world.folder.path().join(format!("in-{runtime}"));
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join(file), handler).unwrap();
+        let (is_done, said) = world.bramble(0, &["up", folder.to_str().unwrap(), "--build"]);
+        assert!(
+            is_done && said.contains(&format!("FROM bramble/{runtime}")),
+            "{said}"
+        );
+        assert_eq!(
+            world
+                .client(0)
+                .post(&format!("/function/in-{runtime}"), "hello")
+                .text(),
+            "5"
+        );
+    }
 
     for (dockerfile, words) in [
         ("FROM bramble/sh\nCOPY missing /\n", "missing"),

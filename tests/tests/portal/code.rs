@@ -13,10 +13,16 @@ use crate::visit::Visit;
 /// Complaints of the browser about answers that belong to these tests.
 const EXPECTED: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
 
+// Keys, as WebDriver names them.
+const RELEASE: char = '\u{e000}';
+const BACKSPACE: char = '\u{e003}';
+const TAB: char = '\u{e004}';
+const CONTROL: char = '\u{e009}';
+const ESCAPE: char = '\u{e00c}';
+
 /// Writes this in place of all that is in the editor, which indents by itself.
 pub(crate) fn write(browser: &Browser, code: &str) {
-    let (control, up, backspace) = ("\u{e009}", "\u{e000}", "\u{e003}");
-    browser.type_into(".cm-content", &format!("{control}a{up}{backspace}"));
+    browser.type_into(".cm-content", &format!("{CONTROL}a{RELEASE}{BACKSPACE}"));
     browser.type_into(".cm-content", code);
 }
 
@@ -43,11 +49,9 @@ fn others_save(visit: &Visit, code: &str) {
     assert_eq!(saved.status, 200, "{}", saved.text());
 }
 
-/// Code in one language: one that has a mistake in its third line, and one that answers `Ada`.
+/// Code in one language: one that has a mistake in its third line, and one that answers `Ada` and logs `Lovelace`.
 struct Lesson {
     language: &'static str,
-    screen: Screen,
-    name: &'static str,
     wrong: &'static str,
     right: &'static str,
 }
@@ -55,24 +59,20 @@ struct Lesson {
 const LESSONS: [Lesson; 2] = [
     Lesson {
         language: "Python",
-        screen: Screen::phone(false),
-        name: "hello",
         wrong: "def handle(event, context):\nname = 'Ada'\nreturn nmae",
-        right: "def handle(event, context):\nname = 'Ada'\nreturn name",
+        right: "def handle(event, context):\nname = 'Ada'\nprint('Lovelace')\nreturn name",
     },
     Lesson {
         language: "JavaScript",
-        screen: Screen::projector(true),
-        name: "hello-2",
         wrong: "module.exports = async (event, context) => {\nconst name = 'Ada';\nreturn nmae;\n};",
-        right: "module.exports = async (event, context) => {\nconst name = 'Ada';\nreturn name;\n};",
+        right: "module.exports = async (event, context) => {\nconst name = 'Ada';\nconsole.log('Lovelace');\nreturn name;\n};",
     },
 ];
 
 /// From the first page of the editor to a link that shows the function to others.
-fn lesson(visit: &Visit, lesson: &Lesson) {
+fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     let browser = &visit.browser;
-    browser.screen(lesson.screen);
+    browser.screen(screen);
     let began = Instant::now();
     visit.open("/ui/new");
     shows(browser, "Say hello");
@@ -104,14 +104,36 @@ fn lesson(visit: &Visit, lesson: &Lesson) {
         Value::Null
     );
 
+    browser.wait(
+        "its log",
+        "document.querySelector('#lines').textContent.includes('Lovelace')",
+    );
+
     let link = browser.address();
     assert!(
-        link.ends_with(&format!("/ui/functions/openfaas-fn/{}/code", lesson.name)),
+        link.ends_with(&format!("/ui/functions/openfaas-fn/{name}/code")),
         "{link}"
     );
     browser.reload();
     shows(browser, "return name");
     visit.no_complaints(lesson.language, &EXPECTED);
+}
+
+/// Undoes, runs, and leaves the editor, in which Tab indents.
+fn the_keyboard_is_enough(browser: &Browser) {
+    browser.wait("Run", "document.querySelector('#send')?.checkVisibility()");
+    browser.type_into(".cm-content", "?");
+    shows(browser, "?");
+    browser.type_into(".cm-content", &format!("{CONTROL}z{RELEASE}{CONTROL}\n{RELEASE}"));
+    browser.wait(
+        "the answer",
+        "document.querySelector('#answer pre')?.textContent === 'Ada'",
+    );
+    browser.type_into(".cm-content", &format!("{ESCAPE}{TAB}"));
+    assert_eq!(
+        browser.value("!!document.activeElement.closest('.cm-content')"),
+        false
+    );
 }
 
 /// Somebody who may not change functions follows the link: their page says so before its modules run.
@@ -172,10 +194,23 @@ fn the_second_one_chooses(visit: &Visit) {
     run(visit, "mine");
 }
 
-/// Text that was not saved outlasts a reload and the end of the session.
+/// Text that was not saved outlasts a lost connection, a reload and the end of the session.
 fn unsaved_text_is_kept(visit: &Visit) {
     let browser = &visit.browser;
     write(browser, "def handle(event, context):\nreturn 'unsaved'");
+    let offline = |offline: bool| {
+        let conditions =
+            json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
+        browser.cdp("Network.emulateNetworkConditions", conditions);
+    };
+    offline(true);
+    browser.click("#send");
+    browser.wait(
+        "saving to fail",
+        "!document.querySelector('#send').hasAttribute('aria-busy')",
+    );
+    shows(browser, "'unsaved'");
+    offline(false);
     browser.reload();
     shows(browser, "'mine'");
     browser.click("#offers button:first-child");
@@ -226,9 +261,12 @@ fn signing_out_leaves_no_text(visit: &Visit) {
 #[test]
 fn functions_are_written_run_broken_mended_and_shared_by_several_people() {
     let visit = Visit::signed_in();
-    for each in &LESSONS {
-        lesson(&visit, each);
-    }
+    let [python, javascript] = &LESSONS;
+    lesson(&visit, python, Screen::phone(false), "hello");
+    lesson(&visit, javascript, Screen::phone(true), "hello-2");
+    lesson(&visit, javascript, Screen::projector(false), "hello-3");
+    lesson(&visit, python, Screen::projector(true), "hello-4");
+    the_keyboard_is_enough(&visit.browser);
     a_viewer_reads_and_runs(&visit);
     the_second_one_chooses(&visit);
     visit.no_complaints("two people", &EXPECTED);

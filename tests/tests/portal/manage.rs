@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tests::{
     browser::{Browser, Screen},
-    demo::wait_for,
+    demo::{Demo, wait_for},
     table::{KEY, Table},
 };
 
@@ -198,4 +198,37 @@ fn a_node_is_put_out_by_the_second_press_and_the_leader_never() {
         "it to be offered again",
         "document.querySelector('#waiting-list .faint')?.textContent.includes('was removed before')",
     );
+}
+
+#[test]
+fn of_two_pis_the_one_to_keep_on_is_named_the_other_is_shut_down_and_then_all_restart() {
+    let visit = Visit::of(Demo::builder().nodes(2).start());
+    let browser = &visit.browser;
+    visit.open("/ui/");
+    visit.sign_in();
+    let (other, leader) = (others(&visit).remove(0), visit.demo.leader());
+    assert!(browser.text(&on(&leader, ".keep-on")).starts_with("Keep on."));
+    assert_eq!(
+        browser.value(&of(&other, ".keep-on", "it.checkVisibility()")),
+        false
+    );
+    let press_twice = |button: &str| {
+        browser.click(button);
+        browser.click(button);
+    };
+
+    manage(browser, &other);
+    press_twice(&on(&other, ".manage > .line > :first-child"));
+    told(&visit, &other, "cordoned", &json!(true));
+    press_twice(&on(&other, ".manage > .line > :last-child"));
+    visit.demo.wait("it to be off", || {
+        visit.demo.node_file(&other, "unplugged").exists().then_some(())
+    });
+
+    let before = visit.demo.pid(&leader);
+    visit.open("/ui/settings");
+    press_twice("#power-reboot");
+    visit.demo.wait("the leader to start again", || {
+        (visit.demo.pid(&leader) != before).then_some(())
+    });
 }

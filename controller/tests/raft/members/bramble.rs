@@ -166,7 +166,14 @@ impl Bramble {
         });
         let until = Instant::now() + Duration::from_secs(20);
         loop {
-            let leads = |id: &NodeId| self.at(*id).leadership().borrow().is_me;
+            let leads = |id: &NodeId| {
+                self.lan
+                    .running
+                    .lock()
+                    .unwrap()
+                    .get(id)
+                    .is_some_and(|raft| raft.leadership().borrow().is_me)
+            };
             if let Some(leader) = IDS.into_iter().find(leads) {
                 let members = self.at(leader).members();
                 if members.voters_before.is_none() {

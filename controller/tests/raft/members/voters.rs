@@ -92,6 +92,16 @@ async fn a_change_of_voters_that_a_restart_of_the_leader_cut_off_is_finished() {
 }
 
 #[tokio::test]
+async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one() {
+    let bramble = Bramble::of_three().await;
+    let (leader, others) = bramble.leader_and_followers().await;
+    bramble.at(leader).propose(tell(1)).await.unwrap();
+    bramble.begin_to_change(leader, &others.into()).await;
+    bramble.stop(leader).await;
+    assert_eq!(bramble.go_on().await.voters, others.into());
+}
+
+#[tokio::test]
 async fn a_voter_that_left_is_not_asked_any_more() {
     let bramble = Bramble::of_three().await;
     let (leader, [leaves, stays]) = bramble.leader_and_followers().await;
