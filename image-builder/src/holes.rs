@@ -5,8 +5,8 @@ use std::{
     io::{self, Read, Seek, SeekFrom, Write},
 };
 
-/// Size of the blocks that are checked.
-const BLOCK: u64 = 1 << 16;
+/// A block that is left out.
+static ZEROS: [u8; 1 << 16] = [0; _];
 
 /// Copies all of `from` to an empty file.
 ///
@@ -17,11 +17,11 @@ pub fn copy(from: &mut impl Read, to: &mut File) -> io::Result<()> {
     let mut length = 0;
     loop {
         block.clear();
-        let read = from.take(BLOCK).read_to_end(&mut block)?;
+        let read = from.take(ZEROS.len() as u64).read_to_end(&mut block)?;
         if read == 0 {
             return to.set_len(length);
         }
-        if block.iter().any(|byte| *byte != 0) {
+        if block != ZEROS[..read] {
             to.seek(SeekFrom::Start(length))?;
             to.write_all(&block)?;
         }

@@ -16,7 +16,7 @@ use crate::{
     switch::Switch,
     system,
     turns::Turns,
-    users::{REQUEST_MIB, Users, ask, list},
+    users::{Users, ask, list},
 };
 
 /// How far the clocks move at once: also the least time that bytes take from node to node.
@@ -211,8 +211,7 @@ impl History {
     fn check_memory(&self) {
         let room = memory_for_replicas(Memory::from_mib(1024));
         for (node, pi) in self.pis.iter().enumerate() {
-            let replicas = u32::try_from(pi.engine.lock().list().len()).unwrap();
-            let requested = Memory::from_mib(replicas * REQUEST_MIB);
+            let requested = pi.requested();
             assert!(
                 requested <= room,
                 "node {node} is over its memory: its replicas request {requested} of {room}"

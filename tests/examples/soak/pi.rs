@@ -8,7 +8,7 @@ use std::{
 };
 
 use agent::engine::fake::{FakeEngine, SharedFakeEngine};
-use api::settings::NODE_PORT;
+use api::{Memory, settings::NODE_PORT};
 use fastrand::Rng;
 use node::{End, NodeConfig};
 use serde_json::json;
@@ -20,7 +20,13 @@ use tests::{
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::{card::Card, switch::Switch, system, turns::Turns, users::REPLICAS};
+use crate::{
+    card::Card,
+    switch::Switch,
+    system,
+    turns::Turns,
+    users::{REPLICAS, REQUEST_MIB},
+};
 
 const HTTP_PORT: u16 = 8080;
 
@@ -66,11 +72,6 @@ impl Pi {
     pub(crate) fn new(number: u8, count: u8, switch: Switch, random: Rng) -> Self {
         let root = PathBuf::from(format!("/run/pi{number}"));
         fs::create_dir_all(root.join("proc")).unwrap();
-        fs::write(
-            root.join("proc/meminfo"),
-            "MemTotal: 1048576 kB\nMemAvailable: 700000 kB\n",
-        )
-        .unwrap();
         let peers: Vec<_> = (0..count.min(6)).map(|peer| address(peer).to_string()).collect();
         Self {
             address: address(number),
@@ -127,10 +128,8 @@ impl Pi {
             return;
         };
         system::begin_turn(now, self.wall + now, Some(self.address));
-        if self.program.is_none() || now.subsec_nanos() == 0 {
-            // A Pi takes some twenty seconds until it starts the program.
-            let uptime = (now - on_since).as_secs() + 20;
-            fs::write(self.root.join("proc/uptime"), uptime.to_string()).unwrap();
+        if self.program.is_none() || now.subsec_millis().is_multiple_of(100) {
+            self.show_kernel(now - on_since);
         }
         let mut program = self.program.take().unwrap_or_else(|| self.start(now));
         if now >= self.next_write {
@@ -151,6 +150,20 @@ impl Pi {
             return self.crash(now + RESTART);
         }
         self.program = Some(program);
+    }
+
+    /// The memory that its replicas request. They use all of it.
+    pub(crate) fn requested(&self) -> Memory {
+        Memory::from_mib(u32::try_from(self.engine.lock().list().len()).unwrap() * REQUEST_MIB)
+    }
+
+    fn show_kernel(&self, on_for: Duration) {
+        // A Pi takes some twenty seconds until it starts the program, and its system takes some 100 MiB.
+        let uptime = on_for.as_secs() + 20;
+        let available = Memory::from_mib(924).saturating_sub(self.requested()).bytes() >> 10;
+        let memory = format!("MemTotal: 1048576 kB\nMemAvailable: {available} kB\n");
+        fs::write(self.root.join("proc/uptime"), uptime.to_string()).unwrap();
+        fs::write(self.root.join("proc/meminfo"), memory).unwrap();
     }
 
     fn start(&self, now: Duration) -> Program {

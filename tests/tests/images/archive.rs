@@ -42,7 +42,8 @@ pub(crate) fn image(name: &str, architecture: &str, says: &str, ballast: usize) 
     }
     add(&mut layer, "says", 0o644, says.as_bytes());
     let mut random = fastrand::Rng::with_seed(says.len() as u64);
-    let bytes: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(ballast).collect();
+    let mut bytes = vec![0; ballast];
+    random.fill(&mut bytes);
     add(&mut layer, "ballast", 0o644, &bytes);
     let layer = layer.into_inner().unwrap();
     let diff_id = format!("sha256:{}", hex(&Sha256::digest(&layer)));
