@@ -12,7 +12,7 @@
 //! timestamp, and the caller carries decisions out (docs/decisions/0001-pure-core.md).
 //!
 //! - [`state`], [`command`], [`outcome`]: what is replicated, how it changes, and the results of commands (`apply`)
-//! - [`capacity`], [`schedule`], [`mod@plan`]: capacity of nodes, placement of replicas, and the next changes
+//! - [`capacity`], [`occupancy`], [`schedule`], [`mod@plan`]: capacity of nodes, placement of replicas, and the next changes
 //! - [`autoscale`], [`sleep`]: the number of replicas, by load and by its absence
 //! - [`queue`], [`triggers`], [`topics`]: calls that run later, and functions that run by a schedule or for messages
 //! - [`kv`]: what functions keep
@@ -49,6 +49,7 @@ pub mod liveness;
 pub mod memory;
 pub mod namespaces;
 mod naming;
+pub mod occupancy;
 pub mod outcome;
 pub mod permissions;
 pub mod plan;

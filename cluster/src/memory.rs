@@ -7,7 +7,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, Memory, NodeId, NodeVitals, ReplicaId,
+    FunctionName, NodeId, NodeVitals, ReplicaId,
     images::{HeldImage, Holdings},
     light::Light,
     node::Shortage,
@@ -24,6 +24,7 @@ use crate::{
     history::History,
     images, lights,
     liveness::{Liveness, Moment},
+    occupancy::{OccupancyRecord, occupancy},
     plan::{Rebalancer, plan},
     power::{Departures, RETURN, left_over},
     rates::Rates,
@@ -83,6 +84,7 @@ struct NodeReport {
     /// When the program with this incarnation reported first.
     since: Moment,
     vitals: NodeVitals,
+    occupancy: OccupancyRecord,
     counters: Vec<FunctionCounters>,
     replicas: BTreeMap<ReplicaId, ReplicaReport>,
     /// Its images, and the version of that list.
@@ -132,9 +134,11 @@ impl LeaderMemory {
     /// Stores the report of `from`.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let known = self.heard.get(&from);
-        let since = known
-            .filter(|heard| heard.incarnation == request.incarnation)
-            .map_or(now, |heard| heard.since);
+        let same_start = known.filter(|heard| heard.incarnation == request.incarnation);
+        let since = same_start.map_or(now, |heard| heard.since);
+        let occupancy = same_start
+            .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
+            .after(state, from, request, now);
         let known = known.and_then(|heard| heard.holdings.clone());
         let holdings = match &request.holdings.images {
             Some(images) => {
@@ -146,6 +150,7 @@ impl LeaderMemory {
         let heard = NodeReport {
             incarnation: request.incarnation,
             since,
+            occupancy,
             holdings,
             vitals: request.vitals.clone(),
             counters: request.counters.clone(),
@@ -190,13 +195,14 @@ impl LeaderMemory {
         let mut actions = self.liveness.losses(state, now);
         actions.extend(self.totals.due(state, now));
         self.forget_served(state);
+        let records = self.heard.iter().map(|(id, heard)| (*id, &heard.occupancy));
         let observed = Observed {
             leader,
             waiting: self.waiting(state),
             short_of_memory: self.short_of_memory(),
             failed_cards: self.failed_cards(),
             moving: self.rebalancer.moving().cloned(),
-            available: self.available(),
+            occupancy: occupancy(state, &records.collect(), now),
             all_start: self.all_start(now),
         };
         let plan = plan(state, &observed);
@@ -334,14 +340,6 @@ impl LeaderMemory {
         heard
             .filter(|(_, heard)| has_failed(heard))
             .map(|(id, _)| *id)
-            .collect()
-    }
-
-    /// The memory that the programs of each node leave, as it last reported.
-    fn available(&self) -> BTreeMap<NodeId, Memory> {
-        let heard = self.heard.iter();
-        heard
-            .map(|(id, heard)| (*id, heard.vitals.memory_available))
             .collect()
     }
 

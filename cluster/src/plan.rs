@@ -15,13 +15,14 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
+use api::{FunctionName, NodeId, ReplicaId, sync::Phase};
 
 pub use rebalance::Rebalancer;
 
 use crate::{
     capacity,
     command::Action,
+    occupancy::Occupancy,
     schedule::{Draft, Reason},
     state::{NodePhase, Replica, State},
 };
@@ -39,8 +40,8 @@ pub struct Observed {
     pub failed_cards: BTreeSet<NodeId>,
     /// The function of which a replica is being moved to another node.
     pub moving: Option<FunctionName>,
-    /// The memory that the programs of each node leave, as far as it has reported that.
-    pub available: BTreeMap<NodeId, Memory>,
+    /// The memory of each node, as far as it has reported that.
+    pub occupancy: BTreeMap<NodeId, Occupancy>,
     /// Whether the leader has just begun: nodes that were shut down may be about to start as well.
     pub all_start: bool,
 }
@@ -64,7 +65,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     let mut draft = Draft::new(state)
         .with_short_of_memory(observed.short_of_memory.clone())
         .with_failed_cards(observed.failed_cards.clone())
-        .with_available(observed.available.clone())
+        .with_occupancy(observed.occupancy.clone())
         .while_all_start(observed.all_start);
     let mut replicas: BTreeMap<&FunctionName, Vec<(ReplicaId, &Replica)>> = BTreeMap::new();
     for (id, replica) in state.replicas() {

@@ -22,6 +22,7 @@ use api::{
 
 use crate::{
     capacity::{self, Amounts},
+    occupancy::Occupancy,
     state::{Function, Node, NodePhase, Replica, State},
     versions::{SOURCE, is_before},
 };
@@ -245,7 +246,7 @@ pub struct Draft<'a> {
     requested: BTreeMap<NodeId, Amounts>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
-    available: BTreeMap<NodeId, Memory>,
+    occupancy: BTreeMap<NodeId, Occupancy>,
     all_start: bool,
 }
 
@@ -257,7 +258,7 @@ impl<'a> Draft<'a> {
             requested: capacity::requested(state),
             short_of_memory: BTreeSet::new(),
             failed_cards: BTreeSet::new(),
-            available: BTreeMap::new(),
+            occupancy: BTreeMap::new(),
             all_start: false,
         }
     }
@@ -278,9 +279,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same, with the memory that each node's programs leave.
-    pub fn with_available(self, available: BTreeMap<NodeId, Memory>) -> Self {
-        Self { available, ..self }
+    /// The same, with what nodes have reported of their memory.
+    pub fn with_occupancy(mut self, occupancy: BTreeMap<NodeId, Occupancy>) -> Self {
+        for (node, its) in &occupancy {
+            self.add(*node, its.strays);
+        }
+        Self { occupancy, ..self }
     }
 
     /// The same, at a time at which nodes that were shut down may be about to start.
@@ -297,8 +301,17 @@ impl<'a> Draft<'a> {
     pub fn has_available(&self, node: NodeId, memory: Memory) -> bool {
         let all = self.state.node(node).map(|node| node.facts.memory);
         let spare = Memory::from_bytes(all.unwrap_or_default().bytes() / 10);
-        let available = self.available.get(&node);
-        available.is_some_and(|available| *available >= memory.saturating_add(spare))
+        self.occupancy
+            .get(&node)
+            .is_some_and(|its| its.available >= memory.saturating_add(spare))
+    }
+
+    /// What the newest replicas on `node`, planned ones included, may still take of its free memory.
+    pub fn unmeasured(&self, node: NodeId) -> Memory {
+        self.occupancy
+            .get(&node)
+            .map(|its| its.unmeasured)
+            .unwrap_or_default()
     }
 
     /// Whether `node` is short of memory.
@@ -327,6 +340,9 @@ impl<'a> Draft<'a> {
     pub fn add(&mut self, node: NodeId, request: Amounts) {
         let sum = self.requested.entry(node).or_default();
         *sum = sum.plus(request);
+        if let Some(its) = self.occupancy.get_mut(&node) {
+            its.unmeasured = its.unmeasured.saturating_add(request.memory);
+        }
     }
 
     /// Chooses the node for one more replica of `wish`: among nodes that can run it, the one with the fewest replicas

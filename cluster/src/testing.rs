@@ -19,6 +19,7 @@ use crate::{
     command::{Expect, PhaseChange, Preconditions},
     liveness::Moment,
     namespaces::Namespace,
+    occupancy::Occupancy,
     permissions::Role,
     plan::plan,
     state::{NodePhase, User},
@@ -73,7 +74,7 @@ pub(crate) struct World {
     waiting: BTreeMap<FunctionName, u32>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
-    available: BTreeMap<NodeId, Memory>,
+    occupancy: BTreeMap<NodeId, Occupancy>,
 }
 
 pub(crate) fn bramble() -> World {
@@ -83,7 +84,7 @@ pub(crate) fn bramble() -> World {
         waiting: BTreeMap::new(),
         short_of_memory: BTreeSet::new(),
         failed_cards: BTreeSet::new(),
-        available: BTreeMap::new(),
+        occupancy: BTreeMap::new(),
     };
     world.does(Action::Found {
         name: "bramble".to_owned(),
@@ -278,7 +279,7 @@ impl World {
 
     /// The programs of Pi `number` leave `mib`.
     pub(crate) fn available(mut self, number: u128, mib: u32) -> Self {
-        self.available.insert(pi(number), Memory::from_mib(mib));
+        self.occupancy.entry(pi(number)).or_default().available = Memory::from_mib(mib);
         self
     }
 
@@ -288,7 +289,7 @@ impl World {
             waiting: self.waiting.clone(),
             short_of_memory: self.short_of_memory.clone(),
             failed_cards: self.failed_cards.clone(),
-            available: self.available.clone(),
+            occupancy: self.occupancy.clone(),
             ..Observed::default()
         };
         plan(&self.state, &observed)

@@ -163,10 +163,21 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .filter_map(|node| Some((node, self.room_on(node)?)));
         let places: Vec<_> = places.collect();
         let request = capacity::request(&self.function.spec);
-        let is_free = |(node, _): &&(NodeId, _)| self.draft.has_available(*node, request.memory);
+        let is_free = |(node, _): &&(NodeId, _)| {
+            self.draft
+                .has_available(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
+        };
         if let Some((node, _)) = places.iter().find(is_free) {
             self.draft.add(*node, request);
             self.place.push(placement(self.name, self.function, *node));
+            self.refusals.clear();
+            return;
+        }
+        if places
+            .iter()
+            .any(|(node, _)| self.draft.has_available(*node, request.memory))
+        {
+            // In some seconds, it is known what the newest replicas leave.
             self.refusals.clear();
             return;
         }
