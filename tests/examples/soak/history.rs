@@ -115,6 +115,14 @@ impl History {
         self.pis[node].unplug();
         self.pis[node].card.flash();
         self.pis[node].power_on(self.now);
+        // If it found nobody, it would found another bramble, with a log of its own.
+        let certificate = self.pis[node].card.folder.join("identity/authority.pem");
+        self.wait(|_| {
+            certificate
+                .exists()
+                .then_some(())
+                .ok_or_else(|| "the new card has not joined".to_owned())
+        });
     }
 
     /// Returns how many faults there were. All of them have ended then.

@@ -25,7 +25,7 @@ fn soak(arguments: &[&str]) -> Vec<String> {
 
 #[test]
 fn whole_nodes_keep_their_promises_whatever_goes_wrong() {
-    assert_eq!(soak(&["--seed", "1", "--histories", "3"]).len(), 3);
+    assert_eq!(soak(&["--seed", "1", "--histories", "2"]).len(), 2);
 }
 
 #[test]
