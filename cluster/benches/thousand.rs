@@ -3,9 +3,10 @@
 //! Only what it decides is measured: reports, plans and the state, without Raft, TLS and the sending of routes.
 
 #![expect(
+    clippy::disallowed_methods,
     clippy::print_stdout,
     clippy::unwrap_used,
-    reason = "a benchmark prints figures, and fails by panicking"
+    reason = "a benchmark measures, prints figures, and fails by panicking"
 )]
 
 use std::{
