@@ -18,12 +18,16 @@ const KEPT: usize = 7;
 /// Length of the day at the end of a name, with the hyphen before it.
 const DAY: usize = "-2026-11-21".len();
 
+/// The name of a backup without its day.
+fn bramble_of(name: &str) -> &str {
+    &name[..name.len().saturating_sub(DAY)]
+}
+
 /// Whether the file `other` is a backup of the bramble whose newest one is called `name`.
 fn is_of_same_bramble(other: &str, name: &str) -> bool {
-    let begin = &name[..name.len().saturating_sub(DAY)];
     let day = other
         .strip_suffix(ENDING)
-        .and_then(|other| other.strip_prefix(begin));
+        .and_then(|other| other.strip_prefix(bramble_of(name)));
     day.is_some_and(|day| day.len() == DAY && day.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
 }
 
@@ -71,10 +75,15 @@ pub(super) fn save(
         }
     }
     let file = format!("{name}{ENDING}");
-    if earlier.contains(&file)
-        && header_of(&folder.join(&file))?.is_some_and(|today| today.salt != header.salt)
-    {
-        return Err(io::ErrorKind::AlreadyExists.into());
+    if earlier.contains(&file) {
+        if header_of(&folder.join(&file))?.is_some_and(|today| today.salt != header.salt) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        // The change may be a mistake, for which somebody has just plugged the stick in.
+        fs::rename(
+            folder.join(&file),
+            folder.join(format!("{}-replaced{ENDING}", bramble_of(name))),
+        )?;
     }
     replace(&folder.join(&file), 0o600, |file| {
         pieces.try_for_each(|piece| file.write_all(&piece?))
@@ -148,7 +157,9 @@ mod tests {
             .collect();
         assert_eq!(its.len(), 7);
         assert_eq!(its[0], "class-4b-2026-11-13.bramble");
-        assert_eq!(files.len(), 7 + 4, "all else stays: {files:?}");
+        let replaced = header_of(&folder.join("class-4b-replaced.bramble")).unwrap();
+        assert_eq!(replaced, Some(header("class-4b-2026-11-19", "before the lesson")));
+        assert_eq!(files.len(), 7 + 1 + 4, "all else stays: {files:?}");
     }
 
     #[test]

@@ -273,9 +273,9 @@ fn problem(error: &io::Error) -> Option<String> {
         io::ErrorKind::StorageFull => {
             Some("it is full: remove files from it, or take another one".to_owned())
         }
-        io::ErrorKind::AlreadyExists => Some(
-            "it has one of today with another passphrase: rename that file, or take another stick".to_owned(),
-        ),
+        io::ErrorKind::AlreadyExists => {
+            Some("today's is from before the passphrase was set: rename it, or take another stick".to_owned())
+        }
         io::ErrorKind::PermissionDenied => Some(NO_FILES.to_owned()),
         io::ErrorKind::ReadOnlyFilesystem => {
             Some("it cannot be written to: look for a switch on it, or take another one".to_owned())

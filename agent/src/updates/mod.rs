@@ -211,6 +211,16 @@ impl Updates {
 
     /// Waits until a version on trial has proved itself, and keeps it then. Never returns.
     async fn prove(&self, shared: &Shared) {
+        let mut trouble = shared.trouble.subscribe();
+        tokio::select! {
+            // Once is enough: the bramble takes such a controller away, and all would look well.
+            _ = trouble.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
+            () = self.keep_once_steady(shared) => {}
+        }
+        pending().await
+    }
+
+    async fn keep_once_steady(&self, shared: &Shared) {
         let mut heard = shared.leader_notice.subscribe();
         while !self.0.has_proved.load(SeqCst) {
             // Each answer of the leader is news.
@@ -218,7 +228,8 @@ impl Updates {
             sleep(STEADY).await;
             heard.mark_unchanged();
             _ = heard.changed().await;
-            if !works(shared) {
+            let has_engine = shared.report.borrow().replicas.is_some();
+            if !has_engine {
                 continue;
             }
             let version = self.0.program.version;
@@ -232,7 +243,6 @@ impl Updates {
                 Err(error) => warn!(%error, "cannot note that this version has proved itself"),
             }
         }
-        pending().await
     }
 
     /// Carries out an order: ends the node, or tells why not.
@@ -325,17 +335,6 @@ impl Updates {
         }
         Err(last)
     }
-}
-
-/// Whether the engine has answered, and the controller runs if there is to be one.
-fn works(shared: &Shared) -> bool {
-    let has_engine = shared.report.borrow().replicas.is_some();
-    has_engine
-        && shared
-            .trouble
-            .borrow()
-            .as_ref()
-            .is_none_or(|trouble| trouble.code != CONTROLLER_STOPPED)
 }
 
 #[cfg(test)]

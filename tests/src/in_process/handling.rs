@@ -65,6 +65,13 @@ impl Nodes {
         self.nodes[node].engine.set_reachable(false);
     }
 
+    /// Keeps a node's controller from starting again.
+    pub fn break_controller(&self, node: usize) {
+        let lock = self.nodes[node].folder.join("raft/lock");
+        fs::remove_file(&lock).unwrap();
+        fs::create_dir(lock).unwrap();
+    }
+
     /// Cuts the network between these nodes and all others; with none, it is whole again.
     pub fn cut_off(&self, apart: &[usize]) {
         for (number, node) in self.nodes.iter().enumerate() {

@@ -153,3 +153,22 @@ fn a_version_that_runs_but_cannot_use_its_engine_is_left_after_five_minutes() {
     );
     assert!(!versions(&mut nodes).contains("99.0.0"));
 }
+
+#[test]
+fn a_version_whose_controller_does_not_start_stays_on_trial_also_once_that_is_taken_away() {
+    let mut nodes = Nodes::set(2, KEY);
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    nodes.power_on(1);
+    nodes.wait("the second copy", |nodes| {
+        nodes.log(1).contains("runs a controller").then_some(())
+    });
+    nodes.break_controller(1);
+    assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
+    nodes.pass(Duration::from_secs(60));
+    let log = nodes.log(1);
+    assert!(
+        log.contains("version=99.0.0") && !log.contains("has proved itself"),
+        "{log}"
+    );
+}
