@@ -33,7 +33,7 @@ struct Leader {
     state: State,
     memory: LeaderMemory,
     now: Duration,
-    /// Its processor time so far.
+    /// How long it has computed.
     busy: Duration,
 }
 
@@ -103,7 +103,7 @@ impl Leader {
         });
         let seconds = seconds.expect("all replicas come back");
         println!(
-            "{what:<24} {seconds:>3} rounds of reports, {:.2} s of a processor",
+            "{what:<24} {seconds:>3} rounds of reports, {:.2} s of computing",
             self.busy.as_secs_f64()
         );
         for (node, requested) in capacity::requested(&self.state) {

@@ -202,7 +202,7 @@ impl LeaderMemory {
             short_of_memory: self.short_of_memory(),
             failed_cards: self.failed_cards(),
             moving: self.rebalancer.moving().cloned(),
-            occupancy: occupancy(state, &records.collect(), now),
+            occupancy: occupancy(state, &records.collect()),
             all_start: self.all_start(now),
         };
         let plan = plan(state, &observed);

@@ -29,22 +29,44 @@ pub struct Occupancy {
 pub(crate) struct OccupancyRecord {
     available: Memory,
     strays: Amounts,
-    /// The first report after each replica was placed.
-    first_report: BTreeMap<ReplicaId, Moment>,
+    replicas: BTreeMap<ReplicaId, Occupant>,
+}
+
+/// A replica that is placed on the node, or still runs there.
+#[derive(Clone, Copy, Debug)]
+struct Occupant {
+    request: Amounts,
+    first_report: Moment,
+    is_measured: bool,
 }
 
 impl OccupancyRecord {
     pub(crate) fn after(&self, state: &State, node: NodeId, report: &SyncRequest, now: Moment) -> Self {
         let reported = report.replicas.iter().flatten();
         let strays = reported.filter(|(id, _)| !state.replicas().contains_key(id));
-        let strays = strays.filter_map(|(_, stray)| state.function(&stray.function));
-        let first_report = |id| (id, self.first_report.get(&id).copied().unwrap_or(now));
+        let strays = strays.filter_map(|(id, stray)| match self.replicas.get(id) {
+            Some(known) => Some((*id, known.request)),
+            None => Some((*id, capacity::request(&state.function(&stray.function)?.spec))),
+        });
+        let placed = state
+            .replicas_on(node)
+            .map(|(id, replica)| (id, capacity::request_of(replica)));
+        let occupant = |(id, request)| {
+            let first_report = self.replicas.get(&id).map_or(now, |known| known.first_report);
+            let is_measured = now.since(first_report) >= MEASURED;
+            (
+                id,
+                Occupant {
+                    request,
+                    first_report,
+                    is_measured,
+                },
+            )
+        };
         Self {
             available: report.vitals.memory_available,
-            strays: strays
-                .map(|function| capacity::request(&function.spec))
-                .fold(Amounts::default(), Amounts::plus),
-            first_report: state.replicas_on(node).map(|(id, _)| first_report(id)).collect(),
+            replicas: placed.chain(strays.clone()).map(occupant).collect(),
+            strays: strays.fold(Amounts::default(), |sum, (_, request)| sum.plus(request)),
         }
     }
 }
@@ -53,7 +75,6 @@ impl OccupancyRecord {
 pub(crate) fn occupancy(
     state: &State,
     records: &BTreeMap<NodeId, &OccupancyRecord>,
-    now: Moment,
 ) -> BTreeMap<NodeId, Occupancy> {
     let reported = |record: &OccupancyRecord| Occupancy {
         available: record.available,
@@ -65,10 +86,10 @@ pub(crate) fn occupancy(
         .map(|(id, record)| (*id, reported(record)))
         .collect();
     for (id, replica) in state.replicas() {
-        let first = records
+        let known = records
             .get(&replica.node)
-            .and_then(|record| record.first_report.get(id));
-        if first.is_none_or(|first| now.since(*first) < MEASURED)
+            .and_then(|record| record.replicas.get(id));
+        if !known.is_some_and(|known| known.is_measured)
             && let Some(node) = nodes.get_mut(&replica.node)
         {
             node.unmeasured = node.unmeasured.saturating_add(replica.memory);
