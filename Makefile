@@ -47,6 +47,7 @@ check: ## what has to hold before a change lands: format, lints, arrows between 
 	scripts/check-arrows
 	scripts/check-dependencies
 	scripts/check-guards
+	git apply --check tests/planted-bugs.patch
 	scripts/check-scripts
 	scripts/check-pi-gen
 	scripts/check-units

@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use fastrand::Rng;
-use porcupine_rs::{Model, Operation, check_operations};
+use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +19,9 @@ const KEYS: usize = 4;
 
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(8);
+
+/// How long the search for an order may take: where there is none, it may try very many.
+const SEARCH: Duration = Duration::from_secs(120);
 
 /// Values that are put are multiples of this, each another one: a later value tells which one it comes from.
 const APART: i64 = 1000;
@@ -85,14 +88,14 @@ impl Requests {
         }
     }
 
-    /// Reads every key once; says whether all were answered.
-    pub async fn read_all(&self, client: &Client) -> bool {
+    /// Reads every key and writes one; says whether all that was answered.
+    pub async fn is_served(&self, client: &Client) -> bool {
         for key in 0..KEYS {
             if !self.read(client, key).await {
                 return false;
             }
         }
-        true
+        self.write(client, 0, Request::Put(self.now() * APART)).await
     }
 
     async fn read(&self, client: &Client, key: usize) -> bool {
@@ -124,11 +127,12 @@ impl Requests {
         ended != NEVER
     }
 
-    /// How many requests were answered.
-    pub fn answered(&self) -> usize {
+    /// How many writes were acknowledged.
+    pub fn written(&self) -> usize {
         let recorded = self.lock();
         let all = recorded.keys.iter().flatten();
-        all.filter(|request| request.return_time != NEVER).count()
+        all.filter(|request| request.return_time != NEVER && !matches!(request.op, Request::Get(_)))
+            .count()
     }
 
     /// # Errors
@@ -136,10 +140,13 @@ impl Requests {
     pub fn check(&self) -> Result<(), String> {
         for (key, requests) in self.lock().keys.iter().enumerate() {
             let requests = without_unseen(requests);
-            if !check_operations(&requests) {
-                let lines: String = requests.iter().map(line).collect();
-                return Err(format!("the requests for key {key} are not linearizable:{lines}"));
-            }
+            let verdict = match check_operations_timeout(&requests, SEARCH) {
+                CheckResult::Ok => continue,
+                CheckResult::Illegal => "are not linearizable",
+                CheckResult::Unknown => "have no order that is found in time",
+            };
+            let lines: String = requests.iter().map(line).collect();
+            return Err(format!("the requests for key {key} {verdict}:{lines}"));
         }
         Ok(())
     }

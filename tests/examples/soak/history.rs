@@ -76,18 +76,14 @@ impl History {
     /// At the first promise that is broken.
     pub(crate) fn run(&mut self) -> String {
         self.pis.iter_mut().for_each(|pi| pi.power_on(self.now));
-        let voters = if self.pis.len() < 3 { 1 } else { 3 };
-        self.wait(|history| match history.voters()?.len() < voters {
-            true => Err("too few nodes vote".to_owned()),
-            false => Ok(()),
-        });
+        self.wait(|history| history.controllers().map(drop));
         self.finish(self.users.clone().deploy_all());
         let working = self
             .outside
             .spawn(self.users.clone().work(self.random.u8(..4) == 0));
         self.pass(Duration::from_secs(2));
         // Only now: later, a single card may have all that was acknowledged.
-        if voters > 1 && self.random.u8(..4) == 0 {
+        if self.pis.len() >= 3 && self.random.u8(..4) == 0 {
             self.replace_a_node();
         }
         let faults = self.storm();
@@ -99,11 +95,11 @@ impl History {
 
         let seen = self.journal.lock();
         format!(
-            "{} nodes, {faults} faults, {} terms, {} entries, {} answers of the store, at rest after {} s, log {:016x}",
+            "{} nodes, {faults} faults, {} terms, {} entries, {} writes to the store, at rest after {} s, log {:016x}",
             self.pis.len(),
             seen.leaders.len(),
             seen.applied.values().max().expect("the journal hears of entries"),
-            self.users.store.answered(),
+            self.users.store.written(),
             (self.now - calm).as_secs(),
             seen.checksum(),
         )
@@ -163,8 +159,8 @@ impl History {
         }
     }
 
-    /// The nodes that vote, once all are up. A node with a new card is told that it replaces its former self.
-    fn voters(&mut self) -> Result<Vec<usize>, String> {
+    /// The nodes with controllers, once all are up and enough vote. A node with a new card is told that it replaces its former self.
+    fn controllers(&mut self) -> Result<Vec<usize>, String> {
         let admin = self.users.any_node().clone();
         let nodes = self.finish(async move {
             let nodes = list(&admin, "/api/v1/nodes").await?;
@@ -180,6 +176,10 @@ impl History {
         if nodes.len() != self.pis.len() {
             return Err(format!("{} nodes of {} are there", nodes.len(), self.pis.len()));
         }
+        let voters = nodes.iter().filter(|node| node["votes"] == true).count();
+        if voters < 3 && nodes.len() >= 3 {
+            return Err(format!("only {voters} vote"));
+        }
         let number = |node: &Value| {
             self.pis
                 .iter()
@@ -187,14 +187,16 @@ impl History {
         };
         Ok(nodes
             .iter()
-            .filter(|node| node["votes"] == true)
+            .filter(|node| node["controller"] == true)
             .filter_map(number)
             .collect())
     }
 
     fn is_at_rest(&mut self) -> Result<(), String> {
-        let voters = self.voters()?;
+        let controllers = self.controllers()?;
         let wanted = self.finish(self.users.clone().look())?;
+        // Until all have heard of the last write.
+        self.pass(Duration::from_millis(500));
         let mut running = BTreeMap::new();
         for replica in self
             .pis
@@ -207,11 +209,11 @@ impl History {
             return Err(format!("the replicas are {running:?}, and should be {wanted:?}"));
         }
         let seen = self.journal.lock();
-        let applied: BTreeSet<_> = voters.iter().map(|node| seen.applied.get(node)).collect();
+        let applied: BTreeSet<_> = controllers.iter().map(|node| seen.applied.get(node)).collect();
         match applied.len() {
             1 => Ok(()),
             _ => Err(format!(
-                "the voters {voters:?} have applied entries up to {applied:?}"
+                "the controllers {controllers:?} have applied entries up to {applied:?}"
             )),
         }
     }

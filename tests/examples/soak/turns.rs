@@ -70,3 +70,10 @@ impl Turns {
         done.recv().unwrap();
     }
 }
+
+impl Drop for Turns {
+    /// Else what has gathered would run beside the end of the tasks.
+    fn drop(&mut self) {
+        self.run_blocking_work();
+    }
+}

@@ -205,7 +205,7 @@ impl Users {
             }
         }
         for node in &*self.nodes {
-            if self.store.read_all(&node.clone().below("/kv/~store")).await {
+            if self.store.is_served(&node.clone().below("/kv/~store")).await {
                 return Ok(wanted);
             }
         }

@@ -22,7 +22,8 @@
 //!
 //! How a bramble comes about is simulated by itself, in [`founding`].
 //!
-//! Not here yet: more than one controller, snapshots, the files with the requests of queued calls.
+//! Not here: more than one controller, snapshots, the files with the requests of queued calls. The simulation of whole nodes has
+//! them (`examples/soak`), and takes some twenty times as long for a history.
 
 mod bramble;
 mod checks;

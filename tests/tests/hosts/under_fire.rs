@@ -60,10 +60,10 @@ fn store(host: &Host) -> Client {
     host.client().below("/function/store")
 }
 
-fn read_through_each(lan: &Lan, requests: &Requests) {
+fn wait_until_each_serves(lan: &Lan, requests: &Requests) {
     for host in &lan.hosts {
         lan.wait("the store to answer through each host", SOON, |_| {
-            runtime().block_on(requests.read_all(&store(host))).then_some(())
+            runtime().block_on(requests.is_served(&store(host))).then_some(())
         });
     }
 }
@@ -83,7 +83,7 @@ fn what_clients_see_is_linearizable_whatever_happens_to_the_nodes() {
     assert_eq!(answer.status, 202, "{}", answer.text());
     let (requests, stop) = (Requests::default(), CancellationToken::new());
     let _also_where_the_test_fails = stop.clone().drop_guard();
-    read_through_each(&lan, &requests);
+    wait_until_each_serves(&lan, &requests);
     let clients = lan.hosts.iter().cycle().take(2 * HOSTS).map(|host| {
         let pause = Duration::from_millis(400);
         runtime().spawn(
@@ -104,9 +104,9 @@ fn what_clients_see_is_linearizable_whatever_happens_to_the_nodes() {
         };
         println!("host {host} is {fault:?}, while {leader} leads");
         fault.begin(&mut lan, host);
-        let before = requests.answered();
+        let before = requests.written();
         lan.wait("the others to go on", SOON, |_| {
-            (requests.answered() > before + 30).then_some(())
+            (requests.written() > before + 15).then_some(())
         });
         sleep(Duration::from_millis(fastrand::u64(..1000)));
         fault.end(&mut lan, host);
@@ -115,11 +115,11 @@ fn what_clients_see_is_linearizable_whatever_happens_to_the_nodes() {
     for client in clients {
         runtime().block_on(client).unwrap();
     }
-    read_through_each(&lan, &requests);
+    wait_until_each_serves(&lan, &requests);
 
     println!(
-        "{} requests were answered during {faults} faults",
-        requests.answered()
+        "{} writes were acknowledged during {faults} faults",
+        requests.written()
     );
     requests.check().unwrap_or_else(|why| panic!("{why}"));
 }
