@@ -53,6 +53,14 @@ fn a_controller_whose_log_was_damaged_gets_a_whole_one_from_the_others() {
         has_problem(&table.pis[0], "controller-damaged")
     });
     wait_for("its gateway to answer", || answers(&table.pis[2]).then_some(()));
+    // It is listed as a voter all the time, and votes only once it has its copy.
+    wait_for("its copy to be complete", || {
+        let nodes = table.pis[0].nodes();
+        let is_whole = |node: &Value| {
+            node["uptime_seconds"].is_number() && !node.to_string().contains("controller-damaged")
+        };
+        (nodes.iter().filter(|node| is_whole(node)).count() == 3).then_some(())
+    });
     table.wait_for_votes();
     // It counts: with it and one more, changes are taken.
     table.pis[0].unplug();
