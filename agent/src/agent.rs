@@ -112,7 +112,7 @@ impl Agent {
         };
         std::fs::create_dir_all(&config.state_dir).map_err(unusable)?;
         config.state_dir = config.state_dir.canonicalize().map_err(unusable)?;
-        let shared = Shared::new();
+        let shared = Shared::new(config.facts().memory);
         let counts = Counts::open(config.node, gateway.clone(), &config.state_dir);
         let sources = Sources::new(
             client.clone(),

@@ -168,6 +168,7 @@ mod tests {
             version: 1,
             generation: Generation::default(),
             grace: Duration::ZERO,
+            memory: api::Memory::ZERO,
             egress: Egress::ALL,
             run: "a".to_owned(),
             state,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use api::{
-    Generation, NodeVitals, ReplicaId,
+    Generation, Memory, NodeVitals, ReplicaId,
     images::HeldImage,
     join::BrambleId,
     power::PowerAction,
@@ -121,10 +121,11 @@ impl Images {
 }
 
 impl Shared {
-    pub(crate) fn new() -> Self {
+    /// For a node with so much `memory`.
+    pub(crate) fn new(memory: Memory) -> Self {
         Self {
             began: Instant::now(),
-            replicas: Mutex::new(Replicas::new()),
+            replicas: Mutex::new(Replicas::new(memory)),
             ordered: Notify::new(),
             report: watch::Sender::default(),
             image_askers: Mutex::default(),

@@ -138,7 +138,7 @@ impl LeaderMemory {
         let since = same_start.map_or(now, |heard| heard.since);
         let occupancy = same_start
             .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
-            .after(state, from, request, now);
+            .after(request, now);
         let known = known.and_then(|heard| heard.holdings.clone());
         let holdings = match &request.holdings.images {
             Some(images) => {
@@ -210,9 +210,7 @@ impl LeaderMemory {
         actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
         if self.autoscaler.is_due(state, now) {
             let loads = self.loads(state);
-            let draft = Draft::new(state)
-                .with_short_of_memory(observed.short_of_memory)
-                .with_failed_cards(observed.failed_cards);
+            let draft = self.draft(state);
             actions.extend(self.autoscaler.decide(draft, &loads, now));
             let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
             let is_crowded = reasons.any(Reason::is_for_now);
@@ -319,6 +317,13 @@ impl LeaderMemory {
     /// The newest version in an update file on the USB sticks in `node`.
     pub(crate) fn update_on_stick(&self, node: NodeId) -> Option<Version> {
         self.heard.get(&node)?.update_on_stick
+    }
+
+    /// `state` as the scheduler sees it, with the nodes that take no new replicas.
+    pub fn draft<'a>(&self, state: &'a State) -> Draft<'a> {
+        Draft::new(state)
+            .with_short_of_memory(self.short_of_memory())
+            .with_failed_cards(self.failed_cards())
     }
 
     /// The nodes that take no new replicas because they are short of memory.

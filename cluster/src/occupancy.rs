@@ -1,16 +1,17 @@
 //! What the reports of a node say of its memory, beyond the requests of the replicas that the state has there.
+//!
+//! Not here: replicas that still run on a node that was away. Its agent holds new ones back until these have ended.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{Memory, NodeId, ReplicaId, sync::SyncRequest};
-
-use crate::{
-    capacity::{self, Amounts},
-    liveness::Moment,
-    state::State,
+use api::{
+    Memory, NodeId, ReplicaId,
+    sync::{Phase, SyncRequest},
 };
 
-/// After so long, a node's free memory tells of a new replica: it is measured every three seconds, and reported every second.
+use crate::{liveness::Moment, state::State};
+
+/// After so long, a node's free memory tells of a replica that has started: it is measured every three seconds, and reported every second.
 const MEASURED: Duration = Duration::from_secs(5);
 
 /// The memory of one node, as it last reported.
@@ -20,54 +21,32 @@ pub struct Occupancy {
     pub(crate) available: Memory,
     /// The requests of replicas that are too new to show in that.
     pub(crate) unmeasured: Memory,
-    /// The requests of replicas that were replaced while it was away, and have not ended yet.
-    pub(crate) strays: Amounts,
 }
 
 /// Follows the reports of one start of a node's program.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OccupancyRecord {
     available: Memory,
-    strays: Amounts,
-    replicas: BTreeMap<ReplicaId, Occupant>,
-}
-
-/// A replica that is placed on the node, or still runs there.
-#[derive(Clone, Copy, Debug)]
-struct Occupant {
-    request: Amounts,
-    first_report: Moment,
-    is_measured: bool,
+    reported: Moment,
+    /// When each replica was first reported as started. Until then, it may wait for its image or for room.
+    started: BTreeMap<ReplicaId, Moment>,
 }
 
 impl OccupancyRecord {
-    pub(crate) fn after(&self, state: &State, node: NodeId, report: &SyncRequest, now: Moment) -> Self {
-        let reported = report.replicas.iter().flatten();
-        let strays = reported.filter(|(id, _)| !state.replicas().contains_key(id));
-        let strays = strays.filter_map(|(id, stray)| match self.replicas.get(id) {
-            Some(known) => Some((*id, known.request)),
-            None => Some((*id, capacity::request(&state.function(&stray.function)?.spec))),
-        });
-        let placed = state
-            .replicas_on(node)
-            .map(|(id, replica)| (id, capacity::request_of(replica)));
-        let occupant = |(id, request)| {
-            let first_report = self.replicas.get(&id).map_or(now, |known| known.first_report);
-            let is_measured = now.since(first_report) >= MEASURED;
-            (
-                id,
-                Occupant {
-                    request,
-                    first_report,
-                    is_measured,
-                },
-            )
-        };
+    pub(crate) fn after(&self, report: &SyncRequest, now: Moment) -> Self {
+        let replicas = report.replicas.iter().flatten();
+        let started = replicas.filter(|(_, replica)| replica.phase != Phase::Starting);
+        let since = |id: &ReplicaId| self.started.get(id).copied().unwrap_or(now);
         Self {
             available: report.vitals.memory_available,
-            replicas: placed.chain(strays.clone()).map(occupant).collect(),
-            strays: strays.fold(Amounts::default(), |sum, (_, request)| sum.plus(request)),
+            reported: now,
+            started: started.map(|(id, _)| (*id, since(id))).collect(),
         }
+    }
+
+    fn is_measured(&self, replica: ReplicaId) -> bool {
+        let started = self.started.get(&replica);
+        started.is_some_and(|started| self.reported.since(*started) >= MEASURED)
     }
 }
 
@@ -79,17 +58,14 @@ pub(crate) fn occupancy(
     let reported = |record: &OccupancyRecord| Occupancy {
         available: record.available,
         unmeasured: Memory::default(),
-        strays: record.strays,
     };
     let mut nodes: BTreeMap<_, _> = records
         .iter()
         .map(|(id, record)| (*id, reported(record)))
         .collect();
     for (id, replica) in state.replicas() {
-        let known = records
-            .get(&replica.node)
-            .and_then(|record| record.replicas.get(id));
-        if !known.is_some_and(|known| known.is_measured)
+        let record = records.get(&replica.node);
+        if !record.is_some_and(|record| record.is_measured(*id))
             && let Some(node) = nodes.get_mut(&replica.node)
         {
             node.unmeasured = node.unmeasured.saturating_add(replica.memory);
@@ -122,16 +98,23 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_returns_gets_no_replicas_in_the_room_that_its_old_ones_still_take() {
-        let world = bramble().node(1, 100).deployed(&env(64)).settled();
-        let before = report(&world.state, 1);
-        let world = world.down(1).node(2, 100).settled().up(1).scaled("env", 2);
+    fn free_memory_does_not_tell_of_a_replica_that_has_not_started_however_long_it_waits() {
+        let world = bramble()
+            .node(1, 100)
+            .deployed(&env(64))
+            .settled()
+            .deployed(&env(70));
         let mut memory = LeaderMemory::new(&world.state, moment(0));
-        assert_eq!(changes(&world, &mut memory, &before, 0), (0, 0));
-        assert_eq!(
-            changes(&world, &mut memory, &report(&world.state, 1), 1000),
-            (1, 0)
-        );
+        let mut ready = report(&world.state, 1);
+        ready.vitals.memory_available = Memory::from_mib(120);
+        let mut starting = ready.clone();
+        for replica in starting.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
+            replica.phase = Phase::Starting;
+        }
+        for (report, ms) in [(&starting, 0), (&starting, 9000), (&ready, 10_000)] {
+            assert_eq!(changes(&world, &mut memory, report, ms), (0, 0), "{ms}");
+        }
+        assert_eq!(changes(&world, &mut memory, &ready, 15_000), (1, 0));
     }
 
     #[test]

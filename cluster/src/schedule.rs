@@ -280,10 +280,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The same, with what nodes have reported of their memory.
-    pub fn with_occupancy(mut self, occupancy: BTreeMap<NodeId, Occupancy>) -> Self {
-        for (node, its) in &occupancy {
-            self.add(*node, its.strays);
-        }
+    pub fn with_occupancy(self, occupancy: BTreeMap<NodeId, Occupancy>) -> Self {
         Self { occupancy, ..self }
     }
 

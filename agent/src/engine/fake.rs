@@ -77,6 +77,7 @@ impl FakeEngine {
                     version: desired.version,
                     generation: *generation,
                     grace: desired.spec.stop_grace(),
+                    memory: desired.spec.memory_request(),
                     egress: egress(desired),
                     run: self.starts.to_string(),
                     state: State::Running {

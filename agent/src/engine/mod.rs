@@ -202,6 +202,8 @@ pub struct Seen {
     pub generation: Generation,
     /// How long it may take to finish its invocations when it is stopped.
     pub grace: Duration,
+    /// The memory that it requests.
+    pub memory: Memory,
     /// What it was started to reach besides the gateway.
     pub egress: Egress,
     /// Differs for each start of the program: the container's id, the process' number.

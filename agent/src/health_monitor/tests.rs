@@ -136,7 +136,7 @@ async fn a_dip_of_two_seconds_is_seen_whenever_it_comes() {
             p99: Duration::ZERO,
         },
     );
-    let shared = Arc::new(Shared::new());
+    let shared = Arc::new(Shared::new(Memory::ZERO));
     let stop = CancellationToken::new();
     let engine = Arc::new(SharedFakeEngine::default());
     let looking = tokio::spawn(run(health_monitor, engine, Arc::clone(&shared), stop.clone()));

@@ -10,6 +10,7 @@
 //!
 //! Nothing is written to disk: an agent that starts again looks at its engine and asks the leader.
 
+mod admission;
 mod history;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, ReplicaId,
+    FunctionName, Generation, Memory, ReplicaId,
+    node::memory_for_replicas,
     spec::Probe,
     sync::{DesiredReplica, Phase, ReplicaReport},
 };
@@ -56,6 +58,8 @@ pub enum Question {
 /// Everything the agent knows of its replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
+    /// The memory that replicas may request together.
+    room: Memory,
     wanted: Option<DesiredSet>,
     /// Newest generation that created a replica here: orders before it are outdated, also after a restart.
     floor: Generation,
@@ -70,9 +74,12 @@ struct Known {
 }
 
 impl Replicas {
-    /// Starts without orders and without a listing.
-    pub fn new() -> Self {
-        Self::default()
+    /// Starts without orders and without a listing, on a node that has so much `memory` in all.
+    pub fn new(memory: Memory) -> Self {
+        Self {
+            room: memory_for_replicas(memory),
+            ..Self::default()
+        }
     }
 
     /// Takes over new orders.
@@ -248,7 +255,9 @@ impl Replicas {
             .iter()
             .map(|(replica, known)| (*replica, known.actual.clone()))
             .collect();
-        let steps = plan(wanted, &actual, now);
+        let waiting = admission::waiting(wanted, &self.known, self.room);
+        let mut steps = plan(wanted, &actual, now);
+        steps.retain(|step| !(matches!(step, Step::Start { .. }) && waiting.contains(&step.replica())));
         for step in &steps {
             let known = self.known.entry(step.replica()).or_default();
             known.actual.busy = Some(match step {
@@ -392,6 +401,15 @@ impl Replicas {
                 usage: None,
                 source: None,
             });
+        }
+        let waiting = |wanted| admission::waiting(wanted, &self.known, self.room);
+        for replica in self.wanted.iter().flat_map(waiting) {
+            if let Some(its) = report
+                .get_mut(&replica)
+                .filter(|its| its.phase == Phase::Starting)
+            {
+                its.reason = admission::WAITS.to_owned();
+            }
         }
         Some(report)
     }

@@ -1,11 +1,14 @@
 //! Tests plan and memory together, with a simulated engine and a clock that the test sets.
 
+mod admission;
+
 use super::*;
 use crate::engine::{Ending, fake::FakeEngine};
 use api::{FunctionSpec, openfaas::FunctionDeployment};
 
 const R1: ReplicaId = ReplicaId(1);
 const R2: ReplicaId = ReplicaId(2);
+const MEMORY: Memory = Memory::from_mib(1024);
 
 /// An agent, its engine, and the present time.
 struct World {
@@ -40,7 +43,7 @@ fn s(seconds: u64) -> Duration {
 impl World {
     fn new() -> Self {
         let mut world = Self {
-            replicas: Replicas::new(),
+            replicas: Replicas::new(MEMORY),
             engine: FakeEngine::new(),
             now: Duration::ZERO,
             number: 0,
@@ -178,7 +181,7 @@ fn a_replica_that_may_reach_something_else_is_started_again() {
 #[test]
 fn nothing_is_done_before_the_leader_was_heard_or_the_engine_was_looked_at() {
     let mut world = World::with_r1_ready();
-    let mut restarted = Replicas::new();
+    let mut restarted = Replicas::new(MEMORY);
     assert!(restarted.report(world.now).is_none());
     restarted.observe(world.engine.list(), world.now);
     assert!(restarted.steps(world.now).is_empty());
@@ -193,7 +196,7 @@ fn nothing_is_done_before_the_leader_was_heard_or_the_engine_was_looked_at() {
 #[test]
 fn a_restarted_agent_adopts_what_runs_and_starts_nothing_twice() {
     let mut world = World::with_r1_ready();
-    world.replicas = Replicas::new();
+    world.replicas = Replicas::new(MEMORY);
     world.look();
     world.order(&[(R1, env())]);
     assert!(world.pass().is_empty());
@@ -210,7 +213,7 @@ fn older_orders_are_refused_also_after_a_restart() {
     let old = Generation { epoch: 1, number: 1 };
     assert!(world.replicas.order(old, BTreeMap::new(), world.now).is_err());
 
-    world.replicas = Replicas::new();
+    world.replicas = Replicas::new(MEMORY);
     world.look();
     let refused = world.replicas.order(old, BTreeMap::new(), world.now).unwrap_err();
     assert_eq!(refused.known, Generation { epoch: 1, number: 2 });
@@ -265,7 +268,7 @@ fn invocations_under_way_are_waited_for_but_not_for_ever() {
 
 #[test]
 fn a_function_is_leaving_until_its_last_replica_is_gone() {
-    assert_eq!(Replicas::new().leaving(), None);
+    assert_eq!(Replicas::new(MEMORY).leaving(), None);
     let mut world = World::with_r1_ready();
     assert_eq!(world.replicas.leaving(), Some([].into()));
     world.order(&[]);
@@ -571,7 +574,7 @@ fn a_stopped_replica_that_does_not_start_or_answer_any_more_fails() {
 #[test]
 fn a_restarted_agent_leaves_a_stopped_replica_as_it_is() {
     let mut world = with_r1_stopped();
-    world.replicas = Replicas::new();
+    world.replicas = Replicas::new(MEMORY);
     world.look();
     assert_eq!(world.phase(R1), Phase::Ready);
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
@@ -595,7 +598,7 @@ fn a_stopped_replica_is_removed_or_started_where_it_may_not_sleep_any_more() {
 #[test]
 fn a_stray_is_stopped_after_its_drain() {
     let mut world = World::with_r1_ready();
-    world.replicas = Replicas::new();
+    world.replicas = Replicas::new(MEMORY);
     world.look();
     world.order(&[]);
     assert!(world.pass().is_empty());

@@ -110,7 +110,7 @@ impl Node {
     pub(super) fn start_agent(&mut self) {
         self.boot += 1;
         self.agent = Some(Agent {
-            replicas: Replicas::new(),
+            replicas: Replicas::new(self.facts.memory),
             routes: Routes::default(),
             routed: false,
             requests: 0,

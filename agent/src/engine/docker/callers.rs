@@ -79,6 +79,7 @@ mod tests {
             version: 1,
             generation: Generation::default(),
             grace: Duration::ZERO,
+            memory: api::Memory::ZERO,
             egress: Egress::ALL,
             run: format!("id-{replica}"),
             state: State::Running {

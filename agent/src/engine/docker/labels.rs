@@ -3,7 +3,10 @@
 
 use std::{collections::HashMap, str::FromStr, time::Duration};
 
-use api::{FunctionName, Generation, NodeId, ReplicaId, namespaces::Egress, sync::DesiredReplica};
+use api::{
+    FunctionName, Generation, Memory, NodeId, ReplicaId, namespaces::Egress, spec::DEFAULT_MEMORY_REQUEST,
+    sync::DesiredReplica,
+};
 
 use crate::engine::egress;
 
@@ -21,6 +24,8 @@ pub const VERSION: &str = "bramble.version";
 pub const GENERATION: &str = "bramble.generation";
 /// How long it may take to stop, in seconds.
 pub const GRACE: &str = "bramble.grace";
+/// The memory that it requests, in bytes; absent before version 0.6.
+pub const MEMORY: &str = "bramble.memory";
 /// What it reaches besides the gateway; absent if that is everything. Closed networks have it too.
 pub const EGRESS: &str = "bramble.egress";
 
@@ -32,6 +37,7 @@ pub(super) struct Labels {
     pub(super) version: u64,
     pub(super) generation: Generation,
     pub(super) grace: Duration,
+    pub(super) memory: Memory,
     pub(super) egress: Egress,
 }
 
@@ -43,6 +49,7 @@ impl Labels {
             version: desired.version,
             generation,
             grace: desired.spec.stop_grace(),
+            memory: desired.spec.memory_request(),
             egress: egress(desired),
         }
     }
@@ -57,6 +64,7 @@ impl Labels {
             (VERSION, self.version.to_string()),
             (GENERATION, self.generation.to_string()),
             (GRACE, self.grace.as_secs().to_string()),
+            (MEMORY, self.memory.bytes().to_string()),
         ];
         let egress = (!self.egress.is_all()).then(|| (EGRESS, self.egress.to_string()));
         texts
@@ -80,6 +88,7 @@ impl Labels {
             version: get(labels, VERSION)?,
             generation: get(labels, GENERATION)?,
             grace: Duration::from_secs(get(labels, GRACE)?),
+            memory: get(labels, MEMORY).unwrap_or(DEFAULT_MEMORY_REQUEST),
             egress: match labels.contains_key(EGRESS) {
                 true => get(labels, EGRESS)?,
                 false => Egress::ALL,
@@ -100,6 +109,7 @@ mod tests {
             version: 3,
             generation: Generation { epoch: 1, number: 9 },
             grace: Duration::from_secs(60),
+            memory: Memory::from_mib(160),
             egress: Egress::ALL,
         };
         let written = labels.write(NodeId::from_number(1), "hedge");
@@ -112,6 +122,12 @@ mod tests {
         let written = labels.write(NodeId::from_number(1), "hedge");
         assert_eq!(Labels::read(&written, "hedge"), Some(labels));
         assert_eq!(Labels::read(&written, "thicket"), None);
+        let mut older = written.clone();
+        older.remove(MEMORY);
+        assert_eq!(
+            Labels::read(&older, "hedge").unwrap().memory,
+            DEFAULT_MEMORY_REQUEST
+        );
         let mut damaged = written;
         damaged.insert(REPLICA.to_owned(), "seven".to_owned());
         assert_eq!(Labels::read(&damaged, "hedge"), None);

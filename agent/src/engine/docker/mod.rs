@@ -410,6 +410,7 @@ impl DockerEngine {
             version: labels.version,
             generation: labels.generation,
             grace: labels.grace,
+            memory: labels.memory,
             egress: labels.egress,
             run: id,
             state,

@@ -263,6 +263,7 @@ impl ProcessEngine {
             version: desired.version,
             generation,
             grace: spec.stop_grace(),
+            memory: spec.memory_request(),
             egress: egress(desired),
             run: running.pid().to_string(),
             state: State::Running { address },

@@ -1,0 +1,85 @@
+//! New replicas, and the memory of those that are to end.
+
+use super::*;
+use crate::replicas::admission::WAITS;
+
+/// Orders for replicas that request so many MiB each, by their numbers.
+fn order(world: &mut World, requests: &[(u64, u32)]) {
+    let replica = |(number, mib): &(u64, u32)| {
+        let desired = function(&format!(r#","requests":{{"memory":"{mib}Mi"}}"#));
+        (ReplicaId(*number), desired)
+    };
+    world.order(&requests.iter().map(replica).collect::<Vec<_>>());
+}
+
+/// A world in which replica 1 serves, with 600 of the 824 MiB.
+fn crowded() -> World {
+    let mut world = World::new();
+    order(&mut world, &[(1, 600)]);
+    world.pass();
+    world.answer(R1, Ok(()));
+    world
+}
+
+fn started(steps: &[Step]) -> Vec<u64> {
+    let starts = steps.iter().filter(|step| matches!(step, Step::Start { .. }));
+    starts.map(|step| step.replica().0).collect()
+}
+
+#[test]
+fn a_new_replica_waits_until_the_one_in_its_room_has_ended_and_says_so() {
+    for agent_is_new in [false, true] {
+        let mut world = crowded();
+        if agent_is_new {
+            world.replicas = Replicas::new(MEMORY);
+        }
+        order(&mut world, &[(2, 600)]);
+        assert_eq!(world.pass(), []);
+        let report = world.report(R2);
+        assert_eq!((report.phase, report.reason.as_str()), (Phase::Starting, WAITS));
+
+        world.wait(s(2));
+        let steps = world.replicas.steps(world.now);
+        assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
+        assert_eq!(world.pass(), [], "it takes its time to end");
+        world.engine.run(&steps[0]);
+        world.replicas.ended(&steps[0], Ok(()), world.now);
+        assert_eq!(started(&world.pass()), [2]);
+        assert_eq!(world.report(R2).reason, "");
+    }
+}
+
+#[test]
+fn those_that_fit_begin_at_once_and_count_while_they_start() {
+    let mut world = crowded();
+    order(&mut world, &[(2, 300), (3, 160), (4, 160), (5, 64)]);
+    assert_eq!(started(&world.replicas.steps(world.now)), [3, 5]);
+    assert_eq!(world.replicas.steps(world.now), []);
+}
+
+#[test]
+fn nothing_waits_for_replicas_that_stay_or_have_died() {
+    let mut world = crowded();
+    order(&mut world, &[(1, 600), (2, 600)]);
+    assert_eq!(
+        started(&world.pass()),
+        [2],
+        "as the leader may want for an update"
+    );
+
+    let mut world = crowded();
+    world.dies(R1, 137);
+    order(&mut world, &[(2, 600)]);
+    assert_eq!(started(&world.pass()), [2]);
+}
+
+#[test]
+fn a_replica_that_sleeps_keeps_its_room() {
+    let mut world = crowded();
+    order(&mut world, &[(1, 600), (2, 200)]);
+    world.pass();
+    world.engine.run(&Step::Unload { replica: R2 });
+    order(&mut world, &[(2, 200), (3, 200)]);
+    world.called(true);
+    assert_eq!(started(&world.pass()), [2]);
+}
