@@ -535,6 +535,12 @@ pub struct Event {
     pub time: String,
     /// Its author: a user's name, or `bramble` itself.
     pub actor: String,
+    /// The function concerned, as `name.namespace`. It may have been removed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
+    /// The present name of the node concerned, unless it has been removed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// The description, as a sentence.
     pub text: String,
 }

@@ -101,7 +101,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         refusals: refusals(state, memory, name, function),
         sentences: sentences(state, memory, name),
         why: why::why(state, memory, name, function),
-        events: about.take(EVENTS_SHOWN).map(event).collect(),
+        events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
         invocations_by_code: memory.ended_by_code(name, function),
         trigger: None,
         source: function.source.as_ref().map(|current| v1::SourceInUse {
@@ -349,13 +349,16 @@ fn warnings(vitals: &NodeVitals) -> Vec<String> {
 
 /// The activity list, newest first.
 pub fn events(state: &State) -> Vec<v1::Event> {
-    state.activity().rev().map(event).collect()
+    state.activity().rev().map(|one| event(state, one)).collect()
 }
 
-fn event(event: &Event) -> v1::Event {
+fn event(state: &State, event: &Event) -> v1::Event {
+    let node = event.node.and_then(|id| state.node(id));
     v1::Event {
         time: event.time.to_rfc3339(),
         actor: event.actor.to_string(),
+        function: event.function.as_ref().map(ToString::to_string),
+        node: node.map(|node| node.facts.name.clone()),
         text: event.text.clone(),
     }
 }

@@ -318,3 +318,23 @@ fn a_function_whose_image_is_nowhere_has_a_problem_and_one_that_is_looked_up_has
         "{words}"
     );
 }
+
+#[test]
+fn events_name_their_function_and_their_node_as_it_is_called_now() {
+    let placed = |world: &World| {
+        let mut all = events(&world.state).into_iter();
+        let event = all.find(|event| event.text.contains("was placed")).unwrap();
+        (event.function, event.node)
+    };
+    let env = Some("env.openfaas-fn".to_owned());
+    let world = bramble().nodes(1).deployed("env").settled().node(2, 1024);
+    let world = world.does(Action::NameNode {
+        id: pi(1),
+        name: "window".to_owned(),
+    });
+    assert_eq!(placed(&world), (env.clone(), Some("window".to_owned())));
+    assert_eq!(events(&world.state)[0].function, None);
+
+    let world = world.down(1).does(Action::RemoveNode { id: pi(1) });
+    assert_eq!(placed(&world), (env, None));
+}
