@@ -7,6 +7,7 @@
 //! ([`source`]), templates for new functions ([`templates`]), builds of images ([`builds`]), devices for functions
 //! ([`devices`]), the limits of namespaces ([`namespaces`]), settings of all gateways ([`gateway`]), orders to machines ([`power`]),
 //! backups ([`backup`]), updates ([`updates`]),
+//! stack files ([`stack`], [`yaml`]), the question whether a deployment fits ([`fit`]), names that were probably meant ([`suggest`]),
 //! text files in any encoding ([`text`]), their checksums on a card ([`checksum`]), and the envelope that gives every stored or sent
 //! value a version ([`versioned`]).
 //!
@@ -25,7 +26,9 @@ pub mod backup;
 pub mod builds;
 pub mod checksum;
 pub mod devices;
+pub mod fit;
 pub mod gateway;
+pub mod https;
 pub mod ids;
 pub mod images;
 pub mod join;
@@ -34,6 +37,7 @@ pub mod logs;
 pub mod namespaces;
 pub mod node;
 pub mod openfaas;
+pub mod portal;
 pub mod power;
 pub mod schedule;
 pub mod secrets;
@@ -41,7 +45,9 @@ pub mod sensors;
 pub mod settings;
 pub mod source;
 pub mod spec;
+pub mod stack;
 pub mod store;
+pub mod suggest;
 pub mod sync;
 pub mod templates;
 mod tolerant;
@@ -51,6 +57,7 @@ pub mod updates;
 pub mod v1;
 pub mod versioned;
 pub mod words;
+pub mod yaml;
 
 pub use devices::{Device, Devices};
 pub use ids::{FunctionName, Generation, NodeId, ReplicaId, Revision, SessionId};

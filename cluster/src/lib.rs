@@ -13,6 +13,7 @@
 //!
 //! - [`state`], [`command`], [`outcome`]: what is replicated, how it changes, and the results of commands (`apply`)
 //! - [`capacity`], [`occupancy`], [`schedule`], [`mod@plan`]: capacity of nodes, placement of replicas, and the next changes
+//! - [`mod@fit`]: what would become of a deployment, before it is made
 //! - [`autoscale`], [`sleep`]: the number of replicas, by load and by its absence
 //! - [`queue`], [`triggers`], [`topics`]: calls that run later, and functions that run by a schedule or for messages
 //! - [`kv`]: what functions keep
@@ -41,7 +42,9 @@ pub mod backup;
 pub mod bootstrap;
 pub mod capacity;
 pub mod command;
+pub mod fit;
 pub mod history;
+pub mod https;
 pub mod images;
 pub mod kv;
 pub mod lights;

@@ -31,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub const UNTRUSTED_HOST: &str = "bramble.test";
 
 /// What is looked at, and in which colours.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screen {
     /// In words.
     pub name: &'static str,
@@ -67,6 +67,25 @@ impl Screen {
             dark,
         }
     }
+
+    /// A tablet, held upright.
+    pub const TABLET: Self = Self {
+        name: "tablet",
+        width: 768,
+        height: 1024,
+        dark: false,
+    };
+
+    /// A Chromebook.
+    pub const LAPTOP: Self = Self {
+        name: "laptop",
+        width: 1366,
+        height: 768,
+        dark: false,
+    };
+
+    /// What pupils have.
+    pub const SIZES: [Self; 3] = [Self::phone(false), Self::TABLET, Self::LAPTOP];
 
     /// Both sizes in both colours.
     pub const ALL: [Self; 4] = [
@@ -223,6 +242,34 @@ impl Browser {
                 {"name": "prefers-reduced-motion", "value": "reduce"},
             ]}),
         );
+    }
+
+    /// Asks for pages in this language from now on, such as `de`.
+    pub fn speak(&self, language: &str) {
+        let agent = self.value("navigator.userAgent");
+        self.cdp(
+            "Emulation.setUserAgentOverride",
+            json!({"userAgent": agent, "acceptLanguage": language}),
+        );
+    }
+
+    /// Whether all of an element is on the screen, with nothing in front of its upper and lower edge.
+    pub fn is_in_view(&self, selector: &str) -> bool {
+        let script = "const it = document.querySelector(arguments[0]);
+            const { left, right, top, bottom } = it.getBoundingClientRect();
+            const isSeen = (y) => it.contains(document.elementFromPoint((left + right) / 2, y));
+            return left >= 0 && right <= innerWidth && isSeen(top + 2) && isSeen(bottom - 2);";
+        self.run(script, vec![json!(selector)]) == true
+    }
+
+    /// Presses keys, wherever the cursor is. `\n` is the Enter key, `\t` the tabulator.
+    pub fn press(&self, keys: &str) {
+        let keys = keys.replace('\n', "\u{e007}").replace('\t', "\u{e004}");
+        let strokes = keys
+            .chars()
+            .flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
+        let keyboard = json!({"type": "key", "id": "keyboard", "actions": strokes.collect::<Vec<_>>()});
+        self.extension("actions", json!({"actions": [keyboard]}));
     }
 
     /// Goes to an address and waits until it is loaded.
@@ -436,6 +483,17 @@ impl Browser {
             }
         }
         sent.into_iter().map(|(_, request)| request).collect()
+    }
+
+    /// What axe finds wrong with the page, for people who cannot see well or use no mouse.
+    pub fn barriers(&self) -> Vec<String> {
+        if self.value("'axe' in window") == false {
+            self.run(include_str!("../vendor/axe.min.js"), Vec::new());
+        }
+        // What frames hold is a function's own.
+        let script = "return axe.run({ preload: false, iframes: false, resultTypes: ['violations'] }).then(({ violations }) =>
+            violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)));";
+        serde_json::from_value(self.run(script, Vec::new())).expect("it is a list of texts")
     }
 
     /// Keeps a picture of the screen.

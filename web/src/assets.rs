@@ -1,7 +1,7 @@
-//! The portal's static files, inside the program (`build.rs` packs them): a card needs no further files, and nothing
+//! The portal's static files, inside the program (`build/` packs them): a card needs no further files, and nothing
 //! comes from outside.
 //!
-//! Their URL contains a hash over all of them, and their modules import each other by relative paths, so that
+//! Their URL contains a hash over all of them and the language, and their modules import each other by relative paths, so that
 //! browsers keep every file until the program changes.
 
 use axum::{
@@ -10,22 +10,36 @@ use axum::{
 };
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
+use crate::texts::Language;
+
 mod packed {
     use super::File;
     include!(concat!(env!("OUT_DIR"), "/files.rs"));
 }
 
-pub(crate) use packed::VERSION;
+use packed::VERSION;
+
+/// The URL of the files in `language`.
+pub(crate) fn address(language: Language) -> String {
+    format!("/ui/static/{VERSION}-{}", language.code())
+}
 
 /// One file.
 struct File {
-    /// Path below `/ui/static/VERSION/`.
+    /// Path below `/ui/static/VERSION-LANGUAGE/`.
     path: &'static str,
+    /// The code of its language, if it has texts.
+    language: Option<&'static str>,
     content: &'static [u8],
     gzip: &'static [u8],
 }
 
 impl File {
+    fn find(path: &str, language: Language) -> Option<&'static Self> {
+        let mut files = packed::FILES.iter();
+        files.find(|file| file.path == path && file.language.is_none_or(|code| code == language.code()))
+    }
+
     fn content_type(&self) -> &'static str {
         match self.path.rsplit_once('.').map(|(_, extension)| extension) {
             Some("css") => "text/css; charset=utf-8",
@@ -39,7 +53,8 @@ impl File {
 
 /// Serves one of the files.
 pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request: Request) -> Response {
-    let Some(file) = packed::FILES.iter().find(|file| file.path == path) else {
+    let (version, code) = version.split_once('-').unwrap_or((&version, ""));
+    let Some(file) = File::find(&path, Language::named(code).unwrap_or_default()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let wanted = request.headers();
@@ -89,26 +104,46 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
-    /// Size limit for the first visit, in bytes on the wire; every page uses the same files.
-    const MOST_BYTES: usize = 90_000;
+    /// Size limit for what the first visit of any page loads of these files, in bytes on the wire.
+    const MOST_BYTES: usize = 60_000;
 
     /// Size limit for the component that only the page with the editor loads.
     const MOST_BYTES_OF_THE_EDITOR: usize = 150_000;
 
+    /// Adds `path` to `all`, with the modules that it imports, and theirs.
+    fn load(path: &str, language: Language, all: &mut BTreeMap<String, usize>) {
+        let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
+        if all.insert(path.to_owned(), file.gzip.len()).is_some() || path.starts_with("vendor/") {
+            return;
+        }
+        let folder = path.rfind('/').map_or("", |end| &path[..=end]);
+        for line in std::str::from_utf8(file.content).unwrap().lines() {
+            let is_import = line.starts_with("import ") || line.starts_with("} from ");
+            match line.split('"').nth(1).filter(|_| is_import) {
+                Some(up) if up.starts_with("../") => load(&up[3..], language, all),
+                Some(beside) => load(&format!("{folder}{}", &beside[2..]), language, all),
+                None => {}
+            }
+        }
+    }
+
     #[test]
-    fn all_files_together_stay_below_what_a_first_visit_may_cost() {
-        let is_editor = |file: &&File| file.path.starts_with("vendor/");
-        let (editor, others): (Vec<&File>, Vec<&File>) = packed::FILES.iter().partition(is_editor);
-        for (what, files, most) in [
-            ("all static files", others, MOST_BYTES),
-            ("the editor's component", editor, MOST_BYTES_OF_THE_EDITOR),
-        ] {
-            let sizes = files.iter().map(|file| file.gzip.len().min(file.content.len()));
-            let sum: usize = sizes.sum();
-            println!("{what}, packed: {sum} bytes");
-            assert!(sum < most, "{what}: {sum}");
+    fn every_page_finds_its_modules_and_stays_below_what_a_first_visit_may_cost() {
+        let pages = packed::FILES.iter();
+        for page in pages.filter(|file| file.path.starts_with("pages/") && file.path.ends_with(".js")) {
+            let language = page.language.and_then(Language::named).unwrap_or_default();
+            let mut all = BTreeMap::new();
+            load("portal.css", language, &mut all);
+            load(page.path, language, &mut all);
+            let editor = all.remove("vendor/codemirror.js").unwrap_or(0);
+            let sum: usize = all.values().sum();
+            println!("{} ({}): {sum} bytes", page.path, language.code());
+            assert!(sum < MOST_BYTES, "{}: {all:#?}", page.path);
+            assert!(editor < MOST_BYTES_OF_THE_EDITOR, "{editor}");
         }
     }
 
@@ -124,22 +159,6 @@ mod tests {
         assert!(!accepts("identity"));
         assert!(!accepts("gzip;q=0, br"));
         assert!(!accepts_gzip(&HeaderMap::new()));
-    }
-
-    #[test]
-    fn every_module_imports_files_that_are_there() {
-        let import = regex_lite::Regex::new(r#"from "\.{1,2}/([a-z0-9/_-]+\.js)""#).unwrap();
-        for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
-            let text = std::str::from_utf8(file.content).unwrap();
-            for found in import.captures_iter(text) {
-                let name = &found[1];
-                let beside = format!("pages/{name}");
-                let there = packed::FILES
-                    .iter()
-                    .any(|other| other.path == name || other.path == beside);
-                assert!(there, "{} imports {name}", file.path);
-            }
-        }
     }
 
     #[test]

@@ -1,19 +1,11 @@
 //! The page on which pupils join a lesson, without a password. Its module asks the management API.
 
 use askama::Template;
-use axum::{
-    Extension,
-    extract::{Query, State},
-    response::Response,
-};
-use controller::Controller;
-use http::{HeaderMap, Method, StatusCode};
+use axum::{extract::Query, response::Response};
+use http::{Method, StatusCode};
 use serde::Deserialize;
 
-use crate::{
-    pages::{Frame, render},
-    policy::Nonce,
-};
+use crate::pages::{Frame, Visit, render};
 
 #[derive(Template)]
 #[template(path = "join.html")]
@@ -30,17 +22,16 @@ pub(crate) struct Invitation {
 }
 
 /// Asks for the code and a first name, also on a device that somebody else has signed in on.
-pub(crate) async fn page(
-    State(controller): State<Controller>,
-    Extension(nonce): Extension<Nonce>,
-    headers: HeaderMap,
-    Query(Invitation { code }): Query<Invitation>,
-) -> Response {
-    let signed_in = controller.auth().identify(&Method::GET, &headers).await;
+pub(crate) async fn page(visit: Visit, Query(Invitation { code }): Query<Invitation>) -> Response {
+    let signed_in = visit
+        .controller
+        .auth()
+        .identify(&Method::GET, &visit.headers)
+        .await;
     let frame = Frame {
         user: signed_in.map(|signed_in| signed_in.user).unwrap_or_default(),
-        standstill: controller.standstill(),
-        ..Frame::at_the_door(nonce.0)
+        module: "join",
+        ..visit.frame()
     };
     render(StatusCode::OK, &JoinPage { frame, code })
 }

@@ -2,7 +2,7 @@
 //!
 //! Here: the pages (askama), what each person may do on them (`rights`) and their security policy (`policy`), signing in and out
 //! (`session`), the first visit (`first_visit`), joining a lesson (`join`, `qr`), the static files (`assets`) with their ES modules,
-//! and what new functions begin with (`examples`).
+//! the languages (`texts`), and what new functions begin with (`examples`).
 //! Pages are empty frames: their modules fill them with data of the management API, which any other client gets as
 //! well, kept live by its one stream of events.
 //!
@@ -13,11 +13,13 @@ mod assets;
 mod examples;
 mod first_visit;
 mod join;
+pub mod meanwhile;
 mod pages;
 mod policy;
 mod qr;
 mod rights;
 mod session;
+mod texts;
 
 use axum::{
     Router,
@@ -37,6 +39,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/store", get(pages::store))
         .route("/ui/deploy", get(pages::deploy))
         .route("/ui/images", get(pages::images))
+        .route("/ui/secrets", get(pages::secrets))
         .route("/ui/activity", get(pages::activity))
         .route("/ui/lessons", get(pages::lessons))
         .route("/ui/join", get(join::page))
@@ -49,9 +52,11 @@ pub fn router(controller: Controller) -> Router {
             get(first_visit::page).post(first_visit::choose),
         )
         .route("/ui/sign-out", post(session::sign_out))
+        .route("/ui/{*other}", get(pages::nothing_here))
         .layer(from_fn(policy::guard))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
         .route("/ui/examples.json", get(examples::list))
         .route("/ui/qr.svg", get(qr::picture))
+        .route(meanwhile::PATH, get(meanwhile::is_over))
         .with_state(controller)
 }

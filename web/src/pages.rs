@@ -1,6 +1,6 @@
 //! The pages for signed-in users, each a frame with its module, and the sign-in page for all others.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, fmt::Display};
 
 use askama::Template;
 use axum::{
@@ -10,13 +10,17 @@ use axum::{
 use controller::{AuthError, Controller};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header, request::Parts};
 
-use crate::{assets::VERSION, first_visit, policy::Nonce, rights::Rights, session};
+use crate::{assets, first_visit, policy::Nonce, rights::Rights, session, texts::Language};
 
 /// The data of every page.
 #[derive(Debug)]
 pub(crate) struct Frame {
     /// The nonce that permits its scripts and styles.
     pub(crate) nonce: String,
+    /// The language that the browser asked for.
+    pub(crate) language: Language,
+    /// What the bramble is called.
+    pub(crate) name: String,
     /// The signed-in user; empty on the sign-in page.
     pub(crate) user: String,
     /// What they may do here.
@@ -31,9 +35,11 @@ pub(crate) struct Frame {
 
 impl Frame {
     /// The data of a page for users who have not signed in.
-    pub(crate) fn at_the_door(nonce: String) -> Self {
+    pub(crate) fn at_the_door(nonce: String, language: Language, name: String) -> Self {
         Self {
             nonce,
+            language,
+            name,
             user: String::new(),
             rights: Rights::default(),
             here: "",
@@ -44,7 +50,18 @@ impl Frame {
 
     /// The URL of the static files.
     pub(crate) fn files(&self) -> String {
-        format!("/ui/static/{VERSION}")
+        assets::address(self.language)
+    }
+
+    /// The text with this key.
+    pub(crate) fn t(&self, key: &'static str) -> &'static str {
+        self.language.text(key)
+    }
+
+    /// The same, with `value` in place of `{placeholder}`.
+    pub(crate) fn t_with(&self, key: &'static str, placeholder: &str, value: impl Display) -> String {
+        self.t(key)
+            .replace(&format!("{{{placeholder}}}"), &value.to_string())
     }
 }
 
@@ -55,14 +72,25 @@ struct NoLeaderPage {
     frame: Frame,
 }
 
+#[derive(Template)]
+#[template(path = "nothing_here.html")]
+struct NothingHerePage {
+    frame: Frame,
+}
+
+/// The answer to all other addresses below `/ui/`.
+pub(crate) async fn nothing_here(visit: Visit) -> Response {
+    render(StatusCode::NOT_FOUND, &NothingHerePage { frame: visit.frame() })
+}
+
 /// Interval at which the browser retries while there is no leader.
 const LOOK_AGAIN_SECONDS: &str = "1";
 
 /// A request for a page.
 pub(crate) struct Visit {
-    controller: Controller,
+    pub(crate) controller: Controller,
     nonce: String,
-    headers: HeaderMap,
+    pub(crate) headers: HeaderMap,
     /// The requested page, to return to after signing in.
     to: String,
     /// The namespace that the page is about, if it is about one.
@@ -92,6 +120,16 @@ impl FromRequestParts<Controller> for Visit {
 const FOR_EVERYBODY: [&str; 2] = ["people", "docs"];
 
 impl Visit {
+    /// The data of a page for anybody. Its module translates what elements with `data-translate` quote from the API.
+    pub(crate) fn frame(&self) -> Frame {
+        let language = Language::of(&self.headers);
+        Frame {
+            module: "door",
+            standstill: self.controller.standstill(),
+            ..Frame::at_the_door(self.nonce.clone(), language, "Bramble".to_owned())
+        }
+    }
+
     /// The same, to a page about functions in this namespace.
     fn about(self, namespace: &str) -> Self {
         let namespace = (!namespace.is_empty()).then(|| namespace.to_owned());
@@ -99,7 +137,7 @@ impl Visit {
     }
 
     /// Renders the page of `make` for a signed-in user; the sign-in page, which leads back here, for all others.
-    async fn show<T: Template>(
+    pub(crate) async fn show<T: Template>(
         self,
         here: &'static str,
         module: &'static str,
@@ -113,29 +151,24 @@ impl Visit {
                     return Redirect::to("/ui/people").into_response();
                 }
                 let frame = Frame {
-                    nonce: self.nonce,
                     user: signed_in.user,
                     rights,
                     here,
                     module,
-                    standstill: self.controller.standstill(),
+                    ..self.frame()
                 };
                 render(StatusCode::OK, &make(frame))
             }
             Err(AuthError::NoLeader) => {
-                let mut response = render(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    &NoLeaderPage {
-                        frame: Frame::at_the_door(self.nonce),
-                    },
-                );
+                let page = NoLeaderPage { frame: self.frame() };
+                let mut response = render(StatusCode::SERVICE_UNAVAILABLE, &page);
                 let soon = HeaderValue::from_static(LOOK_AGAIN_SECONDS);
                 response.headers_mut().insert(header::REFRESH, soon);
                 response
             }
             Err(_) if self.controller.awaits_first_visit() => {
                 let problem = self.controller.standstill();
-                first_visit::ask(StatusCode::OK, self.nonce, String::new(), problem)
+                first_visit::ask(StatusCode::OK, &self, String::new(), problem)
             }
             Err(_) => {
                 // A program without a session learns from the status that it is not signed in.
@@ -143,7 +176,7 @@ impl Visit {
                     true => StatusCode::OK,
                     false => StatusCode::UNAUTHORIZED,
                 };
-                session::ask(status, self.nonce, &self.to, self.controller.standstill())
+                session::ask(status, &self, &self.to, self.controller.standstill())
             }
         }
     }
@@ -192,6 +225,10 @@ page!(
 page!(
     /// All images, and the nodes that hold them.
     images, ImagesPage, "images.html", "images"
+);
+page!(
+    /// The secrets of every namespace.
+    secrets, SecretsPage, "secrets.html", "secrets"
 );
 page!(
     /// The activity list.

@@ -24,7 +24,7 @@ impl Nonce {
         format!(
             "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src 'self' blob:; \
              media-src blob:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; \
-             require-trusted-types-for 'script'; trusted-types preview"
+             require-trusted-types-for 'script'; trusted-types preview boot"
         )
     }
 }

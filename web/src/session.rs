@@ -2,18 +2,15 @@
 
 use askama::Template;
 use axum::{
-    Extension, Form,
-    extract::{Query, State},
+    Form,
+    extract::Query,
     response::{IntoResponse, Redirect, Response},
 };
-use controller::{Auth, AuthError, Controller, SESSION_COOKIE};
+use controller::{AuthError, SESSION_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use serde::Deserialize;
 
-use crate::{
-    pages::{Frame, render},
-    policy::Nonce,
-};
+use crate::pages::{Frame, Visit, render};
 
 /// The default page after signing in.
 pub(crate) const START: &str = "/ui/";
@@ -23,7 +20,16 @@ pub(crate) const START: &str = "/ui/";
 struct SignInPage {
     frame: Frame,
     problem: Option<String>,
+    /// The name that was tried last.
+    user: String,
     to: String,
+}
+
+#[derive(Template)]
+#[template(path = "still_signed_in.html")]
+struct StillSignedInPage {
+    frame: Frame,
+    problem: String,
 }
 
 /// The fields of the sign-in form.
@@ -43,10 +49,14 @@ pub(crate) struct Wanted {
 }
 
 /// The sign-in page; after signing in, the user is redirected to `to`.
-pub(crate) fn ask(status: StatusCode, nonce: String, to: &str, problem: Option<String>) -> Response {
-    let frame = Frame::at_the_door(nonce);
-    let to = page_within(to).to_owned();
-    render(status, &SignInPage { frame, problem, to })
+pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<String>) -> Response {
+    let page = SignInPage {
+        frame: visit.frame(),
+        problem,
+        user: "admin".to_owned(),
+        to: page_within(to).to_owned(),
+    };
+    render(status, &page)
 }
 
 /// `to` if it is one of the portal's pages; a link to the sign-in page can redirect nowhere else.
@@ -71,68 +81,51 @@ pub(crate) fn sentence(words: &str) -> String {
 
 /// Shows the sign-in page, also to a user who is already signed in. While there are no users, redirects to the first
 /// visit.
-pub(crate) async fn sign_in_page(
-    State(controller): State<Controller>,
-    Extension(nonce): Extension<Nonce>,
-    Query(wanted): Query<Wanted>,
-) -> Response {
-    if controller.awaits_first_visit() {
+pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> Response {
+    if visit.controller.awaits_first_visit() {
         return Redirect::to("/ui/first-visit").into_response();
     }
-    ask(StatusCode::OK, nonce.0, &wanted.to, controller.standstill())
+    ask(StatusCode::OK, &visit, &wanted.to, visit.controller.standstill())
 }
 
 /// Opens a session.
-pub(crate) async fn sign_in(
-    State(controller): State<Controller>,
-    Extension(nonce): Extension<Nonce>,
-    headers: HeaderMap,
-    Form(form): Form<SignInForm>,
-) -> Response {
-    if is_from_elsewhere(&headers) {
+pub(crate) async fn sign_in(visit: Visit, Form(form): Form<SignInForm>) -> Response {
+    if is_from_elsewhere(&visit.headers) {
         return from_elsewhere();
     }
-    let (user, password) = (form.user, form.password);
-    open(controller.auth(), user, password, &headers, nonce.0, &form.to).await
+    open(&visit, form.user, form.password, &form.to).await
 }
 
 /// Signs a user in who gives the right password, and redirects to `to`.
-pub(crate) async fn open(
-    auth: &Auth,
-    user: String,
-    password: String,
-    headers: &HeaderMap,
-    nonce: String,
-    to: &str,
-) -> Response {
-    match auth.sign_in(user, password, headers).await {
-        Ok(token) => with_cookie(&token.cookie(), page_within(to)),
-        Err(problem @ AuthError::Busy) => {
-            let problem = sentence(&problem.to_string());
-            ask(StatusCode::TOO_MANY_REQUESTS, nonce, to, Some(problem))
-        }
-        Err(problem @ AuthError::NoLeader) => {
-            let problem = sentence(&problem.to_string());
-            ask(StatusCode::SERVICE_UNAVAILABLE, nonce, to, Some(problem))
-        }
-        Err(_) => {
-            let problem = "Wrong user name or password. Try again.".to_owned();
-            ask(StatusCode::UNAUTHORIZED, nonce, to, Some(problem))
-        }
-    }
+pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str) -> Response {
+    let auth = visit.controller.auth();
+    let frame = visit.frame();
+    let (status, problem) = match auth.sign_in(user.clone(), password, &visit.headers).await {
+        Ok(token) => return with_cookie(&token.cookie(), page_within(to)),
+        Err(AuthError::Busy) => (StatusCode::TOO_MANY_REQUESTS, frame.t("door.busy")),
+        Err(AuthError::NoLeader) => (StatusCode::SERVICE_UNAVAILABLE, frame.t("door.no_leader")),
+        Err(_) => (StatusCode::UNAUTHORIZED, frame.t("door.wrong")),
+    };
+    let page = SignInPage {
+        frame,
+        problem: Some(problem.to_owned()),
+        user,
+        to: page_within(to).to_owned(),
+    };
+    render(status, &page)
 }
 
 /// Ends the session.
-pub(crate) async fn sign_out(State(controller): State<Controller>, headers: HeaderMap) -> Response {
-    if is_from_elsewhere(&headers) {
+pub(crate) async fn sign_out(visit: Visit) -> Response {
+    if is_from_elsewhere(&visit.headers) {
         return from_elsewhere();
     }
-    if let Err(problem) = controller.auth().sign_out(&headers).await {
-        let problem = controller
-            .standstill()
-            .unwrap_or_else(|| sentence(&problem.to_string()));
-        let words = format!("You are still signed in. {problem}\n");
-        return (StatusCode::SERVICE_UNAVAILABLE, words).into_response();
+    if let Err(error) = visit.controller.auth().sign_out(&visit.headers).await {
+        let mut frame = visit.frame();
+        let problem = frame.standstill.take();
+        let problem = problem.unwrap_or_else(|| sentence(&error.to_string()));
+        let page = StillSignedInPage { frame, problem };
+        return render(StatusCode::SERVICE_UNAVAILABLE, &page);
     }
     with_cookie(
         &format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0"),

@@ -2,14 +2,12 @@
 
 import { h, list, say, set } from "./dom.js";
 import { get } from "./api.js";
-import { NODE, graphs } from "./graphs.js";
-import { WORDS } from "./lights/words.js";
+import { meaning } from "./light.js";
+import { translate } from "./api/pis.js";
+import { t } from "./texts.js";
 
 /** Milliseconds after which what is shown is asked for anew. */
 const STALE = 4000;
-
-/** What a light says, in words. */
-const shown = ({ says, brightness }) => (brightness === 0 && says !== "identify" ? "Turned off for now." : WORDS[says] ?? says);
 
 function fact() {
   const title = h("dt");
@@ -17,8 +15,8 @@ function fact() {
   return {
     element: h("div", null, title, words),
     update(now) {
-      say(title, now.title);
-      say(words, now.words);
+      say(title, translate(now.title));
+      say(words, translate(now.words));
     },
   };
 }
@@ -29,9 +27,9 @@ export function about() {
   let asked = 0;
   const facts = h("dl");
   const problem = h("p", { class: "problem", role: "alert" });
-  const summary = h("summary", null, "About");
+  const summary = h("summary", null, t("pi.about"));
   const history = h("div", { class: "graphs", hidden: true });
-  const draw = graphs(history, NODE);
+  let drawing;
   const element = h("details", { class: "about" }, summary, facts, history, problem);
   const show = list(facts, ({ title }) => title, fact);
 
@@ -39,10 +37,12 @@ export function about() {
     if (!element.open || Date.now() - asked < STALE) return;
     asked = Date.now();
     const path = `/api/v1/nodes/${encodeURIComponent(node.name)}`;
-    draw(path);
+    // The first page does without the graphs' code.
+    drawing ??= import("./graphs.js").then(({ NODE, graphs }) => graphs(history, NODE));
+    drawing.then((draw) => draw(path));
     try {
       const { about: known, light } = await get(path);
-      show(light ? [...known, { title: "Light", words: shown(light) }] : known);
+      show(light ? [...known, { title: t("pi.light"), words: meaning(light) }] : known);
       say(problem, "");
     } catch (refusal) {
       say(problem, refusal.message);
@@ -57,7 +57,7 @@ export function about() {
     element,
     update(now) {
       node = now;
-      set(summary, "aria-label", `About ${now.name}`);
+      set(summary, "aria-label", t("pi.about_pi", { name: now.name }));
       look();
     },
   };

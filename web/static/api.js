@@ -1,12 +1,18 @@
 // The management API, as every client sees it.
 
-/** An answer that says no, in the server's words. */
+import { t } from "./texts.js";
+
+/** An answer that says no: `message` is for people, `english` what the API said. */
 export class Refusal extends Error {
-  constructor(status, words) {
+  constructor(status, words, english = words) {
     super(words);
     this.status = status;
+    this.english = english;
   }
 }
+
+/** What the API said to refuse something, in the page's language; in English if the translations cannot be loaded. */
+export const translateRefusal = (english) => import("./api/refusals.js").then(({ translate }) => translate(english), () => english);
 
 /** Why an answer says no, in the server's words. */
 export async function reason(answer) {
@@ -34,11 +40,17 @@ export async function send(method, path, body, accept = "application/json", head
   try {
     answer = await fetch(path, request);
   } catch {
-    throw new Refusal(0, "The bramble does not answer. Check that this device is on the same network, then try again.");
+    throw new Refusal(0, t("frame.no_answer"));
   }
-  if (answer.status === 401) throw new Refusal(401, "Your session has ended. Sign in again, in another tab if you want to keep this page.");
-  if (!answer.ok) throw new Refusal(answer.status, (await reason(answer)) || `The bramble answered with error ${answer.status}. Try again.`);
-  return answer;
+  return accepted(answer);
+}
+
+/** The answer, unless it says no: then a Refusal is thrown. */
+export async function accepted(answer) {
+  if (answer.status === 401) throw new Refusal(401, t("frame.signed_out"));
+  if (answer.ok) return answer;
+  const english = await reason(answer).catch(() => "");
+  throw new Refusal(answer.status, english ? await translateRefusal(english) : t("frame.error", { status: answer.status }), english);
 }
 
 /** Asks for JSON. */
@@ -47,7 +59,10 @@ export const get = async (path) => (await send("GET", path)).json();
 /** The store's entries; asked for at most once per page. */
 let entries;
 export function store() {
-  entries ??= get("/store.json").then((answer) => answer.functions);
+  entries ??= get("/store.json").then((answer) => answer.functions, (refusal) => {
+    entries = null;
+    throw refusal;
+  });
   return entries;
 }
 

@@ -2,7 +2,8 @@
 // for who hears instead of sees.
 
 import { h, list, set, say } from "./dom.js";
-import { called, look, monogram, pageOf, paint } from "./format.js";
+import { called, look, monogram, pageOf, paint, status } from "./format.js";
+import { t } from "./texts.js";
 
 /** Most dots drawn for one function on one node; more become a number. */
 const MOST = 12;
@@ -43,8 +44,9 @@ export function dots(parent) {
       element,
       update({ phase, more: rest }) {
         set(dot, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}`);
-        set(dot, "title", `${called(fn)}: ${phase}`);
-        set(dot, "aria-label", `${called(fn)}, ${phase}${rest ? `, and ${rest} more` : ""}`);
+        const told = { letters: dot.textContent, name: called(fn), phase: status(phase)[0], count: rest };
+        set(dot, "title", `${told.name}: ${told.phase}`);
+        set(dot, "aria-label", rest ? t("format.dot_and_more", told) : t("format.dot", told));
         say(more, rest ? `+${rest}` : "");
       },
     };

@@ -1,13 +1,15 @@
 // Numbers, amounts and times as people read them, and the look of a function by its name.
 
+import { LANGUAGE, t } from "./texts.js";
+
 /** The namespace of functions for which nobody named one. */
 export const DEFAULT_NAMESPACE = "openfaas-fn";
 
-const number = new Intl.NumberFormat("en");
+const number = new Intl.NumberFormat(LANGUAGE);
+const tenths = new Intl.NumberFormat(LANGUAGE, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
 export const count = (value) => number.format(value ?? 0);
-export const plural = (value, one, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
 
 export function bytes(value) {
   let amount = value ?? 0;
@@ -16,48 +18,50 @@ export function bytes(value) {
     amount /= 1024;
     unit += 1;
   }
-  return `${amount >= 100 || unit === 0 ? Math.round(amount) : amount.toFixed(1)} ${UNITS[unit]}`;
+  return `${amount >= 100 || unit === 0 ? Math.round(amount) : tenths.format(amount)} ${UNITS[unit]}`;
 }
 
 export function milliseconds(value) {
-  if (value < 10) return `${value.toFixed(1)} ms`;
-  return value < 10_000 ? `${Math.round(value)} ms` : `${(value / 1000).toFixed(1)} s`;
+  if (value < 10) return `${tenths.format(value)} ms`;
+  return value < 10_000 ? `${Math.round(value)} ms` : `${tenths.format(value / 1000)} s`;
 }
 
-/** Invocations per second. */
+/** Calls per second. */
 export function rate(value) {
   if (!value) return "0/s";
-  if (value < 0.1) return "< 0.1/s";
-  return `${value < 10 ? value.toFixed(1) : count(Math.round(value))}/s`;
+  if (value < 0.1) return `< ${tenths.format(0.1)}/s`;
+  return `${value < 10 ? tenths.format(value) : count(Math.round(value))}/s`;
 }
 
 /** How long ago, in few words. */
 export function ago(time) {
   const seconds = Math.max(0, (Date.now() - Date.parse(time)) / 1000);
   if (Number.isNaN(seconds)) return "";
-  if (seconds < 5) return "just now";
-  if (seconds < 60) return `${Math.floor(seconds)} s ago`;
-  if (seconds < 3600) return `${Math.floor(seconds / 60)} min ago`;
-  if (seconds < 86_400) return `${Math.floor(seconds / 3600)} h ago`;
-  return new Date(time).toLocaleDateString();
+  if (seconds < 5) return t("format.just_now");
+  if (seconds < 60) return t("format.seconds_ago", { count: Math.floor(seconds) });
+  if (seconds < 3600) return t("format.minutes_ago", { count: Math.floor(seconds / 60) });
+  if (seconds < 86_400) return t("format.hours_ago", { count: Math.floor(seconds / 3600) });
+  return new Date(time).toLocaleDateString(LANGUAGE);
 }
 
-/** Hues that people tell apart: few where hues look alike. */
-const HUES = [4, 26, 44, 78, 128, 168, 190, 212, 238, 268, 302, 334];
+/** Hues that people tell apart, few where hues look alike; each with the lightness at which it can be read with white. */
+const HUES = [[4, 44], [26, 36], [44, 28], [78, 25], [128, 26], [168, 25], [190, 28], [212, 42], [238, 52], [268, 50], [302, 38], [334, 42]];
+
+function colour(element, [hue, light]) {
+  element.style.setProperty("--hue", String(hue));
+  element.style.setProperty("--light", `${light}%`);
+  return element;
+}
 
 /** A colour for a function: in a lesson that of its pupil, else one of its own, the same on every device. */
 export function paint(element, { name, pupil }) {
-  if (pupil) {
-    element.style.setProperty("--hue", String(HUES[pupil.colour]));
-    return element;
-  }
+  if (pupil) return colour(element, HUES[pupil.colour]);
   let hash = 2166136261;
   for (const letter of name) hash = Math.imul(hash ^ letter.codePointAt(0), 16777619);
   hash = Math.imul(hash ^ (hash >>> 15), 2246822519);
   hash = (hash ^ (hash >>> 13)) >>> 0;
-  element.style.setProperty("--hue", String(HUES[hash % HUES.length]));
   element.dataset.shade = String((hash >>> 8) % 3);
-  return element;
+  return colour(element, HUES[hash % HUES.length]);
 }
 
 /** Two letters for a name, so that colour is not all that tells functions apart. */
@@ -72,20 +76,26 @@ export function monogram(name) {
 export const look = (phase) => ({ ready: "ready", starting: "starting", failing: "failing" })[phase] ?? "stopped";
 
 const STATUS = {
-  ready: ["ready", "good"],
-  starting: ["starting", "busy"],
-  waiting: ["waiting", "warn"],
-  scaled_to_zero: ["scaled to zero", "rest"],
-  failing: ["failing", "bad"],
-  partly_ready: ["partly ready", "warn"],
+  ready: [t("format.ready"), "good"],
+  starting: [t("format.starting"), "busy"],
+  waiting: [t("format.waiting"), "warn"],
+  scaled_to_zero: [t("format.scaled_to_zero"), "rest"],
+  failing: [t("format.failing"), "bad"],
+  partly_ready: [t("format.partly_ready"), "warn"],
+  draining: [t("format.draining"), "rest"],
+  frozen: [t("format.frozen"), "rest"],
+  stopped: [t("format.stopped"), "rest"],
 };
 
-/** A status in words, and its kind. */
+/** The status of a function or the phase of a replica in words, and its kind. */
 export const status = (name) => STATUS[name] ?? [name ?? "", "rest"];
 
 /** What a function is called where those of a whole class stand together. */
-export const called = ({ name, pupil }) => (pupil ? `${name} by ${pupil.name}` : name);
+export const called = ({ name, pupil }) => (pupil ? t("format.by_pupil", { name, pupil: pupil.name }) : name);
 
 /** Address of a function's page. */
 export const pageOf = ({ namespace, name }) =>
   `/ui/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`;
+
+/** Address of a Pi's board on the overview. */
+export const pageOfPi = (name) => `/ui/#pi-${encodeURIComponent(name)}`;

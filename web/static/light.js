@@ -3,21 +3,28 @@
 import { h, notify, say, set } from "./dom.js";
 import { may, send } from "./api.js";
 import { WORDS } from "./lights/words.js";
+import { translate } from "./api/pis.js";
+import { t } from "./texts.js";
 
 /** The part of each drawing that is the LED with colours. */
 const LED = "#svgView(viewBox(54,12,24,24))";
+
+const isDark = ({ says, brightness }) => brightness === 0 && says !== "identify";
+
+/** What a light says, in words. */
+export const meaning = (light) => (isDark(light) ? t("pi.light_off") : translate(WORDS[light.says] ?? light.says));
 
 /** `{ element, update(node) }`. */
 export function light() {
   let name;
   const picture = h("img", { alt: "", width: 20, height: 20 });
-  const button = h("button", { type: "button", hidden: true, "data-changes": true }, "Identify");
+  const button = h("button", { type: "button", hidden: true, "data-changes": true }, t("pi.identify"));
   const element = h("span", { class: "light" }, picture, button);
   let identifies = false;
   button.addEventListener("click", async () => {
     try {
       await send("POST", `/api/v1/nodes/${encodeURIComponent(name)}/identify`, { seconds: identifies ? 0 : 60 });
-      notify(identifies ? `The light on ${name} has stopped blinking.` : `The light on ${name} will blink for a minute.`);
+      notify(identifies ? t("pi.stopped_blinking", { name }) : t("pi.will_blink", { name }));
     } catch (refusal) {
       notify(refusal.message, "bad");
     }
@@ -32,13 +39,12 @@ export function light() {
       if (says) {
         const { pathname } = new URL(`lights/${says}.svg`, import.meta.url);
         set(picture, "src", pathname + LED);
-        const dark = now.light.brightness === 0 && says !== "identify";
-        const words = `Light: ${dark ? "turned off for now." : WORDS[says] ?? says}`;
+        const words = t("pi.light_says", { meaning: meaning(now.light) });
         set(picture, "title", words);
         set(picture, "alt", words);
-        set(picture, "class", dark ? "dark" : null);
+        set(picture, "class", isDark(now.light) ? "dark" : null);
       }
-      set(say(button, identifies ? "Stop" : "Identify"), "aria-label", identifies ? `Stop identifying ${name}` : `Identify ${name}`);
+      set(say(button, identifies ? t("pi.stop") : t("pi.identify")), "aria-label", identifies ? t("pi.stop_identifying", { name }) : t("pi.identify_pi", { name }));
       button.hidden = !says || !may("change_nodes");
     },
   };

@@ -1,32 +1,40 @@
 // The one stream of events that a page has, and what is said when it breaks, or when nothing can be changed.
 //
 // Each event is the whole of its kind, so nothing is lost with a connection. A stream on which not even a ping comes is
-// one whose Pi lost its power: it is opened anew. Nobody looks: nothing is asked.
+// one whose Pi lost its power: it is opened anew, and meanwhile the body has `data-stale`. Nobody looks: nothing is asked.
 
 import { $, h, say } from "./dom.js";
 import { may, reason } from "./api.js";
+import { translate } from "./api/pis.js";
+import { LANGUAGE, parts, t } from "./texts.js";
 
 const FIRST_RETRY_MS = 300;
 const RETRY_MS = 1000;
 /** Longer than two pings of the server. */
 const SILENCE_MS = 4000;
+/** Nothing that was not heard for so long is shown as well. */
+const STALE_MS = 3000;
 const ANSWER_MS = 3000;
 const BANNER_AFTER_MS = 2500;
 // A browser has six connections to a place, for all its tabs together: who is not looked at lets go of its one soon.
 const HIDDEN_MS = 2_000;
-const KINDS = ["nodes", "functions", "activity", "lessons", "waiting"];
+const KINDS = ["nodes", "functions", "activity", "lessons", "waiting", "scene"];
 /** Buttons in these change the bramble. */
 const CHANGES = ["[data-needs^=change_]", "[data-needs=teach]", "[data-changes]"].map((place) => `button${place}, ${place} button`).join();
+
+/** The stream of a page that has no session, if this is one. */
+const { events: shared } = document.body.dataset;
 
 const listeners = Object.fromEntries(KINDS.map((kind) => [kind, []]));
 const last = {};
 let source = null;
 let silence;
+let staling;
 let retry;
 let hiding;
 let lostAt = null;
 /** Why nothing can be changed at present; the page came with it. */
-let standstill = $("banner").textContent;
+let standstill = translate($("banner").textContent);
 
 /** Calls `tell` with every event of this kind, and with the last one if there was one. */
 export function on(kind, tell) {
@@ -51,27 +59,32 @@ function alive() {
   else $("banner").hidden = true;
   clearTimeout(silence);
   silence = setTimeout(() => lost(SILENCE_MS), SILENCE_MS);
+  document.body.removeAttribute("data-stale");
+  clearTimeout(staling);
+  staling = setTimeout(() => document.body.setAttribute("data-stale", ""), STALE_MS);
+  arrange();
 }
+
+const clock = (time) => new Date(time).toLocaleTimeString(LANGUAGE, { hour: "2-digit", minute: "2-digit" });
 
 function stand(now) {
   const before = isStill();
-  const at = now && new Date(Date.now() - now.seconds * 1000).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit" });
-  standstill = now ? `${now.words} This page shows what was known at ${at}.` : "";
+  standstill = now ? t("frame.as_of", { words: translate(now.words), time: clock(Date.now() - now.seconds * 1000) }) : "";
   alive();
-  arrange();
   // What else they say depends on it.
   if (before !== isStill()) for (const kind of KINDS) if (kind in last) heard(kind, last[kind]);
 }
 
 /** Buttons that change things are off while nothing can be changed; what was typed beside them stays. */
 function arrange() {
-  for (const button of document.querySelectorAll(CHANGES)) button.inert = isStill();
+  const isOff = isStill() || (lostAt !== null && !$("banner").hidden);
+  for (const button of document.querySelectorAll(CHANGES)) button.inert = isOff;
 }
 
 function open() {
   close();
-  if (!may("view_nodes")) return;
-  source = new EventSource("/api/v1/events");
+  if (!shared && !may("view_nodes")) return;
+  source = new EventSource(shared ?? "/api/v1/events");
   for (const kind of KINDS) source.addEventListener(kind, (event) => heard(kind, JSON.parse(event.data)));
   source.addEventListener("standstill", (event) => stand(JSON.parse(event.data)));
   source.addEventListener("ping", alive);
@@ -87,33 +100,35 @@ function close() {
 }
 
 /** There has been no connection for some milliseconds; `words` say why, if somebody answers. */
-function lost(since, words = "Connection lost. Trying again … Functions may still be running.") {
+function lost(since, words = t("frame.connection_lost")) {
   close();
   const first = lostAt === null;
   lostAt ??= performance.now() - since;
-  if (performance.now() - lostAt >= BANNER_AFTER_MS) tell(words);
+  if (performance.now() - lostAt >= BANNER_AFTER_MS) tell(t("frame.as_of", { words, time: clock(Date.now() - (performance.now() - lostAt)) }));
+  arrange();
   retry = setTimeout(askAndOpen, first ? FIRST_RETRY_MS : RETRY_MS);
 }
 
-/** A stream does not say why it is refused: the session does. */
+/** An `EventSource` does not say why it is refused: the session does, or without one the stream's own head. */
 async function askAndOpen() {
   let answer;
   let words;
   try {
-    answer = await fetch("/api/v1/session", { headers: { accept: "application/json" }, signal: AbortSignal.timeout(ANSWER_MS) });
-    if (answer.status === 503) words = await reason(answer);
+    answer = await fetch(shared ?? "/api/v1/session", { headers: { accept: "application/json" }, signal: AbortSignal.timeout(ANSWER_MS) });
+    if (answer.status === 503) words = translate(await reason(answer));
+    else await answer.body?.cancel();
   } catch {
     // Nobody answers.
   }
-  if (answer?.status === 401) ended();
+  if ([401, 403].includes(answer?.status)) ended();
   else if (answer?.ok) open();
   else lost(0, words);
 }
 
 /** The session has ended: to the sign-in page and back, unless something typed would be lost. */
 function ended() {
-  if (document.querySelector("[data-typed]")) {
-    tell("Your session has ended. ", h("a", { href: "/ui/sign-in", target: "_blank" }, "Sign in again"), " in a new tab, then carry on here.");
+  if (window.hasTyped()) {
+    tell(...parts("frame.session_ended", { link: h("a", { href: "/ui/sign-in", target: "_blank" }, t("frame.sign_in_again")) }));
     retry = setTimeout(askAndOpen, RETRY_MS);
   } else {
     location.reload();
@@ -138,5 +153,6 @@ document.addEventListener("visibilitychange", () => {
 // A page that the browser keeps for "back" has had its stream cut.
 addEventListener("pageshow", (event) => event.persisted && open());
 
+if (standstill) tell(standstill);
 arrange();
 open();

@@ -8,13 +8,14 @@ import { h, notify, say, set } from "./dom.js";
 import { send } from "./api.js";
 import { follower } from "./form.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
-const WISHES = { none: "automatic", pinned: "always", excluded: "never" };
+const WISHES = { none: t("pi.automatic"), pinned: t("pi.always"), excluded: t("pi.never") };
 
 /** Which devices of a node functions may use, one box for each that it offers or that was allowed: `{ element, differs(), chosen(), hear(node) }`. */
 function devices() {
   const boxes = h("div", { class: "line" });
-  const element = h("fieldset", { hidden: true }, h("legend", null, "Functions may use"), boxes);
+  const element = h("fieldset", { hidden: true }, h("legend", null, t("pi.devices")), boxes);
   const rows = new Map();
   const all = (test) => [...rows].filter(([, row]) => test(row)).map(([name]) => name);
   return {
@@ -47,19 +48,19 @@ export function manage() {
   const cordoned = h("input", { name: "cordoned", type: "checkbox" });
   const allowed = devices();
   const problem = h("p", { class: "problem", role: "alert" });
-  const remove = h("button", { type: "button" }, "Remove");
+  const remove = h("button", { type: "button" }, t("pi.remove"));
   const form = h("form", null,
-    h("label", { class: "field" }, "Name", name),
-    h("label", { class: "field" }, "Can lead the others", wish),
-    h("label", { class: "check" }, cordoned, "Paused: starts nothing new"),
+    h("label", { class: "field" }, t("pi.name"), name),
+    h("label", { class: "field" }, t("pi.can_lead"), wish),
+    h("label", { class: "check" }, cordoned, t("pi.is_paused")),
     allowed.element,
     problem,
-    h("p", { class: "line" }, h("button", { class: "primary" }, "Save"), remove));
-  const summary = h("summary", null, "Manage");
+    h("p", { class: "line" }, h("button", { class: "primary" }, t("pi.save")), remove));
+  const summary = h("summary", null, t("pi.manage"));
   const orders = h("p", { class: "line" },
-    order("Move functions away", "Move them to other Pis?", "/drain", undefined, "takes nothing new, and others take over its functions."),
-    order("Restart", "Restart this Pi?", "/power", { action: "reboot" }, "restarts, once others have taken over its functions."),
-    order("Shut down", "Shut this Pi down?", "/power", { action: "shutdown" }, "shuts down, once others have taken over its functions."));
+    order(t("pi.drain"), t("pi.drain_question"), "/drain", undefined, (name) => t("pi.is_drained", { name })),
+    order(t("pi.restart"), t("pi.restart_question"), "/power", { action: "reboot" }, (name) => t("pi.will_restart", { name })),
+    order(t("pi.shut_down"), t("pi.shut_down_question"), "/power", { action: "shutdown" }, (name) => t("pi.will_shut_down", { name })));
   const element = h("details", { class: "manage", "data-needs": "change_nodes" }, summary, form, orders);
   const names = follower(name, "value");
   const wishes = follower(wish, "value");
@@ -83,7 +84,7 @@ export function manage() {
     const button = h("button", { type: "button" }, words);
     sure(button, question, () => attempt(async (ask) => {
       await ask("POST", path, body);
-      notify(`${node.name} ${told}`);
+      notify(told(node.name));
     }));
     return button;
   }
@@ -97,13 +98,13 @@ export function manage() {
       if (allowed.differs()) await ask("PUT", "/devices", { allow: allowed.chosen() });
       // Comes last: the node is asked for by the name that it has.
       if (names.differs()) await ask("PUT", "/name", { name: name.value });
-      notify(`Saved: ${name.value}.`);
+      notify(t("pi.saved", { name: name.value }));
     });
   });
-  sure(remove, "Remove this Pi?", () => attempt(async (ask) => {
+  sure(remove, t("pi.remove_question"), () => attempt(async (ask) => {
     const called = node.name;
     await ask("DELETE", "");
-    notify(`${called} has been removed.`);
+    notify(t("pi.removed", { name: called }));
   }));
   return {
     element,
@@ -114,7 +115,7 @@ export function manage() {
       cordons.hear(now.cordoned);
       allowed.hear(now);
       mark();
-      set(summary, "aria-label", `Manage ${now.name}`);
+      set(summary, "aria-label", t("pi.manage_pi", { name: now.name }));
     },
   };
 }

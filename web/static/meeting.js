@@ -3,20 +3,21 @@
 import { $, h, list, say } from "./dom.js";
 import { get, send } from "./api.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
 /** Milliseconds between two looks: switches are not plugged together often. */
 const PAUSE = 15000;
 
 function other(meeting) {
   const about = h("span");
-  const portal = h("a", null, "Open its portal");
-  const leave = h("button", { type: "button", "data-needs": "change_nodes" }, "Give up this bramble and join that one");
-  sure(leave, "Really delete everything in this bramble?", async () => {
+  const portal = h("a", null, t("overview.open_portal"));
+  const leave = h("button", { type: "button", "data-needs": "change_nodes" }, t("overview.give_up"));
+  sure(leave, t("overview.give_up_question"), async () => {
     const problem = $("meeting-problem");
     problem.hidden = true;
     try {
       await send("POST", "/api/v1/dissolve", { into: meeting.bramble });
-      say(leave, "Its Pis are joining the other bramble …");
+      say(leave, t("overview.joining_other"));
       leave.disabled = true;
     } catch (refusal) {
       say(problem, refusal.message);

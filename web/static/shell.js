@@ -1,11 +1,12 @@
-// What every page has: the buttons for the colours and for signing out.
+// What every page has: the menu, and the buttons for the colours and for signing out.
 
 import "./pupil.js";
 import { $, notify } from "./dom.js";
 import { signOut, unsaved } from "./kept.js";
+import { t } from "./texts.js";
 
 const NEXT = { "": "dark", dark: "light", light: "" };
-const WORDS = { "": "Colours: same as this device", dark: "Colours: dark", light: "Colours: light" };
+const WORDS = { "": t("frame.colours_device"), dark: t("frame.colours_dark"), light: t("frame.colours_light") };
 
 const button = $("theme");
 
@@ -32,8 +33,20 @@ show();
 // Signing out deletes what is not saved, so people are told before.
 let told;
 document.querySelector("header form").addEventListener("submit", (event) => {
-  const names = unsaved().map((about) => about.split("/").pop() || "a new function");
+  const names = unsaved().map((about) => about.split("/").pop() || t("frame.new_function"));
   if (!names.length || told?.isConnected) return signOut();
   event.preventDefault();
-  told = notify(`Your code for ${names.join(", ")} is not saved, and signing out deletes it. Press again to sign out.`, "bad");
+  told = notify(t("frame.unsaved", { names: names.join(", ") }), "bad");
 });
+
+const menu = $("menu");
+addEventListener("click", ({ target }) => { menu.open &&= menu.contains(target); });
+addEventListener("focusin", ({ target }) => { menu.open &&= menu.contains(target); });
+menu.addEventListener("keydown", ({ key }) => {
+  if (key !== "Escape") return;
+  menu.open = false;
+  menu.firstElementChild.focus();
+});
+
+// Whatever else stays at the top of the screen has to make room for banners.
+new ResizeObserver(([{ contentRect }]) => document.documentElement.style.setProperty("--above", `${contentRect.height}px`)).observe($("above"));

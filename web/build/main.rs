@@ -1,0 +1,114 @@
+//! Packs the portal's static files and texts into the program. Scripts get the texts of each language put in, so that a page loads
+//! no text that it does not show.
+
+mod pack;
+mod texts;
+
+use std::{
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use pack::Pack;
+use texts::Texts;
+
+fn main() {
+    let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets it"));
+    // The drawings of the light signals are made by `hardware`, once, for the documentation.
+    let [root, languages, lights] = ["static", "texts", "../docs/lights"].map(|folder| here.join(folder));
+    let texts = Texts::read(&languages);
+    let mut pack = Pack::new(&out);
+
+    for file in files_below(&root) {
+        let path = below(&root, &file);
+        let content = read(&file);
+        match path.rsplit('.').next() {
+            _ if path.starts_with("vendor/") => pack.add(&path, &content),
+            Some("js") => pack.add_versions(&path, texts.put_into(&without_comments(&content))),
+            Some("css") => pack.add(&path, &without_comments(&content)),
+            _ => pack.add(&path, &content),
+        }
+    }
+    for (path, versions) in texts.translators() {
+        pack.add_versions(&path, versions);
+    }
+    let mut drawings = files_below(&lights);
+    drawings.retain(|file| file.extension().is_some_and(|extension| extension == "svg"));
+    for drawing in &drawings {
+        pack.add(&format!("lights/{}", below(&lights, drawing)), &read(drawing));
+    }
+    pack.add("lights/words.js", &light_words(&drawings));
+
+    fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
+    fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
+    // Whole folders, and no file that this script writes: that would always be newer, and cause a full rebuild each
+    // time.
+    for folder in [root, languages, lights] {
+        println!("cargo::rerun-if-changed={}", folder.display());
+    }
+}
+
+/// A script or style sheet with empty lines in place of those that are only a comment: a fifth less to send, and errors name the
+/// right lines.
+fn without_comments(code: &str) -> String {
+    let mut in_comment = false;
+    let mut rest = String::new();
+    for line in code.lines() {
+        let mut text = line.trim_start();
+        in_comment |= text.starts_with("/*");
+        if in_comment {
+            let after = text.split_once("*/").map(|(_, after)| after);
+            in_comment = after.is_none();
+            text = after.unwrap_or_default();
+            rest.push_str(text);
+        } else if !text.starts_with("//") {
+            rest.push_str(line);
+        }
+        rest.push('\n');
+    }
+    rest
+}
+
+/// A module with the description of each light signal: every drawing has it as its title.
+fn light_words(drawings: &[PathBuf]) -> String {
+    let mut module =
+        String::from("// Meanings of the light signals, by drawing name.\n\nexport const WORDS = {\n");
+    for drawing in drawings {
+        let text = read(drawing);
+        let words = text
+            .split_once("<title>")
+            .and_then(|(_, rest)| rest.split_once(" One LED:"))
+            .map(|(words, _)| words);
+        if let (Some(words), Some(name)) = (words, drawing.file_stem().and_then(|name| name.to_str())) {
+            writeln!(module, "  {name:?}: {words:?},").expect("a String takes everything");
+        }
+    }
+    module.push_str("};\n");
+    module
+}
+
+/// All files below `folder`, in the order of their paths.
+fn files_below(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).expect("the folder is in the repository") {
+        let path = entry.expect("the folder can be read").path();
+        match path.is_dir() {
+            true => files.extend(files_below(&path)),
+            false => files.push(path),
+        }
+    }
+    files.sort();
+    files
+}
+
+/// The path of `file` below `folder`.
+fn below(folder: &Path, file: &Path) -> String {
+    let path = file.strip_prefix(folder).expect("it was found there");
+    path.to_str().expect("our files have plain names").to_owned()
+}
+
+fn read(file: &Path) -> String {
+    fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+}

@@ -1,0 +1,95 @@
+//! The languages of the portal, and their texts: the files in `web/texts/`, one folder for each language.
+
+use http::{HeaderMap, header};
+
+/// All texts of one language.
+#[derive(Debug)]
+struct Catalogue {
+    /// As browsers name the language.
+    code: &'static str,
+    /// In the order of their keys.
+    texts: &'static [(&'static str, &'static str)],
+}
+
+static CATALOGUES: &[Catalogue] = include!(concat!(env!("OUT_DIR"), "/texts.rs"));
+
+/// A language that the portal speaks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Language(&'static Catalogue);
+
+impl Default for Language {
+    fn default() -> Self {
+        Self::named("en").expect("the repository has English texts")
+    }
+}
+
+impl Language {
+    /// The one with this code, such as `de`.
+    pub(crate) fn named(code: &str) -> Option<Self> {
+        let mut all = CATALOGUES.iter();
+        all.find(|known| known.code.eq_ignore_ascii_case(code)).map(Self)
+    }
+
+    /// The one that the sender of a request likes best.
+    pub(crate) fn of(headers: &HeaderMap) -> Self {
+        let weighed = |wish: &str| {
+            let mut parts = wish.split(';').map(str::trim);
+            let language = Self::named(parts.next()?.split('-').next()?)?;
+            let weight = parts.find_map(|part| part.strip_prefix("q="));
+            let weight = weight.map_or(Some(1.0), |weight| weight.parse::<f32>().ok())?;
+            (weight > 0.0).then_some((language, weight))
+        };
+        let values = headers.get_all(header::ACCEPT_LANGUAGE).iter();
+        let wishes = values
+            .filter_map(|value| value.to_str().ok())
+            .flat_map(|value| value.split(','));
+        // Of equals, the first.
+        let best = wishes
+            .filter_map(weighed)
+            .min_by(|(_, one), (_, other)| other.total_cmp(one));
+        best.map_or_else(Self::default, |(language, _)| language)
+    }
+
+    pub(crate) fn code(self) -> &'static str {
+        self.0.code
+    }
+
+    /// The text `topic.key`; the key itself if there is none, which a test prevents.
+    pub(crate) fn text(self, key: &'static str) -> &'static str {
+        let place = self.0.texts.binary_search_by_key(&key, |(key, _)| key);
+        place.map_or(key, |place| self.0.texts[place].1)
+    }
+}
+
+#[cfg(test)]
+mod complete;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_browser_chooses_the_language_and_english_is_for_all_others() {
+        for (wishes, code) in [
+            ("de-DE,de;q=0.9,en-US;q=0.8,en;q=0.7", "de"),
+            ("DE-ch", "de"),
+            ("en-GB, de", "en"),
+            ("en;q=0.3, de; q=0.5", "de"),
+            ("fr-FR,fr;q=0.9,de;q=0.2", "de"),
+            ("de;q=0", "en"),
+            ("de;q=much", "en"),
+            ("fr, *;q=0.1", "en"),
+            ("", "en"),
+        ] {
+            let headers = HeaderMap::from_iter([(header::ACCEPT_LANGUAGE, wishes.parse().unwrap())]);
+            assert_eq!(Language::of(&headers).code(), code, "{wishes}");
+        }
+        assert_eq!(Language::of(&HeaderMap::new()).code(), "en");
+    }
+
+    #[test]
+    fn a_text_is_found_by_its_key() {
+        let text = |code| Language::named(code).unwrap().text("door.sign_in");
+        assert_eq!((text("en"), text("de")), ("Sign in", "Anmelden"));
+    }
+}

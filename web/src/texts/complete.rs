@@ -1,0 +1,110 @@
+//! No text is missing in any language, none is left over, and none stands outside of `web/texts/`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
+
+use regex_lite::Regex;
+use toml::{Table, Value};
+
+use super::{CATALOGUES, Language};
+
+/// Name and content of the files with this ending in a folder of this crate, and in those of its folders that are named in `also`.
+fn files(folder: &str, ending: &str, also: &[&str]) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_str().unwrap();
+        if also.contains(&name) {
+            found.extend(files(&format!("{folder}/{name}"), ending, &[]));
+        } else if let Some(name) = name.strip_suffix(ending) {
+            found.push((name.to_owned(), fs::read_to_string(&path).unwrap()));
+        }
+    }
+    found
+}
+
+fn scripts() -> Vec<(String, String)> {
+    files("static", ".js", &["pages"])
+}
+
+fn templates() -> Vec<(String, String)> {
+    files("templates", ".html", &["settings"])
+}
+
+/// What the first group of `pattern` finds in `text`.
+fn find(pattern: &Regex, text: &str) -> Vec<String> {
+    let found = pattern.captures_iter(text);
+    found.map(|found| found[1].to_owned()).collect()
+}
+
+fn find_in(files: &[(String, String)], pattern: &str) -> BTreeSet<String> {
+    let pattern = Regex::new(pattern).unwrap();
+    files.iter().flat_map(|(_, text)| find(&pattern, text)).collect()
+}
+
+/// The keys of a language's texts, each with its placeholders.
+fn keys(code: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let placeholder = Regex::new(r"\{(\w+)\}").unwrap();
+    let mut keys = BTreeMap::new();
+    for (topic, content) in files(&format!("texts/{code}"), ".toml", &[]) {
+        for (key, text) in content.parse::<Table>().unwrap() {
+            // The other forms may say the number in a word.
+            let text = text.get("other").unwrap_or(&text);
+            let text = Value::as_str(text).filter(|text| !text.is_empty());
+            let text = text.unwrap_or_else(|| panic!("{code}: {topic}.{key} has no text"));
+            let placeholders = find(&placeholder, text).into_iter().collect();
+            keys.insert(format!("{topic}.{key}"), placeholders);
+        }
+    }
+    keys
+}
+
+#[test]
+fn every_language_has_every_text_with_the_same_placeholders() {
+    let english = keys("en");
+    assert!(CATALOGUES.len() > 1 && english.len() > 300);
+    for language in CATALOGUES {
+        let own = keys(language.code);
+        let all = english.keys().chain(own.keys());
+        let differing: BTreeSet<_> = all.filter(|key| english.get(*key) != own.get(*key)).collect();
+        assert!(differing.is_empty(), "{}: {differing:#?}", language.code);
+    }
+}
+
+#[test]
+fn pages_name_all_texts_that_there_are_and_no_others() {
+    let in_scripts = find_in(&scripts(), r#"\b(?:t|parts)\("([^"]*)""#);
+    let on_the_server = [templates(), files("src", ".rs", &[])].concat();
+    let on_the_server = find_in(&on_the_server, r#"\.(?:t|t_with|text)\(\s*"([^"]*)""#);
+    let named = &in_scripts | &on_the_server;
+    let there: BTreeSet<String> = keys("en").into_keys().collect();
+    assert_eq!(&named - &there, BTreeSet::new(), "named, and not there");
+    assert_eq!(&there - &named, BTreeSet::new(), "there, and not named");
+
+    let plain = Language::default().0.texts.iter();
+    let plain = plain.map(|(key, _)| (*key).to_owned()).collect();
+    assert_eq!(
+        &on_the_server - &plain,
+        BTreeSet::new(),
+        "plural forms are for scripts"
+    );
+}
+
+#[test]
+fn no_template_has_words_of_its_own() {
+    let code = Regex::new(r"(?s)\{[{%#].*?[}%#]\}|<code>.*?</code>|&\w+;").unwrap();
+    let words = Regex::new(r#"(?:>|\b(?:aria-label|title|alt)=")([^<>"]*[A-Za-z]{3}[^<>"]*)[<"]"#).unwrap();
+    let own = templates().into_iter();
+    let own = own.map(|(name, text)| (name, find(&words, &code.replace_all(&text, ""))));
+    let own: Vec<_> = own.filter(|(_, words)| !words.is_empty()).collect();
+    assert!(own.is_empty(), "{own:#?}");
+}
+
+#[test]
+fn no_script_has_a_sentence_of_its_own() {
+    let sentences = find_in(&scripts(), r#"(?m)^\s*[^/*\s].*["`]([A-Z][a-z]+ [a-z]+[^"`]*)"#);
+    assert_eq!(sentences, BTreeSet::new());
+}
