@@ -98,9 +98,10 @@ fn fstab() -> String {
          # What a node promises is synced by the node itself; the rest may wait half a minute.\n\
          # Both are waited for, as long as it takes on a slow card: without state there is no node, and without the first\n\
          # partition the settings would be missing.\n\
-         # A file system that is found damaged is mended when the Pi starts again, and not written until then.\n\
+         # A file system that is found damaged is repaired when the Pi starts again. Until then functions go on, and the\n\
+         # node names the card. With remount-ro, Linux 6.6 to 6.14 would refuse to read it, too.\n\
          # The first one is written for moments alone: where the plug was pulled, other computers would offer to mend it.\n\
-         {} /var ext4 noatime,commit=30,errors=panic,x-systemd.device-timeout=5min 0 2\n\
+         {} /var ext4 noatime,commit=30,errors=continue,x-systemd.device-timeout=5min 0 2\n\
          {} /boot/firmware vfat ro,noatime,sync,umask=0077,nofail,x-systemd.device-timeout=3min 0 2\n",
         part(2),
         part(3),
@@ -152,15 +153,24 @@ mod tests {
     fn the_root_is_read_only_and_state_is_in_one_place() {
         let fstab = text(&made(Arch::Arm64), "etc/fstab");
         assert!(fstab.contains("PARTUUID=5049434c-02 / ext4 ro,noatime"));
-        assert!(fstab.contains(
-            "PARTUUID=5049434c-03 /var ext4 noatime,commit=30,errors=panic,x-systemd.device-timeout=5min"
-        ));
+        assert!(fstab.contains("PARTUUID=5049434c-03 /var ext4 noatime,commit=30,"));
         assert!(fstab.contains("PARTUUID=5049434c-01 /boot/firmware vfat ro,noatime"));
         assert!(!fstab.contains("swap"));
         assert!(
             fstab.contains("nofail,x-systemd.device-timeout=3min"),
             "a slow start must not pass by the settings"
         );
+    }
+
+    #[test]
+    fn an_error_of_the_file_system_stops_nothing_and_is_repaired_at_the_next_start() {
+        let fstab = text(&made(Arch::Arm64), "etc/fstab");
+        let var = fstab.lines().find(|line| line.contains(" /var ")).unwrap();
+        assert!(
+            var.ends_with(",errors=continue,x-systemd.device-timeout=5min 0 2"),
+            "{var}"
+        );
+        assert!(CMDLINE.contains("fsck.repair=yes"));
     }
 
     #[test]

@@ -82,6 +82,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 let forbidden = wish.is_some_and(|wish| schedule::forbidden(node, wish).is_some());
                 forbidden || (replica.phase == Phase::Failing && unfit)
             };
+            // A replica that is ready may still fail each call there, if the card cannot be read either.
+            let is_to_move = node.is_emptied() || rollout.draft.has_failed_card(replica.node);
             if rollout.draft.is_expected(node) && replica.version == function.version {
                 rollout.fresh.push((id, replica));
             } else if node.phase == NodePhase::Down {
@@ -91,7 +93,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             } else if evicted.contains(&id) || misplaced() {
                 rollout.leaving += 1;
                 rollout.drain.insert(id);
-            } else if replica.version == function.version && !node.is_emptied() {
+            } else if replica.version == function.version && !is_to_move {
                 rollout.fresh.push((id, replica));
             } else {
                 rollout.old.push((id, replica));

@@ -346,13 +346,16 @@ fn a_replica_that_fails_where_it_can_never_run_goes_elsewhere() {
 }
 
 #[test]
-fn what_fails_on_a_failed_card_goes_elsewhere_and_what_runs_there_stays() {
-    for (phase, node) in [(Phase::Ready, 1), (Phase::Failing, 2)] {
+fn replicas_leave_a_failed_card_and_serve_there_until_others_are_ready() {
+    for (phase, meanwhile) in [(Phase::Ready, &[(1, 1), (2, 1)][..]), (Phase::Failing, &[(2, 1)])] {
         let world = bramble().nodes(2).deployed("env").planned();
         assert_eq!(world.spread("env"), [(1, 1)]);
-        let world = world.reported(phase).card_failed(1).settled();
-        assert_eq!(world.spread("env"), [(node, 1)], "{phase:?}");
+        let world = world.reported(phase).card_failed(1).planned();
+        assert_eq!(world.spread("env"), meanwhile, "{phase:?}");
+        assert_eq!(world.settled().spread("env"), [(2, 1)], "{phase:?}");
     }
+    let alone = bramble().nodes(1).deployed("env").settled().card_failed(1);
+    assert_eq!(alone.plan().actions, []);
     let world = bramble().node(1, 100).deployed(&env(64)).settled().card_failed(1);
     let old = world.serving_versions("env");
     let world = world.deployed(&env(70)).settled();

@@ -3,7 +3,9 @@
 //! [`Readings::read`] reads once and remembers nothing; [`crate::History`] keeps past events, and [`crate::warnings()`]
 //! reports the problems. One file here for each kind of reading.
 
-use std::{path::Path, time::SystemTime};
+use std::{fs::File, io, path::Path, time::SystemTime};
+
+use rustix::io::Errno;
 
 use crate::files;
 
@@ -91,6 +93,8 @@ impl Readings {
         let load = load::Load::of(root);
         let root_read_only =
             mounts::holding(&mounts, Path::new("/")).is_some_and(|mount| mount.system_read_only);
+        let storage = storage::below(root, disk_mount);
+        let errors = storage.as_ref().map_or(0, |storage| storage.errors);
         Self {
             uptime_s: load.uptime_s,
             load: load.averages.0,
@@ -101,10 +105,11 @@ impl Readings {
             memory_limits: limits::memory(root),
             disk_total_bytes,
             disk_free_bytes,
-            disk_read_only: disk_mount.is_some_and(|mount| mount.read_only),
+            disk_read_only: disk_mount.is_some_and(|mount| mount.read_only)
+                || has_given_up(errors, || File::open(disk)?.sync_all()),
             root_read_only,
             root_gave_up: root_read_only && mounts::wants_writable_root(root),
-            storage: storage::below(root, disk_mount),
+            storage,
             temperature_c: heat::temperature_c(root),
             frequency: heat::frequency(root),
             power: Power::read(root),
@@ -112,6 +117,12 @@ impl Readings {
             clock: Clock::read(root, wall),
         }
     }
+}
+
+/// Whether a file system has stopped working after `errors`. Linux 6.12 to 6.14 still list it as writable, but refuse to `sync` it.
+fn has_given_up(errors: u64, sync: impl FnOnce() -> io::Result<()>) -> bool {
+    let is_refusal = |error| matches!(Errno::from_io_error(&error), Some(Errno::IO | Errno::ROFS));
+    errors > 0 && sync().is_err_and(is_refusal)
 }
 
 fn pressure(root: &Path) -> Option<Pressure> {
@@ -206,6 +217,15 @@ mod tests {
         };
         assert!(!root_read_only("rw"));
         assert!(root_read_only("ro"));
+    }
+
+    #[test]
+    fn a_file_system_with_errors_has_given_up_only_if_it_refuses_a_sync() {
+        for (error, expected) in [(Errno::IO, true), (Errno::ROFS, true), (Errno::MFILE, false)] {
+            assert_eq!(has_given_up(1, || Err(error.into())), expected, "{error}");
+        }
+        assert!(!has_given_up(1, || Ok(())));
+        assert!(!has_given_up(0, || unreachable!("a sound card is left alone")));
     }
 
     #[test]

@@ -137,7 +137,7 @@ fn card_errors(readings: &Readings, _: &Known<'_>) -> Option<Found> {
         (
             Code::CardErrors,
             format!("Files on the card of this Pi were found damaged {times}."),
-            "Check the power supply first, then replace the card.",
+            "Restart this Pi, which repairs them; if this comes back, check the power supply first, then replace the card.",
         )
     })
 }

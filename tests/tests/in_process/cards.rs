@@ -1,6 +1,6 @@
-//! Cards that lose bits. Each file by itself: `node::card_files`.
+//! Cards that lose bits, or fail. Each file by itself: `node::card_files`.
 
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
@@ -42,7 +42,7 @@ fn a_node_with_a_flipped_bit_in_every_file_is_who_it_was_and_goes_on() {
 }
 
 #[test]
-fn a_card_that_turns_read_only_is_named_keeps_its_replicas_and_gets_no_new_ones() {
+fn a_damaged_card_is_named_and_goes_on_and_once_it_is_read_only_its_replicas_move_without_a_failed_call() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.leave_memory(1, 900);
     nodes.power_on(0);
@@ -52,26 +52,47 @@ fn a_card_that_turns_read_only_is_named_keeps_its_replicas_and_gets_no_new_ones(
     nodes.change(0, "POST", "/system/functions", &env(2));
     nodes.wait("a replica there", |nodes| (nodes.replicas(1) == 1).then_some(()));
 
-    let kernel = nodes.machine(1).join("proc/self");
-    fs::create_dir(&kernel).unwrap();
-    fs::write(
-        kernel.join("mountinfo"),
-        "2 1 179:2 / / rw - ext4 /dev/mmcblk0p2 rw,emergency_ro\n",
-    )
-    .unwrap();
-    let named = nodes.wait("the warning", |nodes| {
-        nodes
-            .up(0)
-            .into_iter()
-            .find(|node| node.to_string().contains("Nothing can be written to the card"))
-    });
-    assert_eq!(nodes.number(&named), 1);
+    nodes.pass(Duration::from_secs(2));
+    let clients = nodes.clients(1, "env", 2, Duration::from_millis(200));
+
+    let machine = nodes.machine(1);
+    let kernel_shows = |file: &str, text: &str| {
+        let file = machine.join(file);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+    };
+    let named = |nodes: &mut Nodes, warning: &str| {
+        let node = nodes.wait(warning, |nodes| {
+            nodes
+                .up(0)
+                .into_iter()
+                .find(|node| node.to_string().contains(warning))
+        });
+        nodes.number(&node)
+    };
+    let mount = "2 1 179:2 / / rw - ext4 /dev/mmcblk0p2 rw";
+    kernel_shows("proc/self/mountinfo", mount);
+    kernel_shows("sys/dev/block/179:2/uevent", "DEVNAME=mmcblk0p2\n");
+    kernel_shows("sys/block/mmcblk0/mmcblk0p2/partition", "2\n");
+    kernel_shows("sys/fs/ext4/mmcblk0p2/errors_count", "1\n");
+    assert_eq!(named(&mut nodes, "were found damaged once"), 1);
+    nodes.pass(Duration::from_secs(5));
+    assert_eq!((nodes.replicas(0), nodes.replicas(1)), (1, 1));
+
+    kernel_shows("proc/self/mountinfo", &format!("{mount},emergency_ro"));
+    assert_eq!(named(&mut nodes, "Nothing can be written to the card"), 1);
     nodes.change(
         0,
         "POST",
         "/system/scale-function/env",
         &json!({"serviceName": "env", "replicas": 4}),
     );
-    nodes.wait("the new replicas", |nodes| (nodes.replicas(0) == 3).then_some(()));
-    assert!(nodes.replicas(1) == 1 && nodes.invoke(1, "env"));
+    nodes.wait("all replicas on the other node", |nodes| {
+        ((nodes.replicas(0), nodes.replicas(1)) == (4, 0)).then_some(())
+    });
+    let (answered, failed) = clients.end();
+    assert!(
+        answered > 0 && failed == 0,
+        "{answered} answered, {failed} failed"
+    );
 }
