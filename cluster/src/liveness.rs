@@ -102,7 +102,10 @@ impl Liveness {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{bramble, pi};
+    use crate::{
+        LeaderMemory, sync,
+        testing::{World, bramble, pi, report},
+    };
 
     fn at(ms: u64) -> Moment {
         Moment::new(Duration::from_millis(ms))
@@ -148,6 +151,41 @@ mod tests {
         look(&mut liveness, &state, 0, 10_000, &[pi(1)]);
         assert_eq!(look(&mut liveness, &state, 10_500, 14_500, &[]), []);
         assert_eq!(look(&mut liveness, &state, 15_000, 30_000, &[pi(1)]), []);
+    }
+
+    /// All that the leader, Pi 1, writes within half a minute in which Pi 2 is silent for so long.
+    fn written_in_a_blip(mut world: World, silence_ms: u64) -> Vec<Action> {
+        let mut memory = LeaderMemory::new(&world.state, at(0));
+        let mut written = Vec::new();
+        for ms in (0..30_000).step_by(500) {
+            let is_silent = (1..silence_ms).contains(&ms);
+            let mut actions = Vec::new();
+            for number in if is_silent { 1..=1 } else { 1..=2 } {
+                let report = report(&world.state, number);
+                actions
+                    .extend(sync::receive(&world.state, &mut memory, pi(number), &report, at(ms)).unwrap());
+            }
+            actions.extend(memory.pass(&world.state, pi(1), at(ms)));
+            world = actions.iter().cloned().fold(world, World::does);
+            written.extend(actions);
+        }
+        written
+    }
+
+    #[test]
+    fn a_blip_of_ten_seconds_writes_that_the_node_went_and_came_and_where_its_replicas_go() {
+        let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
+        assert_eq!(written_in_a_blip(busy(), 4500), []);
+
+        let [down, up] = [NodePhase::Down, NodePhase::Up].map(|phase| Action::MarkNode { id: pi(2), phase });
+        let idle = bramble().nodes(2).deployed("env").settled();
+        assert_eq!(written_in_a_blip(idle, 10_000), [down.clone(), up.clone()]);
+
+        let written = written_in_a_blip(busy(), 10_000);
+        assert!(
+            matches!(&written[..], [first, Action::Assign { .. }, last] if (first, last) == (&down, &up)),
+            "{written:?}"
+        );
     }
 
     #[test]
