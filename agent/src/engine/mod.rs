@@ -99,7 +99,7 @@ pub struct Measured {
 }
 
 /// The names by which functions reach their node's gateway.
-pub(crate) const GATEWAY_NAMES: [&str; 3] = [
+pub const GATEWAY_NAMES: [&str; 3] = [
     "gateway",
     "gateway.openfaas",
     "gateway.openfaas.svc.cluster.local",
