@@ -1,10 +1,11 @@
 // Has the bramble build an image from files of this device, and shows the log line by line.
 
 import { h, say, set } from "./dom.js";
-import { send } from "./api.js";
+import { send, translateRefusal } from "./api.js";
 import { bytes } from "./format.js";
 import { append, linesOf } from "./logs.js";
 import { tar } from "./tar.js";
+import { t } from "./texts.js";
 
 /** The longest request that a bramble takes. */
 const MOST_BYTES = 64 << 20;
@@ -24,7 +25,7 @@ async function follow(answer, show) {
     show(result.log ?? []);
     if (result.status !== "in_progress") return result;
   }
-  return { error: "the bramble was interrupted. Try again." };
+  return { error: t("build.interrupted") };
 }
 
 /** Makes `form` build; `built` is called after each image. */
@@ -38,31 +39,31 @@ export function buildForm(form, { state, problem, log }, built) {
     say(state, "");
     say(problem, "");
     if (!folder.files.length && !dockerfile.files.length) {
-      say(problem, "Choose a folder or a Dockerfile first.");
+      say(problem, t("build.choose"));
       return;
     }
     if (archive.size > MOST_BYTES) {
-      say(problem, `The folder has ${bytes(archive.size)}, and a build takes ${bytes(MOST_BYTES)} at most. Move out of it what the build can fetch, such as node_modules.`);
+      say(problem, t("build.too_large", { size: bytes(archive.size), most: bytes(MOST_BYTES) }));
       return;
     }
     set(button, "aria-busy", true);
-    say(state, `Sending ${bytes(archive.size)}. If the bramble is building something else, it does that first …`);
+    say(state, t("build.sending", { size: bytes(archive.size) }));
     try {
       const answer = await send("POST", "/build", archive, "application/x-ndjson");
-      say(state, "Building …");
+      say(state, t("build.building"));
       log.replaceChildren();
       log.hidden = false;
       const result = await follow(answer, (lines) => append(log, lines.map((line) => h("div", { class: "logline" }, line))));
       say(state, "");
       if (result.status === "success") {
-        state.replaceChildren(`${result.image} has been built. `, h("a", { class: "button", href: `/ui/deploy?image=${encodeURIComponent(result.image)}` }, "Deploy"));
+        state.replaceChildren(t("build.built", { name: result.image }), " ", h("a", { class: "button", href: `/ui/deploy?image=${encodeURIComponent(result.image)}` }, t("build.deploy")));
         built();
       } else {
-        say(problem, `Not built: ${result.error}`);
+        say(problem, t("build.failed", { reason: await translateRefusal(result.error) }));
       }
     } catch (error) {
       say(state, "");
-      say(problem, error instanceof TypeError ? "The connection was lost, and the build ended with it. Try again." : error.message);
+      say(problem, error instanceof TypeError ? t("build.lost") : error.message);
     } finally {
       set(button, "aria-busy", null);
     }

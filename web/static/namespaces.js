@@ -5,15 +5,16 @@ import { get, may, send } from "./api.js";
 import { attempt, follower, sends } from "./form.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
-const AMOUNTS = { functions: "Functions", replicas: "Replicas", memory: "Memory", cpu: "CPU" };
-const REACH = { egress: "Functions reach", egress_allowed: "Functions can ask for" };
+const AMOUNTS = { functions: t("namespaces.functions"), replicas: t("namespaces.replicas"), memory: t("namespaces.memory"), cpu: t("namespaces.cpu") };
+const REACH = { egress: t("namespaces.egress"), egress_allowed: t("namespaces.egress_allowed") };
 
 const path = (name) => `/api/v1/namespaces/${encodeURIComponent(name)}`;
 
 /** `Functions: 3 of 5 · Replicas: 2 · …` */
 const use = ({ quota, used }) => Object.entries(AMOUNTS)
-  .map(([key, words]) => `${words}: ${used[key] ?? 0}${quota[key] === undefined ? "" : ` of ${quota[key]}`}`).join(" · ");
+  .map(([key, words]) => `${words}: ${quota[key] === undefined ? used[key] ?? 0 : t("namespaces.of", { used: used[key] ?? 0, limit: quota[key] })}`).join(" · ");
 
 function row({ name, pupil }) {
   const about = h("span", { class: "faint" });
@@ -21,26 +22,26 @@ function row({ name, pupil }) {
   if (!may("change_namespaces")) return { element: h("li", null, title), update: (now) => { say(about, use(now)); } };
 
   const input = (key, attributes) => h("input", { name: key, autocomplete: "off", autocapitalize: "none", spellcheck: "false", ...attributes });
-  const limits = Object.entries(AMOUNTS).map(([key, words]) => ({ key, words, input: input(key, { placeholder: "no limit" }) }));
+  const limits = Object.entries(AMOUNTS).map(([key, words]) => ({ key, words, input: input(key, { placeholder: t("namespaces.no_limit") }) }));
   const reach = Object.entries(REACH).map(([key, words]) => ({ key, words, input: input(key, { required: true, list: "reach" }) }));
   const all = [...limits, ...reach].map((one) => ({ ...one, follows: follower(one.input, "value") }));
-  const remove = h("button", { type: "button", hidden: name === DEFAULT_NAMESPACE }, "Remove");
+  const remove = h("button", { type: "button", hidden: name === DEFAULT_NAMESPACE }, t("namespaces.remove"));
   const form = h("form", null,
     all.map(({ words, input: own }) => h("label", { class: "field" }, words, own)),
-    h("p", { class: "line" }, h("button", { class: "primary" }, "Save"), remove,
-      h("span", { class: "hint" }, "Memory such as 256Mi, CPU such as 500m. Functions reach none, or, with commas between: internet, lan, addresses such as 192.168.1.20. They ask for more with the annotation bramble.egress.")),
+    h("p", { class: "line" }, h("button", { class: "primary" }, t("namespaces.save")), remove,
+      h("span", { class: "hint" }, t("namespaces.hint"))),
     h("p", { class: "problem", role: "alert" }));
   sends(form, async () => {
     const read = (some) => Object.fromEntries(some.map(({ key, input: { value } }) => [key, value.trim()]).filter(([, value]) => value));
     const { functions, replicas, ...amounts } = read(limits);
     const count = (text) => (text === undefined || !/^\d+$/.test(text) ? text : Number(text));
     await send("PUT", path(name), { quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
-    notify(`Saved: ${name}.`);
+    notify(t("namespaces.saved", { name }));
     await showNamespaces();
   });
-  sure(remove, "Remove it, with its functions and secrets?", () => attempt(async () => {
+  sure(remove, t("namespaces.remove_sure"), () => attempt(async () => {
     await send("DELETE", `/system/namespace/${encodeURIComponent(name)}`, { name });
-    notify(`${name} has been removed.`);
+    notify(t("namespaces.removed", { name }));
     await showNamespaces();
   }));
   return {
@@ -62,7 +63,7 @@ export async function showNamespaces() {
 sends($("namespace"), async ({ name }) => {
   const made = name.value.trim();
   await send("POST", "/system/namespace/", { name: made });
-  notify(`${made} is there now.`);
+  notify(t("namespaces.created", { name: made }));
   $("namespace").reset();
   await showNamespaces();
 });

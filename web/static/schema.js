@@ -1,14 +1,15 @@
 // Schemas of the API, as people read them, and what a body may begin with.
 
 import { h } from "./dom.js";
+import { t } from "./texts.js";
 
-const WORDS = { string: "text", integer: "number", number: "number", boolean: "true or false", object: "object" };
+const WORDS = { string: t("schema.text"), integer: t("schema.number"), number: t("schema.number"), boolean: t("schema.boolean"), object: t("schema.object") };
 
 /** Levels of an object that are written out: some contain others of their kind. */
 const DEEPEST = 4;
 
-/** A text with names in backticks. */
-export const words = (text = "") => text.split("`").map((part, place) => (place % 2 ? h("code", null, part) : part));
+/** A description of the API's, which is English on every page, with names in backticks. */
+export const words = (text = "") => h("span", { lang: "en" }, text.split("`").map((part, place) => (place % 2 ? h("code", null, part) : part)));
 
 /** Reads schemas that may refer to these `named` ones: `{ outline(schema), sample(schema) }`. */
 export function reader(named) {
@@ -22,9 +23,9 @@ export function reader(named) {
   function kind(schema) {
     const { type, items, enum: values, additionalProperties: other } = plain(schema);
     if (values) return values.map((value) => JSON.stringify(value)).join(", ");
-    if (type === "array") return `list of ${kind(items ?? {})}`;
-    if (other && typeof other === "object") return `object with ${kind(other)} for each name`;
-    return WORDS[type] ?? "anything";
+    if (type === "array") return t("schema.list", { kind: kind(items ?? {}) });
+    if (other && typeof other === "object") return t("schema.map", { kind: kind(other) });
+    return WORDS[type] ?? t("schema.anything");
   }
 
   function outline(schema, depth = 0) {
@@ -32,7 +33,7 @@ export function reader(named) {
     if (type === "array" && items) return outline(items, depth);
     if (!properties || depth === DEEPEST) return null;
     return h("ul", { class: "outline" }, Object.entries(properties).map(([name, one]) => h("li", null,
-      h("code", null, name), " ", h("span", { class: "faint" }, kind(one), required.includes(name) ? ", required" : ""), " ", words(plain(one).description), outline(one, depth + 1))));
+      h("code", null, name), " ", h("span", { class: "faint" }, required.includes(name) ? t("schema.required", { kind: kind(one) }) : kind(one)), " ", words(plain(one).description), outline(one, depth + 1))));
   }
 
   function sample(schema) {

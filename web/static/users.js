@@ -4,11 +4,12 @@ import { $, h, list, notify, say, set } from "./dom.js";
 import { get, send } from "./api.js";
 import { attempt, follower, sends } from "./form.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
-const ROLES = { admin: "does everything", deployer: "changes functions", viewer: "looks at everything", invoker: "only calls functions" };
+const ROLES = { admin: t("users.admin"), deployer: t("users.deployer"), viewer: t("users.viewer"), invoker: t("users.invoker") };
 
 /** What stands in place of namespaces where the last one was removed. No namespace is called so. */
-const NONE = "(none)";
+const NONE = t("users.no_namespace");
 
 const plain = { autocomplete: "off", autocapitalize: "none", spellcheck: "false" };
 const path = (name) => `/api/v1/users/${encodeURIComponent(name)}`;
@@ -22,19 +23,25 @@ const named = (text) => {
 /** The fields for what a user may do, and for a password that an admin gives them. */
 function fields(title) {
   const role = h("select", { name: "role" }, Object.entries(ROLES).map(([name, words]) => h("option", { value: name, selected: name === "deployer" }, `${name}: ${words}`)));
-  const namespaces = h("input", { name: "namespaces", placeholder: "all", ...plain });
+  const namespaces = h("input", { name: "namespaces", placeholder: t("users.all"), ...plain });
   const password = h("input", { name: "password", ...plain });
-  const only = h("label", { class: "field" }, "Only in the namespaces", namespaces);
+  const only = h("label", { class: "field" }, t("users.only_in"), namespaces);
   const arrange = () => { only.hidden = role.value !== "deployer"; };
   role.addEventListener("change", arrange);
-  return { role, namespaces, password, arrange, elements: [h("label", { class: "field" }, "Role", role), only, h("label", { class: "field" }, title, password)] };
+  return { role, namespaces, password, arrange, elements: [h("label", { class: "field" }, t("users.role"), role), only, h("label", { class: "field" }, title, password)] };
+}
+
+/** A user's role, and where it holds. */
+function rights({ role, namespaces }) {
+  if (!namespaces) return role;
+  return namespaces.length ? t("users.role_in", { role, namespaces: namespaces.join(", ") }) : t("users.role_nowhere", { role });
 }
 
 function row(user) {
   const about = h("span", { class: "faint" });
-  const { role, namespaces, password, arrange, elements } = fields("New password");
-  const remove = h("button", { type: "button" }, "Remove");
-  const form = h("form", null, elements, h("p", { class: "line" }, h("button", { class: "primary" }, "Save"), remove), h("p", { class: "problem", role: "alert" }));
+  const { role, namespaces, password, arrange, elements } = fields(t("users.new_password"));
+  const remove = h("button", { type: "button" }, t("users.remove"));
+  const form = h("form", null, elements, h("p", { class: "line" }, h("button", { class: "primary" }, t("users.save")), remove), h("p", { class: "problem", role: "alert" }));
   const roles = follower(role, "value");
   const places = follower(namespaces, "value");
   sends(form, async () => {
@@ -44,12 +51,12 @@ function row(user) {
       password: password.value || undefined,
     });
     password.value = "";
-    notify(`Saved: ${user.name}.`);
+    notify(t("users.saved", { name: user.name }));
     await showUsers();
   });
-  sure(remove, "Remove this user?", () => attempt(async () => {
+  sure(remove, t("users.remove_sure"), () => attempt(async () => {
     await send("DELETE", path(user.name));
-    notify(`${user.name} has been removed.`);
+    notify(t("users.removed", { name: user.name }));
     await showUsers();
   }));
   return {
@@ -59,8 +66,7 @@ function row(user) {
       // An empty field is all of them, also for who has none at present.
       places.hear(now.namespaces ? now.namespaces.join(", ") || NONE : "");
       arrange();
-      const where = now.namespaces ? ` in ${now.namespaces.join(", ") || "no namespace"}` : "";
-      say(about, `${now.role}${where}${now.has_password ? "" : ", without a password"}`);
+      say(about, now.has_password ? rights(now) : t("users.without_password", { rights: rights(now) }));
     },
   };
 }
@@ -73,13 +79,13 @@ export async function showUsers() {
 }
 
 const name = h("input", { name: "name", maxlength: 63, required: true, ...plain });
-const added = fields("Password");
+const added = fields(t("users.password"));
 set(added.password, "required", true);
-$("user").append(h("label", { class: "field" }, "Name", name), ...added.elements, h("p", null, h("button", { class: "primary" }, "Add")), h("p", { class: "problem", role: "alert" }));
+$("user").append(h("label", { class: "field" }, t("users.name"), name), ...added.elements, h("p", null, h("button", { class: "primary" }, t("users.add"))), h("p", { class: "problem", role: "alert" }));
 sends($("user"), async () => {
   const namespaces = added.role.value === "deployer" ? named(added.namespaces.value) : null;
   await send("POST", "/api/v1/users", { name: name.value.trim(), password: added.password.value, role: added.role.value, namespaces: namespaces ?? undefined });
-  notify(`${name.value.trim()} can sign in now.`);
+  notify(t("users.added", { name: name.value.trim() }));
   $("user").reset();
   added.arrange();
   await showUsers();

@@ -5,9 +5,9 @@ import "../live.js";
 import { $, h, say, set } from "../dom.js";
 import { collect, showAnswer } from "../answer.js";
 import { get, may } from "../api.js";
-import { plural } from "../format.js";
 import { reader, words } from "../schema.js";
 import { search } from "../search.js";
+import { t } from "../texts.js";
 
 /** Milliseconds after which an answer without an end is given up. */
 const LONGEST = 60_000;
@@ -30,26 +30,26 @@ function bodyOf(request) {
   const json = type === "application/json";
   if (!json && schema.format === "binary") {
     const file = h("input", { type: "file" });
-    return { type, element: h("label", { class: "field" }, `Body (${type})`, file), read: () => file.files[0], curl: () => `--data-binary @${quoted(file.files[0]?.name ?? "FILE")}` };
+    return { type, element: h("label", { class: "field" }, t("docs.body", { type }), file), read: () => file.files[0], curl: () => `--data-binary @${quoted(file.files[0]?.name ?? "FILE")}` };
   }
   const text = h("textarea", { rows: 6, spellcheck: "false" });
   text.value = json ? JSON.stringify(schemas.sample(schema), null, 2) : "";
-  return { type, element: [h("label", { class: "field" }, `Body (${type})`, text), schemas.outline(schema)], read: () => text.value, curl: () => `--data ${quoted(text.value)}` };
+  return { type, element: [h("label", { class: "field" }, t("docs.body", { type }), text), schemas.outline(schema)], read: () => text.value, curl: () => `--data ${quoted(text.value)}` };
 }
 
 /** The form with which a call is tried. */
 function trial({ path, method, parameters = [], requestBody, security, permission }) {
   const inputs = parameters.map((one) => ({ ...one, input: h("input", { name: one.name, required: one.required, ...plain }) }));
   const body = bodyOf(requestBody);
-  const send = h("button", { class: "primary" }, "Send");
+  const send = h("button", { class: "primary" }, t("docs.send"));
   const problem = h("p", { class: "problem", role: "alert" });
   const command = h("code");
-  const place = h("div", { class: "answer", "aria-label": "Answer" });
+  const place = h("div", { class: "answer", role: "group", "aria-label": t("docs.answer") });
   const allowed = !permission || may(permission);
   const form = h("form", { class: "fields" },
-    inputs.map(({ name, description, schema, input }) => h("label", { class: "field" }, h("span", null, h("code", null, name), " ", h("span", { class: "hint" }, words(description ?? schemas.kind(schema)))), input)),
+    inputs.map(({ name, description, schema, input }) => h("label", { class: "field" }, h("span", null, h("code", null, name), " ", h("span", { class: "hint" }, description ? words(description) : schemas.kind(schema))), input)),
     body?.element,
-    h("p", { class: "line" }, allowed ? send : `Your role may not do this: it lacks ${permission}.`),
+    h("p", { class: "line" }, allowed ? send : t("docs.not_allowed", { permission })),
     h("p", { class: "hint" }, command), problem);
 
   function address() {
@@ -58,9 +58,9 @@ function trial({ path, method, parameters = [], requestBody, security, permissio
     return query.size ? `${filled}?${query}` : filled;
   }
   function explain() {
-    const parts = ["curl", method !== "GET" && `--request ${method}`, security?.length !== 0 && "--header \"Authorization: Bearer $TOKEN\"",
+    const pieces = ["curl", method !== "GET" && `--request ${method}`, security?.length !== 0 && "--header \"Authorization: Bearer $TOKEN\"",
       body && `--header ${quoted(`Content-Type: ${body.type}`)} ${body.curl()}`, quoted(location.origin + address())];
-    say(command, parts.filter(Boolean).join(" "));
+    say(command, pieces.filter(Boolean).join(" "));
   }
   form.addEventListener("input", explain);
   explain();
@@ -84,7 +84,7 @@ function trial({ path, method, parameters = [], requestBody, security, permissio
       free();
       free = await showAnswer(place, { name: "answer", answer, body: received, took: performance.now() - began });
     } catch (error) {
-      say(problem, error.name === "TimeoutError" ? "This answer has no end. Use curl to follow it." : "No answer: the connection was lost. Check the Wi-Fi and try again.");
+      say(problem, error.name === "TimeoutError" ? t("docs.endless") : t("docs.lost"));
     } finally {
       set(send, "aria-busy", null);
     }
@@ -97,7 +97,7 @@ function answers(responses) {
   const own = Object.entries(responses).filter(([, { description }]) => description);
   return h("ul", { class: "outline" }, own.map(([status, { description, content }]) => {
     const shown = Object.entries(content ?? {}).map(([type, { schema }]) => [h("span", { class: "faint" }, ` (${type}: ${schemas.kind(schema)})`), schemas.outline(schema)]);
-    return h("li", null, h("b", null, status), " ", description, ...shown);
+    return h("li", null, h("b", null, status), " ", words(description), ...shown);
   }));
 }
 
@@ -106,7 +106,7 @@ function entry(call) {
   const { method, path, summary, responses, operationId: id } = call;
   const element = h("details", { class: "card", id }, h("summary", null, h("span", { class: `status ${LOOKS[method]}` }, method), " ", h("code", null, path), " ", h("span", { class: "faint" }, words(summary))));
   element.addEventListener("toggle", () => {
-    if (element.childElementCount === 1) element.append(...trial(call), h("h3", null, "Answers"), answers(responses));
+    if (element.childElementCount === 1) element.append(...trial(call), h("h3", null, t("docs.answers")), answers(responses));
   });
   return { ...call, element };
 }
@@ -118,7 +118,7 @@ function show() {
     found += element.hidden ? 0 : 1;
   }
   for (const section of $("calls").children) section.hidden = !section.querySelector("details:not([hidden])");
-  say($("count"), plural(found, "call"));
+  say($("count"), t("docs.count", { count: found }));
 }
 
 try {
@@ -128,7 +128,7 @@ try {
   calls = Object.entries(paths).flatMap(([path, methods]) => Object.entries(methods).map(([method, call]) => entry({
     ...call, path, method: method.toUpperCase(), permission: call["x-permission"], group: tags.find(({ name }) => name === call.tags[0]),
   })));
-  $("calls").append(...tags.map((tag) => h("section", { class: "rows" }, h("h2", null, tag.name), tag.description && h("p", { class: "faint" }, tag.description),
+  $("calls").append(...tags.map((tag) => h("section", { class: "rows" }, h("h2", null, words(tag.name)), tag.description && h("p", { class: "faint" }, words(tag.description)),
     calls.filter(({ group }) => group === tag).map(({ element }) => element))));
   show();
 } catch (error) {

@@ -3,11 +3,12 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send } from "../api.js";
+import { Refusal, accepted, get, send } from "../api.js";
 import { buildForm } from "../build.js";
-import { bytes, plural } from "../format.js";
+import { bytes } from "../format.js";
 import { search } from "../search.js";
 import { sure } from "../sure.js";
+import { t } from "../texts.js";
 
 let images = null;
 const matches = search(show);
@@ -20,13 +21,13 @@ function row(image) {
   const use = h("span", { class: "sentence" });
   const platforms = h("span", { class: "faint small" });
   const problem = h("span", { class: "problem", role: "alert" });
-  const remove = h("button", { type: "button", "data-needs": "change_images", "aria-label": `Remove ${image.name}` }, "Remove");
-  const deploy = h("a", { class: "button", href: `/ui/deploy?image=${encodeURIComponent(image.name)}`, "aria-label": `Deploy ${image.name}` }, "Deploy");
+  const remove = h("button", { type: "button", "data-needs": "change_images", "aria-label": t("images.remove_named", { name: image.name }) }, t("images.remove"));
+  const deploy = h("a", { class: "button", href: `/ui/deploy?image=${encodeURIComponent(image.name)}`, "aria-label": t("images.deploy_named", { name: image.name }) }, t("images.deploy"));
   // Asked twice, since an image that came by hand cannot be fetched again.
-  sure(remove, "Remove this image?", async () => {
+  sure(remove, t("images.remove_sure"), async () => {
     try {
       await send("DELETE", `/api/v1/images?name=${encodeURIComponent(image.name)}`);
-      notify(`${image.name} has been removed.`);
+      notify(t("images.removed", { name: image.name }));
       await load();
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
@@ -35,18 +36,18 @@ function row(image) {
   });
   const element = h("li", null, h("div", { class: "row" },
     h("span", { class: "who" }, h("span", { class: "name" }, h("b", null, image.name), built), use, platforms, problem),
-    h("span", { class: "cells" }, h("span", { class: "cell" }, size, h("span", { class: "faint" }, "size")), h("span", { class: "cell" }, nodes, holders)),
+    h("span", { class: "cells" }, h("span", { class: "cell" }, size, h("span", { class: "faint" }, t("images.size"))), h("span", { class: "cell" }, nodes, holders)),
     h("span", { class: "line" }, deploy, remove)));
   return {
     element,
     update(now) {
       say(size, bytes(now.size_bytes));
       say(nodes, now.nodes.length);
-      say(holders, now.nodes.length === 1 ? "Pi" : "Pis");
+      say(holders, t("images.holders", { count: now.nodes.length }));
       set(nodes, "title", now.nodes.join(", "));
-      say(built, now.built_in ? "built in" : "");
+      say(built, now.built_in ? t("images.built_in") : "");
       set(built, "class", now.built_in ? "status rest" : "");
-      say(use, now.used_by.length ? `Used by ${now.used_by.join(", ")}` : "Not used");
+      say(use, now.used_by.length ? t("images.used_by", { names: now.used_by.join(", ") }) : t("images.unused"));
       say(platforms, `${now.platforms.join(", ")} · ${now.nodes.join(", ")}`);
       remove.hidden = now.built_in || now.used_by.length > 0;
     },
@@ -59,7 +60,7 @@ function show() {
   if (!images) return;
   const found = images.filter((image) => matches(image.name, image.used_by.join(" "), image.nodes.join(" "), image.platforms.join(" ")));
   showRows(found);
-  say($("count"), images.length === 0 ? "There are no images yet." : `${plural(found.length, "image")}`);
+  say($("count"), images.length === 0 ? t("images.none") : t("images.count", { count: found.length }));
 }
 
 async function load() {
@@ -73,32 +74,38 @@ async function load() {
   }
 }
 
-// Big files show how far they are: fetch does not tell, XMLHttpRequest does.
-$("push").addEventListener("submit", (event) => {
-  event.preventDefault();
-  const [file] = event.target.elements.file.files;
-  if (!file) return say($("pushed"), "Choose a file first.");
+/** Sends the file, and answers as fetch does: that does not tell how far a big one is. */
+const upload = (file) => new Promise((resolve, reject) => {
   const request = new XMLHttpRequest();
   request.open("POST", "/api/v1/images");
-  request.upload.onprogress = ({ loaded, total }) => say($("pushed"), `${Math.round((loaded / total) * 100)} % of ${bytes(total)}`);
-  request.onerror = () => say($("pushed"), "The connection was lost. Try again.");
-  request.onload = () => {
-    let answer = {};
-    try {
-      answer = JSON.parse(request.responseText);
-    } catch {
-      answer = { error: request.responseText };
-    }
-    if (request.status === 200) {
-      say($("pushed"), `${answer.images.join(", ")} ${answer.images.length === 1 ? "has" : "have"} been uploaded to ${answer.node}.`);
-      load();
-    } else {
-      say($("pushed"), answer.error || `The bramble answered with error ${request.status}. Try again.`);
-    }
-  };
+  request.upload.onprogress = ({ loaded, total }) => say($("pushed"), t("images.progress", { percent: Math.round((loaded / total) * 100), size: bytes(total) }));
+  request.onerror = () => reject(new Refusal(0, t("images.lost")));
+  request.onload = () => resolve(new Response(request.response, { status: request.status, headers: { "content-type": request.getResponseHeader("content-type") } }));
+  request.setRequestHeader("accept", "application/json");
   request.setRequestHeader("content-type", "application/x-tar");
   request.send(file);
-  return say($("pushed"), "Uploading …");
+});
+
+$("push").addEventListener("submit", async (event) => {
+  event.preventDefault();
+  const form = $("push");
+  const button = form.querySelector("button");
+  if (button.hasAttribute("aria-busy")) return;
+  set(button, "aria-busy", true);
+  say($("push-problem"), "");
+  say($("pushed"), t("images.uploading"));
+  try {
+    const { images: names, node } = await (await accepted(await upload(form.elements.file.files[0]))).json();
+    say($("pushed"), t("images.uploaded", { count: names.length, names: names.join(", "), node }));
+    form.reset();
+    await load();
+  } catch (error) {
+    say($("pushed"), "");
+    if (!(error instanceof Refusal)) throw error;
+    say($("push-problem"), error.message);
+  } finally {
+    set(button, "aria-busy", null);
+  }
 });
 
 buildForm($("build"), { state: $("built"), problem: $("build-problem"), log: $("log") }, load);

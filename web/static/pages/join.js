@@ -1,10 +1,15 @@
 // A pupil joins a lesson: a code, a first name, and the editor opens.
 
-import { $, say } from "../dom.js";
+import "./door.js";
+import { $, say, set } from "../dom.js";
 import { Refusal, send } from "../api.js";
 import { pageOf } from "../format.js";
+import { t } from "../texts.js";
 
 const { code, name, send: button } = $("join").elements;
+
+/** The field that a refusal is about, by its status. */
+const WRONG = { 400: name, 404: code };
 
 /** Shows the form, or the question whether somebody who has joined is back. */
 function ask(question) {
@@ -14,6 +19,7 @@ function ask(question) {
 
 async function join(again) {
   say($("problem"), "");
+  for (const field of [code, name]) set(field, "aria-invalid", null);
   // A second press would find the name taken.
   button.disabled = true;
   try {
@@ -26,10 +32,12 @@ async function join(again) {
     const taken = error.status === 409 && !again;
     ask(taken);
     if (taken) {
-      say($("who"), `${name.value.trim()} has joined already. Is that you?`);
+      say($("who"), t("join.taken", { name: name.value.trim() }));
       $("taken").focus();
     } else {
       say($("problem"), error.message);
+      const wrong = WRONG[error.status];
+      (wrong ? set(wrong, "aria-invalid", true) : button).focus();
     }
   }
 }
@@ -43,6 +51,6 @@ addEventListener("pageshow", () => { button.disabled = false; });
 $("yes").addEventListener("click", () => join(true));
 $("no").addEventListener("click", () => {
   ask(false);
-  say($("problem"), `Then choose another name, such as ${name.value.trim()} B.`);
+  say($("problem"), t("join.another", { name: name.value.trim() }));
   name.focus();
 });

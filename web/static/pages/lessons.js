@@ -3,11 +3,14 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send } from "../api.js";
-import { DEFAULT_NAMESPACE, pageOf, plural, status } from "../format.js";
+import { Refusal, get, send, translateRefusal } from "../api.js";
+import { DEFAULT_NAMESPACE, pageOf, status } from "../format.js";
 import { mark } from "../dots.js";
 import { LANGUAGES } from "../start.js";
 import { sure } from "../sure.js";
+import { LANGUAGE, parts, t } from "../texts.js";
+import { translate } from "../api/status.js";
+import { translate as titled } from "../api/store.js";
 
 /** Images of functions with source code. */
 const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
@@ -59,11 +62,14 @@ function hosts() {
   return up ? [host, up.address.replace(/:\d+$/, port && `:${port}`)] : [host];
 }
 
+const addresses = h("b");
+$("address").append(...parts("lessons.open", { addresses }));
+
 function invite({ code, pupils }) {
   const all = hosts();
-  say($("address"), all.map((host) => `${host}${JOIN}`).join(" or "));
+  say(addresses, new Intl.ListFormat(LANGUAGE, { type: "disjunction" }).format(all.map((host) => `${host}${JOIN}`)));
   say($("code"), code);
-  say($("joined"), `${plural(Object.keys(pupils).length, "pupil")} joined.`);
+  say($("joined"), t("lessons.joined", { count: Object.keys(pupils).length }));
   $("here").hidden = !/^(localhost|127\.)/.test(location.hostname);
   const link = `${location.protocol}//${all.at(-1)}${JOIN}?code=${code}`;
   set($("picture"), "src", `/ui/qr.svg?text=${encodeURIComponent(link)}`);
@@ -84,14 +90,14 @@ function work(fn) {
       const [text, kind] = status(now.status);
       say(words, text);
       set(words, "class", `status ${kind}`);
-      say(error, now.error ?? (["failing", "waiting"].includes(now.status) ? now.sentence : ""));
+      say(error, now.error ?? (["failing", "waiting"].includes(now.status) ? translate(now.sentence) : ""));
     },
   };
 }
 
 const showPupils = list($("pupils"), ({ namespace }) => namespace, (pupil) => {
   const dot = mark(h("span", { class: "dot big", "aria-hidden": "true" }), { name: pupil.name, pupil });
-  const nothing = h("p", { class: "faint" }, "Nothing to run yet.");
+  const nothing = h("p", { class: "faint" }, t("lessons.nothing"));
   const functionsOf = h("ul");
   const showWork = list(functionsOf, ({ name }) => name, work);
   return {
@@ -117,7 +123,7 @@ function show() {
   if (!lesson) return;
   invite(lesson);
   say($("title"), lesson.title);
-  say($("pause"), lesson.paused ? "Go on" : "Pause all");
+  say($("pause"), lesson.paused ? t("lessons.go_on") : t("lessons.pause"));
   set(set($("export"), "href", `/api/v1/lessons/${lesson.code}/export`), "download", `${lesson.code}.tar`);
   const pupils = Object.entries(lesson.pupils).map(([namespace, pupil]) =>
     ({ namespace, ...pupil, its: functions.filter((fn) => fn.namespace === namespace) }));
@@ -142,7 +148,7 @@ function offer() {
   const others = examples.filter(({ name }) => !functions.some((fn) => !fn.pupil && fn.name === name));
   const options = [
     ...own.map((fn) => [`${fn.name}.${fn.namespace}`, fn.name]),
-    ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${title} (${LANGUAGES[source.runtime]})`]),
+    ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${titled(title)} (${LANGUAGES[source.runtime]})`]),
   ];
   const text = JSON.stringify(options);
   // A list that somebody has open stays as it is.
@@ -166,9 +172,10 @@ $("copy").addEventListener("submit", (event) => {
   act(async (ask) => {
     const name = await chosen();
     const { copied, kept, refused = {} } = await (await ask("POST", `/${current().code}/copy`, { function: name })).json();
-    const own = kept.length ? ` ${kept.join(", ")} already wrote something under this name, and keep it.` : "";
-    notify(`${plural(copied, "pupil")} got ${name.split(".")[0]}.${own}`);
-    say($("problem"), Object.entries(refused).map(([pupil, why]) => `${pupil}: ${why}`).join(" "));
+    const own = kept.length ? t("lessons.kept", { count: kept.length, names: kept.join(", ") }) : "";
+    notify(`${t("lessons.copied", { count: copied, name: name.split(".")[0] })} ${own}`.trim());
+    const reasons = await Promise.all(Object.entries(refused).map(async ([pupil, why]) => `${pupil}: ${await translateRefusal(why)}.`));
+    say($("problem"), reasons.join(" "));
   });
 });
 
@@ -178,17 +185,24 @@ $("pause").addEventListener("click", () => act(async (ask) => {
   await look();
 }));
 
+/** A title that no other lesson has; that of the bramble would be English. */
+function numbered(number) {
+  const title = t("lessons.numbered", { number });
+  return lessons?.some((lesson) => lesson.title === title) ? numbered(number + 1) : title;
+}
+
 $("start").addEventListener("submit", (event) => {
   event.preventDefault();
   act(async (ask) => {
-    const { code } = await (await ask("POST", "", { title: $("new-title").value })).json();
-    $("new-title").value = "";
+    const title = $("new-title").value.trim() || numbered(1);
+    const { code } = await (await ask("POST", "", { title })).json();
+    $("start").reset();
     history.replaceState(null, "", `#${code}`);
     await look();
   });
 });
 
-for (const [button, question] of [["keep", "End it, and keep their functions?"], ["remove", "Remove all that they wrote?"]]) {
+for (const [button, question] of [["keep", t("lessons.end_keep_sure")], ["remove", t("lessons.end_remove_sure")]]) {
   sure($(button), question, () => act(async (ask) => {
     await ask("DELETE", `/${current().code}?work=${button}`);
     await look();

@@ -1,13 +1,15 @@
 // People: one's own password, sessions and tokens; for admins all users; and namespaces.
 
 import "../shell.js";
-import { $, h, list, notify, say } from "../dom.js";
-import { Refusal, get, may, send } from "../api.js";
+import { $, h, list, say } from "../dom.js";
+import { get, may, send } from "../api.js";
 import { attempt, sends } from "../form.js";
 import { ago } from "../format.js";
 import { on } from "../live.js";
 import { showNamespaces } from "../namespaces.js";
+import { changesPassword } from "../password.js";
 import { sure } from "../sure.js";
+import { LANGUAGE, t } from "../texts.js";
 import { showUsers } from "../users.js";
 
 /** Milliseconds without an event after which all is asked for again. */
@@ -16,20 +18,12 @@ const SETTLED = 500;
 // Where programs reach the bramble: two levels above this page, also below a path of a proxy.
 say($("gateway"), new URL("..", location.href).href.replace(/\/$/, ""));
 
-if ($("password")) {
-  sends($("password"), async ({ old, new: chosen, again }) => {
-    if (chosen.value !== again.value) throw new Refusal(0, "The two new passwords differ. Type the same one twice.");
-    await send("PUT", "/api/v1/session/password", { old: old.value, new: chosen.value });
-    $("password").reset();
-    notify("Your password has been changed.");
-    await look();
-  });
-}
+changesPassword(look);
 
 /** An entry that can be ended or removed: `{ element, update(words) }`. */
-function entry(title, press, question, path) {
+function entry(title, { press, label, question }, path) {
   const words = h("span", { class: "faint" });
-  const button = h("button", { type: "button", "aria-label": `${press} ${title}` }, press);
+  const button = h("button", { type: "button", "aria-label": label }, press);
   sure(button, question, () => attempt(async () => {
     await send("DELETE", path);
     await look();
@@ -38,19 +32,26 @@ function entry(title, press, question, path) {
 }
 
 const sessions = (place) => list(place, ({ id }) => id, ({ id, user, client, is_this: isThis }) => {
-  const { element, button, words } = entry(client || "a program", "End", "End this session?", `/api/v1/sessions/${id}`);
+  const [browser, system] = (client || t("people.program")).split(" on ");
+  const name = system ? t("people.client", { browser, system }) : browser;
+  const ending = { press: t("people.end"), label: t("people.end_named", { name }), question: t("people.end_sure") };
+  const { element, button, words } = entry(name, ending, `/api/v1/sessions/${id}`);
   button.hidden = isThis;
-  const where = [isThis && "this one", place !== $("sessions") && user].filter(Boolean);
-  return { element, update: ({ at }) => say(words, [...where, at && `since ${new Date(at).toLocaleString()}`].filter(Boolean).join(" · ")) };
+  const where = [isThis && t("people.this_one"), place !== $("sessions") && user].filter(Boolean);
+  return { element, update: ({ at }) => say(words, [...where, at && t("people.since", { time: new Date(at).toLocaleString(LANGUAGE) })].filter(Boolean).join(" · ")) };
 });
 const showOwn = sessions($("sessions"));
 const showOthers = sessions($("others"));
 
 const showTokens = list($("tokens"), ({ id }) => id, ({ id, name }) => {
-  const { element, words } = entry(name, "Remove", "Remove this token?", `/api/v1/tokens/${id}`);
+  const removal = { press: t("people.remove"), label: t("people.remove_named", { name }), question: t("people.remove_sure") };
+  const { element, words } = entry(name, removal, `/api/v1/tokens/${id}`);
   return {
     element,
-    update: ({ created, expires }) => say(words, `created ${ago(created)} · ${expires ? `ends on ${new Date(expires).toLocaleDateString()}` : "has no end"}`),
+    update({ created, expires }) {
+      const end = expires ? t("people.ends", { date: new Date(expires).toLocaleDateString(LANGUAGE) }) : t("people.endless");
+      say(words, `${t("people.created", { when: ago(created) })} · ${end}`);
+    },
   };
 });
 
@@ -58,6 +59,7 @@ sends($("token"), async ({ name, days }) => {
   const answer = await send("POST", "/api/v1/tokens", { name: name.value.trim(), days: days.value ? Number(days.value) : undefined });
   $("value").value = (await answer.json()).token;
   $("made").hidden = false;
+  say($("copy"), t("people.copy")).focus();
   $("token").reset();
   await look();
 });
@@ -65,7 +67,7 @@ sends($("token"), async ({ name, days }) => {
 // The clipboard's newer interface is only there over HTTPS.
 $("copy").addEventListener("click", () => {
   $("value").select();
-  say($("copy"), document.execCommand("copy") ? "Copied" : "Press Ctrl+C");
+  say($("copy"), document.execCommand("copy") ? t("people.copied") : t("people.copy_by_hand"));
 });
 
 /** Shows all as it is now. */
@@ -77,8 +79,8 @@ async function look() {
   showTokens(tokens.filter(isOwn));
 }
 
-const parts = [look, may("change_users") && showUsers, may("view_functions") && showNamespaces].filter(Boolean);
-const all = () => parts.forEach(attempt);
+const shown = [look, may("change_users") && showUsers, may("view_functions") && showNamespaces].filter(Boolean);
+const all = () => shown.forEach(attempt);
 all();
 
 // What others change is among the events.
