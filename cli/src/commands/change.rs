@@ -130,7 +130,7 @@ pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
             .await?
             .unwrap_or_default();
         gateway = stack.gateway().map(str::to_owned);
-        for (name, function) in stack.select(&selection)? {
+        for (name, function) in selection.of(stack)? {
             let namespace = args.namespace.clone().or(function.namespace);
             names.push(connect::function(&name, namespace.as_deref())?);
         }

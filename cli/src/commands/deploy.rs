@@ -135,7 +135,7 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     let gateway = stack.gateway().map(str::to_owned);
     // Everything is read and checked before anything is sent.
     let mut deployments = Vec::new();
-    for (name, function) in stack.select(&selection)? {
+    for (name, function) in selection.of(stack)? {
         deployments.push(of_stack(&name, function, &args.spec, out)?);
     }
     let api = args.target.connect(gateway.as_deref()).await?;

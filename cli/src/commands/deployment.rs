@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use api::openfaas::{FunctionDeployment, FunctionResources};
+use api::openfaas::FunctionDeployment;
 use clap::Args;
 
 use super::{
@@ -71,54 +71,54 @@ pub(crate) struct SpecFlags {
 /// A sentence that names the function or the flag.
 pub(crate) fn build(
     name: &str,
-    function: StackFunction,
+    mut function: StackFunction,
     from_files: Texts,
     flags: &SpecFlags,
 ) -> Result<FunctionDeployment, Failure> {
-    let image = function.image.filter(|image| !image.trim().is_empty());
-    let image = image.ok_or_else(|| {
-        Failure::usage(format!(
+    if function
+        .image
+        .as_ref()
+        .is_none_or(|image| image.trim().is_empty())
+    {
+        return Err(Failure::usage(format!(
             "{name} has no image: give it one in the stack file, or with --image"
-        ))
-    })?;
-    let mut environment = texts(function.environment);
-    environment.extend(texts(Some(from_files)));
-    environment.extend(pairs("--env", &flags.env)?);
-    let mut labels = texts(function.labels);
-    labels.extend(pairs("--label", &flags.label)?);
-    let mut annotations = texts(function.annotations);
-    annotations.extend(pairs("--annotation", &flags.annotation)?);
+        )));
+    }
+    function.environment.get_or_insert_default().extend(from_files);
+    for (texts, flag, given) in [
+        (&mut function.environment, "--env", &flags.env),
+        (&mut function.labels, "--label", &flags.label),
+        (&mut function.annotations, "--annotation", &flags.annotation),
+    ] {
+        let given = pairs(flag, given)?.into_iter();
+        texts
+            .get_or_insert_default()
+            .extend(given.map(|(name, value)| (name, Some(value))));
+    }
     let mut secrets = flags.secret.clone();
     for secret in function.secrets.unwrap_or_default() {
         if !secrets.contains(&secret) {
             secrets.push(secret);
         }
     }
-    let constraints = function.constraints.unwrap_or_else(|| flags.constraint.clone());
-    let process = flags.fprocess.clone().or(function.fprocess);
-    Ok(FunctionDeployment {
-        service: name.to_owned(),
-        image,
-        source: None,
-        namespace: flags.namespace.clone().or(function.namespace).unwrap_or_default(),
-        env_process: process.filter(|process| !process.is_empty()),
-        env_vars: (!environment.is_empty()).then_some(environment),
-        constraints: (!constraints.is_empty()).then_some(constraints),
-        secrets: (!secrets.is_empty()).then_some(secrets),
-        // Sent even when empty, as other clients do.
-        labels: Some(labels),
-        annotations: Some(annotations),
-        limits: resources(function.limits, &flags.memory_limit, &flags.cpu_limit),
-        requests: resources(function.requests, &flags.memory_request, &flags.cpu_request),
-        read_only_root_filesystem: flags.read_only || function.readonly_root_filesystem.unwrap_or(false),
-    })
-}
-
-fn texts(texts: Option<Texts>) -> BTreeMap<String, String> {
-    let pairs = texts.into_iter().flatten();
-    pairs
-        .map(|(key, value)| (key, value.unwrap_or_default()))
-        .collect()
+    let function = StackFunction {
+        namespace: flags.namespace.clone().or(function.namespace),
+        fprocess: flags.fprocess.clone().or(function.fprocess),
+        constraints: function.constraints.or_else(|| Some(flags.constraint.clone())),
+        secrets: Some(secrets),
+        limits: Some(resources(function.limits, &flags.memory_limit, &flags.cpu_limit)),
+        requests: Some(resources(
+            function.requests,
+            &flags.memory_request,
+            &flags.cpu_request,
+        )),
+        readonly_root_filesystem: flags
+            .read_only
+            .then_some(true)
+            .or(function.readonly_root_filesystem),
+        ..function
+    };
+    Ok(function.deployment(name))
 }
 
 /// `NAME=VALUE` of a flag, split at the first `=`.
@@ -134,14 +134,12 @@ fn resources(
     written: Option<StackResources>,
     memory: &Option<String>,
     cpu: &Option<String>,
-) -> Option<FunctionResources> {
+) -> StackResources {
     let written = written.unwrap_or_default();
-    let resources = FunctionResources {
-        memory: memory.clone().or(written.memory).unwrap_or_default(),
-        cpu: cpu.clone().or(written.cpu).unwrap_or_default(),
-        ..FunctionResources::default()
-    };
-    (resources != FunctionResources::default()).then_some(resources)
+    StackResources {
+        memory: memory.clone().or(written.memory),
+        cpu: cpu.clone().or(written.cpu),
+    }
 }
 
 #[cfg(test)]
@@ -149,7 +147,7 @@ mod tests {
     use api::{FunctionSpec, spec::SpecError};
 
     use super::*;
-    use crate::commands::stack::{Selection, Stack};
+    use crate::commands::stack::Stack;
 
     fn owned(list: &[&str]) -> Vec<String> {
         list.iter().map(|text| (*text).to_owned()).collect()
@@ -237,10 +235,7 @@ mod tests {
 
     /// What the bramble makes of the only function of a stack file.
     fn deployed(stack: &str) -> Result<FunctionSpec, SpecError> {
-        let mut functions = Stack::parse(stack, None)
-            .unwrap()
-            .select(&Selection::All)
-            .unwrap();
+        let mut functions = Stack::parse(stack, None).unwrap().functions();
         let (name, function) = functions.pop_first().unwrap();
         let deployment = build(&name, function, Texts::new(), &SpecFlags::default()).unwrap();
         FunctionSpec::check(&deployment, "")

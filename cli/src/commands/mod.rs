@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!   gateway, logins, connect   who is spoken to, and as whom
-//!   stack/, envsubst, yaml, deployment   from a stack file and flags to what is sent
+//!   stack/, deployment         from a stack file and flags to what is sent
 //!   out, table, human          how answers look
-//!   failure, suggest           how a command fails: words with the cure, exit codes
+//!   failure                    how a command fails: words with the cure, exit codes
 //!   all else                   the commands themselves
 //! ```
 //!
@@ -19,7 +19,6 @@ mod connect;
 mod deploy;
 mod deployment;
 mod describe;
-mod envsubst;
 mod failure;
 mod gateway;
 mod gateway_settings;
@@ -40,10 +39,10 @@ mod passwords;
 mod power;
 mod recover;
 mod secret;
+mod settings;
 mod sleep;
 mod stack;
 mod store;
-mod suggest;
 mod table;
 mod tokens;
 mod up;
@@ -51,11 +50,10 @@ mod update;
 mod users;
 mod version;
 mod wait;
-mod yaml;
 
 use std::process::ExitCode;
 
-use api::power::PowerAction;
+use api::{power::PowerAction, suggest, yaml};
 use clap::Subcommand;
 
 use failure::Failure;
@@ -127,6 +125,12 @@ A node starts again when its power was away. `bramble nodes uncordon NODE` takes
     Scale(change::ScaleArgs),
     /// Show or set after how long idle functions sleep
     Sleep(sleep::SleepArgs),
+    /// Show or set the name that the portal shows
+    Name(settings::NameArgs),
+    /// Show or set the time zone of schedules and quiet hours
+    TimeZone(settings::TimeZoneArgs),
+    /// Show or change certificates, and whether only HTTPS is served
+    Https(settings::HttpsArgs),
     /// Show or change time limits, and how the bramble is reached from outside
     Gateway(gateway_settings::GatewayArgs),
     /// Remove functions
@@ -195,6 +199,9 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Logs(args) => logs::logs(args, out).await,
         Command::Scale(args) => change::scale(args, out).await,
         Command::Sleep(args) => sleep::sleep(args, out).await,
+        Command::Name(args) => settings::name(args, out).await,
+        Command::TimeZone(args) => settings::time_zone(args, out).await,
+        Command::Https(args) => settings::https(args, out).await,
         Command::Gateway(args) => gateway_settings::gateway(args, out).await,
         Command::Remove(args) => change::remove(args, out).await,
         Command::Store(command) => store::run(command, out).await,

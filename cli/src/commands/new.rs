@@ -12,7 +12,7 @@ use super::{
     failure::Failure,
     gateway,
     out::Out,
-    stack::{Selection, Stack, source},
+    stack::{Stack, source},
     table::{Column, Table},
 };
 
@@ -100,10 +100,7 @@ fn list(out: &Out) -> Result<(), Failure> {
 /// # Errors
 /// Why it cannot be added, with the cure.
 fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
-    let functions = |text: &str| {
-        let stack = Stack::parse(text, None)?;
-        Ok::<_, String>(stack.select(&Selection::All).unwrap_or_default())
-    };
+    let functions = |text: &str| Stack::parse(text, None).map(Stack::functions);
     let function = format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
     let Some(written) = written else {
         let gateway = gateway::LOCAL;
@@ -136,10 +133,7 @@ mod tests {
              lang: python3-http\n    handler: ./hello\n    image: hello:latest\n"
         );
         let second = with_function(Some(&first), "dice", "node").unwrap();
-        let functions = Stack::parse(&second, None)
-            .unwrap()
-            .select(&Selection::All)
-            .unwrap();
+        let functions = Stack::parse(&second, None).unwrap().functions();
         assert_eq!(functions["dice"].handler.as_deref(), Some("./dice"));
         assert_eq!(functions["hello"].lang.as_deref(), Some("python3-http"));
     }

@@ -85,7 +85,7 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
         .as_ref()
         .and_then(|stack| stack.gateway().map(str::to_owned));
     let functions = match stack {
-        Some(stack) => stack.select(&Selection::new(args.filter.clone(), None)?)?,
+        Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
         None if args.filter.is_some() => {
             return Err(Failure::usage(
                 "--filter chooses among the functions of a stack file, and this folder has none",

@@ -5,10 +5,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::text;
+use api::{
+    stack::{EnvironmentFile, Stack, Template, Texts, typing_errors},
+    text, yaml,
+};
 
-use super::{EnvironmentFile, Stack, Template, Texts, typing_errors};
-use crate::commands::{connect::download, failure::Failure, out::Out, yaml};
+use crate::commands::{connect::download, failure::Failure, out::Out};
 
 /// What stack files are usually called.
 pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];
@@ -37,10 +39,13 @@ pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Res
     }
     let environment = |name: &str| std::env::var(name).unwrap_or_default();
     let environment: Option<&dyn Fn(&str) -> String> = if envsubst { Some(&environment) } else { None };
-    let stack = Stack::parse(&text, environment);
-    stack
-        .map(Some)
-        .map_err(|why| Failure::usage(format!("{name}: {why}")))
+    Stack::parse(&text, environment).map(Some).map_err(|why| {
+        let cure = match Stack::parse(&text, None) {
+            Err(same) if same == why => "",
+            _ => ", or use --envsubst=false",
+        };
+        Failure::usage(format!("{name}: {why}{cure}"))
+    })
 }
 
 /// The environment in `files`, later ones counting more.
@@ -86,53 +91,9 @@ fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
 
 /// The text of a file, however an editor saved it; what had to be guessed is said.
 fn understood(name: &str, bytes: &[u8], out: &Out) -> String {
-    let (text, wrong) = text::decode(bytes);
-    if let Some(wrong) = wrong {
-        out.note(format!("{name}: {wrong}"));
-    }
-    let (text, curly) = yaml::straighten(&text);
-    if curly {
-        out.note(format!(
-            "{name}: curly quotes around values are read as straight ones"
-        ));
+    let (text, guesses) = yaml::understood(bytes);
+    for guess in guesses {
+        out.note(format!("{name}: {guess}"));
     }
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_stack_file_is_the_same_however_it_was_saved() {
-        let clean = r#"
-version: 1.0
-provider:
-  name: openfaas
-functions:
-  hello:
-    image: "bramble/sh:latest"
-    environment:
-      greeting: "Grüße"
-"#;
-        let windows = clean.replace('\n', "\r\n");
-        let old_windows = windows.chars().map(|letter| u8::try_from(letter).unwrap());
-        let notepad = format!("\u{feff}{windows}");
-        let two_bytes = notepad.encode_utf16().flat_map(u16::to_le_bytes);
-        let phone = clean.replace(": \"", ": “").replace("\"\n", "”\n");
-        let page = clean.replace("  ", "\u{a0} ");
-        let out = Out::of_process();
-        let read = |bytes: &[u8]| Stack::parse(&understood("stack.yaml", bytes, &out), None);
-        let expected = read(clean.as_bytes());
-        assert!(expected.is_ok(), "{expected:?}");
-        for saved in [
-            old_windows.collect(),
-            two_bytes.collect(),
-            notepad.into_bytes(),
-            phone.into_bytes(),
-            page.into_bytes(),
-        ] {
-            assert_eq!(read(&saved), expected, "{saved:?}");
-        }
-    }
 }

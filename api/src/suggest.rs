@@ -1,7 +1,7 @@
 //! The name that was probably meant. Pure.
 
 /// The nearest of `names` to `typed`, if one is near enough to be a slip of the fingers or a beginning.
-pub(crate) fn nearest<'a>(typed: &str, names: &'a [String]) -> Option<&'a str> {
+pub fn nearest<'a>(typed: &str, names: &'a [String]) -> Option<&'a str> {
     let allowed = (typed.chars().count() / 3).clamp(1, 3);
     let by_distance = names
         .iter()

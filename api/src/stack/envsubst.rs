@@ -13,24 +13,27 @@
 //!
 //! All of them, also the rare ones: a stack file that works with `faas-cli` works here.
 //!
-//! Not here: patterns ([`api::text::glob`]).
+//! Not here: patterns ([`text::glob`]).
 
-use api::text::glob::{self, Pattern};
+use text::glob::{self, Pattern};
+
+/// Most substitutions within one another: each takes a part of the stack.
+const DEEPEST: usize = 16;
 
 /// Text that ends too early or has a form that nobody knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BadSubstitution {
+pub(super) struct BadSubstitution {
     /// Its line, from 1.
-    pub(crate) line: usize,
+    pub(super) line: usize,
     /// How it begins.
-    pub(crate) begins: String,
+    pub(super) begins: String,
 }
 
 impl std::fmt::Display for BadSubstitution {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "line {}: `{}` is not a valid substitution; write $$ for a dollar sign, or use --envsubst=false",
+            "line {}: `{}` is not a valid substitution; write $$ for a dollar sign",
             self.line, self.begins
         )
     }
@@ -40,8 +43,13 @@ impl std::fmt::Display for BadSubstitution {
 ///
 /// # Errors
 /// [`BadSubstitution`], where one is not understood.
-pub(crate) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<String, BadSubstitution> {
-    let mut reader = Reader { text, at: 0, value };
+pub(super) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<String, BadSubstitution> {
+    let mut reader = Reader {
+        text,
+        at: 0,
+        depth: 0,
+        value,
+    };
     let mut done = String::with_capacity(text.len());
     while let Some(c) = reader.next() {
         match (c, reader.peek()) {
@@ -70,6 +78,8 @@ pub(crate) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<S
 struct Reader<'a> {
     text: &'a str,
     at: usize,
+    /// Substitutions that have begun and not ended.
+    depth: usize,
     value: &'a dyn Fn(&str) -> String,
 }
 
@@ -117,6 +127,16 @@ impl Reader<'_> {
 
     /// The rest of a substitution after `${`, with its end.
     fn substitution(&mut self) -> Option<String> {
+        if self.depth == DEEPEST {
+            return None;
+        }
+        self.depth += 1;
+        let replaced = self.any_form();
+        self.depth -= 1;
+        replaced
+    }
+
+    fn any_form(&mut self) -> Option<String> {
         if self.take("#") {
             let name = self.name()?;
             let length = (self.value)(&name).chars().count();

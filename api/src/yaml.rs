@@ -2,13 +2,13 @@
 //! maintained, pure Rust, limits against bombs, and what is text stays text (`true` and `10` in an environment).
 
 use serde::de::DeserializeOwned;
-use serde_saphyr::{Error, ExternalMessageSource, granit_parser::ErrorKind};
+use serde_saphyr::{Error, ExternalMessageSource, Options, granit_parser::ErrorKind};
 
 /// Reads `text`: one document, and perhaps empty ones after a line `---`.
 ///
 /// # Errors
 /// The problem and its place, as a part of a sentence.
-pub(crate) fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let told = |error: Error| {
         let Some(number) = error.location().map(|place| place.line()) else {
             return error_text(error.without_snippet());
@@ -24,7 +24,7 @@ pub(crate) fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         };
         format!("line {number}: {words}")
     };
-    let mut documents = serde_saphyr::from_multiple(text).map_err(told)?;
+    let mut documents = serde_saphyr::from_multiple_with_options(text, limits()).map_err(told)?;
     match (documents.pop(), documents.is_empty()) {
         (Some(document), true) => Ok(document),
         (Some(_), false) => Err(
@@ -32,6 +32,18 @@ pub(crate) fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
                 .to_owned(),
         ),
         (None, _) => serde_saphyr::from_str(text).map_err(told),
+    }
+}
+
+/// Aliases make much of little text. The reader's own limits are for more memory than a Pi has, and a larger stack than a node's
+/// threads.
+fn limits() -> Options {
+    serde_saphyr::options! {
+        budget: serde_saphyr::budget! {
+            max_depth: 12,
+            max_nodes: 50_000,
+            max_total_scalar_bytes: 4 << 20,
+        },
     }
 }
 
@@ -54,6 +66,9 @@ fn error_text(error: &Error) -> String {
         }
         Error::Unexpected { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
         Error::SerdeInvalidType { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
+        Error::Budget { .. } => {
+            "there is too much in the file: split it, nest it less deeply, or use fewer aliases".to_owned()
+        }
         Error::InvalidBooleanStrict { .. } => "write true or false here, without quotes".to_owned(),
         error => error.to_string(),
     }
@@ -120,9 +135,27 @@ fn of_form(kind: &ErrorKind) -> &'static str {
     }
 }
 
+/// The text of a file, however an editor saved it, and what had to be guessed.
+pub fn understood(bytes: &[u8]) -> (String, Vec<&'static str>) {
+    let (text, wrong) = text::decode(bytes);
+    let (text, curly) = straighten(&unfenced(text));
+    let curly = curly.then_some("curly quotes around values are read as straight ones");
+    (text, wrong.into_iter().chain(curly).collect())
+}
+
+/// `text` without the fence of a block of code, which is copied with it from chats and manuals. Lines keep their numbers.
+fn unfenced(text: String) -> String {
+    let inner = text.trim_end().strip_suffix("\n```").and_then(|fenced| {
+        let (blank, rest) = fenced.split_once("```")?;
+        let lines = &rest[rest.find('\n')?..];
+        blank.trim().is_empty().then(|| format!("{blank}{lines}\n"))
+    });
+    inner.unwrap_or(text)
+}
+
 /// `text` with straight quotes where a word processor put curly ones around a whole value, and whether there were any: for YAML
 /// they would be a part of it. Within a value, and in blocks of text, they stay.
-pub(crate) fn straighten(text: &str) -> (String, bool) {
+fn straighten(text: &str) -> (String, bool) {
     let (mut block, mut brackets) = (None, 0);
     let mut straight = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
@@ -199,7 +232,7 @@ fn between_curly_quotes(text: &str, in_brackets: bool) -> Option<&str> {
 }
 
 /// `text` as a YAML scalar that every reader takes for a string.
-pub(crate) fn scalar(text: &str) -> String {
+pub fn scalar(text: &str) -> String {
     let harmless = |c: char| c.is_ascii_alphanumeric() || "_-./:=+@".contains(c);
     let plain = text.chars().all(harmless)
         && text.starts_with(|c: char| c.is_ascii_alphabetic())

@@ -1,0 +1,288 @@
+//! `stack.yaml`: the functions of a project, as `faas-cli` reads it, for the commands and the portal alike.
+//!
+//! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. What nobody knows is passed over.
+//!
+//! Not here: the files and the environment that a stack file refers to, and flags (the commands).
+
+mod envsubst;
+mod listing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, de::IgnoredAny};
+
+use crate::{
+    openfaas::{FunctionDeployment, FunctionResources},
+    suggest::nearest,
+    yaml,
+};
+
+pub use listing::{ListedFunction, MAX_STACK_BYTES, StackListing};
+
+/// What is said of a stack file without functions.
+pub const NO_FUNCTIONS: &str = "the stack file has no functions";
+
+/// A stack file as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Stack {
+    #[serde(default, alias = "Version")]
+    version: Option<String>,
+    #[serde(default, alias = "Provider")]
+    provider: Option<Provider>,
+    #[serde(default, alias = "Functions")]
+    functions: Option<BTreeMap<String, StackFunction>>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+struct Provider {
+    #[serde(default, alias = "Name")]
+    name: Option<String>,
+    #[serde(default, alias = "Gateway")]
+    gateway: Option<String>,
+}
+
+/// A map whose values are texts; nothing is the empty text.
+pub type Texts = BTreeMap<String, Option<String>>;
+
+/// One function of a stack file as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct StackFunction {
+    /// Name of the template that it was built from.
+    #[serde(default, alias = "Lang")]
+    pub lang: Option<String>,
+    /// The folder with its files.
+    #[serde(default, alias = "Handler")]
+    pub handler: Option<String>,
+    /// Whether somebody else builds its image.
+    #[serde(default)]
+    pub skip_build: Option<bool>,
+    /// Values for the arguments of its Dockerfile.
+    #[serde(default)]
+    pub build_args: Option<Texts>,
+    /// Groups of packages for its image, which its template names.
+    #[serde(default)]
+    pub build_options: Option<Vec<String>>,
+    /// Files with secrets for the build.
+    #[serde(default)]
+    pub build_secrets: Option<Texts>,
+    /// Its image.
+    #[serde(default, alias = "Image")]
+    pub image: Option<String>,
+    /// The watchdog's command.
+    #[serde(default, alias = "Fprocess")]
+    pub fprocess: Option<String>,
+    /// Its namespace.
+    #[serde(default, alias = "Namespace")]
+    pub namespace: Option<String>,
+    /// Its environment.
+    #[serde(default, alias = "Environment")]
+    pub environment: Option<Texts>,
+    /// Files with more of it, which count more.
+    #[serde(default)]
+    pub environment_file: Option<Vec<String>>,
+    /// Names of secrets.
+    #[serde(default, alias = "Secrets")]
+    pub secrets: Option<Vec<String>>,
+    /// Which nodes may run it.
+    #[serde(default, alias = "Constraints")]
+    pub constraints: Option<Vec<String>>,
+    /// Labels.
+    #[serde(default, alias = "Labels")]
+    pub labels: Option<Texts>,
+    /// Annotations.
+    #[serde(default, alias = "Annotations")]
+    pub annotations: Option<Texts>,
+    /// Most that a replica may use.
+    #[serde(default, alias = "Limits")]
+    pub limits: Option<StackResources>,
+    /// What a replica is placed by.
+    #[serde(default, alias = "Requests")]
+    pub requests: Option<StackResources>,
+    /// Whether a replica may write only to `/tmp`.
+    #[serde(default)]
+    pub readonly_root_filesystem: Option<bool>,
+}
+
+impl StackFunction {
+    /// What is sent to deploy it as `name`.
+    pub fn deployment(self, name: &str) -> FunctionDeployment {
+        let environment = texts(self.environment);
+        FunctionDeployment {
+            service: name.to_owned(),
+            image: self.image.unwrap_or_default(),
+            source: None,
+            namespace: self.namespace.unwrap_or_default(),
+            env_process: self.fprocess.filter(|process| !process.is_empty()),
+            env_vars: (!environment.is_empty()).then_some(environment),
+            constraints: self.constraints.filter(|all| !all.is_empty()),
+            secrets: self.secrets.filter(|all| !all.is_empty()),
+            // Sent even when empty, as other clients do.
+            labels: Some(texts(self.labels)),
+            annotations: Some(texts(self.annotations)),
+            limits: self.limits.and_then(resources),
+            requests: self.requests.and_then(resources),
+            read_only_root_filesystem: self.readonly_root_filesystem.unwrap_or(false),
+        }
+    }
+}
+
+fn texts(texts: Option<Texts>) -> BTreeMap<String, String> {
+    let pairs = texts.into_iter().flatten();
+    pairs
+        .map(|(key, value)| (key, value.unwrap_or_default()))
+        .collect()
+}
+
+fn resources(written: StackResources) -> Option<FunctionResources> {
+    let resources = FunctionResources {
+        memory: written.memory.unwrap_or_default(),
+        cpu: written.cpu.unwrap_or_default(),
+        ..FunctionResources::default()
+    };
+    (resources != FunctionResources::default()).then_some(resources)
+}
+
+/// Amounts as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct StackResources {
+    /// Memory.
+    #[serde(default, alias = "Memory")]
+    pub memory: Option<String>,
+    /// CPU.
+    #[serde(default, alias = "Cpu")]
+    pub cpu: Option<String>,
+}
+
+/// What the settings of functions are called, also those that nothing here reads.
+const SETTINGS: [&str; 22] = [
+    "annotations",
+    "build_args",
+    "build_options",
+    "build_secrets",
+    "constraints",
+    "copy",
+    "environment",
+    "environment_file",
+    "fprocess",
+    "handler",
+    "image",
+    "labels",
+    "lang",
+    "limits",
+    "name",
+    "namespace",
+    "platforms",
+    "readonly_root_filesystem",
+    "registry_auth",
+    "requests",
+    "secrets",
+    "skip_build",
+];
+
+/// Settings in the text of a stack file that nothing reads, and that are probably typing errors: a sentence for each.
+pub fn typing_errors(text: &str) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Names {
+        #[serde(default, alias = "Functions")]
+        functions: BTreeMap<String, Option<BTreeMap<String, IgnoredAny>>>,
+    }
+    let Ok(Names { functions }) = yaml::read(text) else {
+        return Vec::new();
+    };
+    let known = SETTINGS.map(str::to_owned);
+    let is_known = |written: &str| {
+        let mut letters = written.chars();
+        let small: String = letters
+            .next()
+            .into_iter()
+            .flat_map(char::to_lowercase)
+            .chain(letters)
+            .collect();
+        SETTINGS.contains(&small.as_str())
+    };
+    let written = functions.iter().flat_map(|(function, settings)| {
+        let settings = settings.iter().flat_map(BTreeMap::keys);
+        settings.map(move |setting| (function, setting))
+    });
+    written
+        .filter(|(_, setting)| !is_known(setting))
+        .filter_map(|(function, setting)| {
+            let meant = nearest(&setting.to_lowercase(), &known)?;
+            Some(format!(
+                "functions.{function}: there is no `{setting}`, so it has no effect: is `{meant}` meant?"
+            ))
+        })
+        .collect()
+}
+
+/// A file that `environment_file` names.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct EnvironmentFile {
+    /// The environment.
+    #[serde(default)]
+    pub environment: Option<Texts>,
+}
+
+/// The settings of a template, beside its files.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Template {
+    /// The watchdog's command in images of this template.
+    #[serde(default)]
+    pub fprocess: Option<String>,
+    /// The folder for the function's files, among its own.
+    #[serde(default)]
+    pub handler_folder: Option<String>,
+    /// Packages that functions can add.
+    #[serde(default)]
+    pub build_options: Option<Vec<BuildOption>>,
+}
+
+/// A group of packages of a template.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct BuildOption {
+    /// Its name.
+    pub name: String,
+    /// The packages.
+    #[serde(default)]
+    pub packages: Vec<String>,
+}
+
+impl Stack {
+    /// Reads the text of a stack file; `environment` says what `${…}` stand for, unless they shall stay.
+    ///
+    /// # Errors
+    /// The problem with its line, as a sentence.
+    pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, String> {
+        let text = match environment {
+            Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.to_string())?,
+            None => text,
+        };
+        let stack: Self = yaml::read(text)?;
+        match stack.version.as_deref() {
+            None | Some("" | "1.0") => {}
+            Some(other) => return Err(format!("version {other} is not supported: use 1.0")),
+        }
+        match stack
+            .provider
+            .as_ref()
+            .and_then(|provider| provider.name.as_deref())
+        {
+            Some("openfaas") => {}
+            Some(other) => return Err(format!("provider.name is `{other}`; it must be `openfaas`")),
+            None => return Err("provider.name is missing; it must be `openfaas`".to_owned()),
+        }
+        Ok(stack)
+    }
+
+    /// The gateway that it names.
+    pub fn gateway(&self) -> Option<&str> {
+        self.provider.as_ref()?.gateway.as_deref()
+    }
+
+    /// Its functions, by name.
+    pub fn functions(self) -> BTreeMap<String, StackFunction> {
+        self.functions.unwrap_or_default()
+    }
+}

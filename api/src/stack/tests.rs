@@ -1,0 +1,226 @@
+use super::*;
+
+const STACK: &str = r#"
+version: 1.0
+provider:
+  name: openfaas
+  gateway: http://127.0.0.1:8080
+configuration:
+  templates:
+    - name: node22
+functions:
+  url-ping:
+    lang: python3
+    handler: ./url-ping
+    image: ${REGISTRY:-docker.io/me}/url-ping:${TAG:-latest}
+    skip_build: true
+    build_args: {A: 1}
+    environment:
+      on: yes
+      port: 8080
+      ratio: 0.10
+      empty:
+      text: "a b"
+    limits:
+      memory: 40Mi
+      cpu: 0.5
+    readonly_root_filesystem: true
+    something_new: [1, 2]
+  gif-maker:
+    image: gif
+  fn1_x:
+    image: x
+"#;
+
+fn stack(text: &str) -> Result<Stack, String> {
+    Stack::parse(
+        text,
+        Some(&|name: &str| {
+            if name == "TAG" {
+                "2.0".to_owned()
+            } else {
+                String::new()
+            }
+        }),
+    )
+}
+
+#[test]
+fn a_whole_stack_file_is_read_as_the_other_tool_reads_it() {
+    let stack = stack(STACK).unwrap();
+    assert_eq!(stack.gateway(), Some("http://127.0.0.1:8080"));
+    let functions = stack.functions();
+    assert_eq!(functions.len(), 3);
+    let ping = &functions["url-ping"];
+    assert_eq!(ping.image.as_deref(), Some("docker.io/me/url-ping:2.0"));
+    assert_eq!(ping.readonly_root_filesystem, Some(true));
+    let environment = ping.environment.as_ref().unwrap();
+    let value = |key: &str| environment[key].as_deref();
+    assert_eq!(
+        (
+            value("port"),
+            value("ratio"),
+            value("empty"),
+            value("text"),
+            value("on")
+        ),
+        (Some("8080"), Some("0.10"), None, Some("a b"), Some("yes"))
+    );
+    let limits = ping.limits.as_ref().unwrap();
+    assert_eq!(
+        (limits.memory.as_deref(), limits.cpu.as_deref()),
+        (Some("40Mi"), Some("0.5"))
+    );
+}
+
+#[test]
+fn settings_with_a_capital_letter_count_and_typing_errors_are_told() {
+    let text = STACK.replace("    environment:", "    Environment:");
+    let functions = stack(&text).unwrap().functions();
+    assert_eq!(
+        functions["url-ping"].environment.as_ref().unwrap()["port"].as_deref(),
+        Some("8080")
+    );
+    assert_eq!(typing_errors(&text), [""; 0]);
+    let text = STACK.replace("    environment:", "    enviroment:");
+    let told = typing_errors(&text);
+    assert!(
+        told.len() == 1 && told[0].contains("`enviroment`") && told[0].ends_with("is `environment` meant?"),
+        "{told:?}"
+    );
+}
+
+#[test]
+fn substitution_can_be_switched_off() {
+    let stack = Stack::parse(STACK, None).unwrap();
+    let functions = stack.functions();
+    assert_eq!(
+        functions["url-ping"].image.as_deref(),
+        Some("${REGISTRY:-docker.io/me}/url-ping:${TAG:-latest}")
+    );
+}
+
+#[test]
+fn what_is_wrong_is_said_with_its_line() {
+    let rows = [
+        (
+            "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n   b: y\n",
+            "line 6",
+        ),
+        (
+            "provider:\n  name: openfaas\nfunctions:\n  a:\n    secrets: one\n",
+            "line 5",
+        ),
+        (
+            "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n  a:\n    image: y\n",
+            "line 6",
+        ),
+        (
+            "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: ${x\n",
+            "line 5",
+        ),
+        ("provider:\n  name: faas\n", "must be `openfaas`"),
+        ("functions:\n  a:\n    image: x\n", "provider.name is missing"),
+        ("version: 2.0\nprovider:\n  name: openfaas\n", "version 2.0"),
+    ];
+    for (text, expected) in rows {
+        let error = stack(text).unwrap_err();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn a_stack_file_is_the_same_however_it_was_saved() {
+    let clean = r#"
+version: 1.0
+provider:
+  name: openfaas
+functions:
+  hello:
+    image: "bramble/sh:latest"
+    environment:
+      greeting: "Grüße"
+"#;
+    let windows = clean.replace('\n', "\r\n");
+    let old_windows = windows.chars().map(|letter| u8::try_from(letter).unwrap());
+    let notepad = format!("\u{feff}{windows}");
+    let two_bytes = notepad.encode_utf16().flat_map(u16::to_le_bytes);
+    let phone = clean.replace(": \"", ": “").replace("\"\n", "”\n");
+    let page = clean.replace("  ", "\u{a0} ");
+    let read = |bytes: &[u8]| Stack::parse(&yaml::understood(bytes).0, None);
+    let expected = read(clean.as_bytes());
+    assert!(expected.is_ok(), "{expected:?}");
+    for saved in [
+        old_windows.collect(),
+        two_bytes.collect(),
+        notepad.into_bytes(),
+        phone.into_bytes(),
+        page.into_bytes(),
+        format!("```yaml{clean}```\n").into_bytes(),
+    ] {
+        assert_eq!(read(&saved), expected, "{saved:?}");
+    }
+}
+
+const HEAD: &str = "provider:\n  name: openfaas\nfunctions:\n";
+
+#[test]
+fn a_listing_knows_no_environment_and_no_files_and_says_what_needs_them() {
+    let listing = StackListing::of(
+        format!("{STACK}    lang: node\n    handler: ./fn1\n    environment_file: [Cargo.toml]\n    lables: {{a: “${{PATH}}”}}\n").as_bytes(),
+    );
+    assert_eq!(listing.problem, None);
+    assert_eq!(Vec::from_iter(&listing.variables), ["PATH", "REGISTRY", "TAG"]);
+    let [first, _, ping] = &listing.functions[..] else {
+        panic!("{listing:?}");
+    };
+    assert_eq!(first.handler.as_deref(), Some("./fn1"));
+    assert_eq!(first.environment_files, ["Cargo.toml"]);
+    assert_eq!(first.deployment.env_vars, None);
+    assert_eq!(ping.deployment.image, "docker.io/me/url-ping:latest");
+    assert_eq!(ping.handler, None, "somebody else builds it");
+    let notes = listing.notes.join("\n");
+    assert!(
+        notes.contains("curly") && notes.contains("is `labels` meant?"),
+        "{notes}"
+    );
+
+    let path = StackListing::of(format!("{HEAD}  a:\n    fprocess: echo ${{PATH}}.\n").as_bytes());
+    assert_eq!(
+        path.functions[0].deployment.env_process.as_deref(),
+        Some("echo .")
+    );
+}
+
+#[test]
+fn files_that_would_take_a_pi_s_memory_or_stack_are_refused() {
+    let long = "x".repeat(50_000);
+    let aliases = vec!["*x"; 99].join(",");
+    let many: String = (0..=100).map(|at| format!("  f{at}: {{image: x}}\n")).collect();
+    let nested = |depth: usize, inner: &str| format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth));
+    let chain = (1..40).map(|at| format!("    x{at}: &x{at} {}\n", nested(6, &format!("*x{}", at - 1))));
+    let chain: String = chain.collect();
+    for (functions, expected) in [
+        (format!("  a:\n    x: {}", nested(60, "")), "too much"),
+        (format!("  a:\n    x0: &x0 a\n{chain}"), "too much"),
+        (
+            format!("  a:\n    image: {}", "${a:-".repeat(20_000)),
+            "not a valid substitution",
+        ),
+        (
+            format!("  a:\n    image: &x {long}\n    secrets: [{aliases}]\n"),
+            "too much",
+        ),
+        (format!("  a:\n    other: {}", "[".repeat(20_000)), "line 5"),
+        (many, "more than 100 functions"),
+        (String::new(), NO_FUNCTIONS),
+    ] {
+        // Half of what a node's threads have.
+        let thread = std::thread::Builder::new().stack_size(512 << 10);
+        let read = thread.spawn(move || StackListing::of(format!("{HEAD}{functions}").as_bytes()));
+        let listing = read.unwrap().join().unwrap();
+        let problem = listing.problem.unwrap();
+        assert!(problem.contains(expected), "{expected}: {problem}");
+        assert!(listing.functions.is_empty() && listing.text.starts_with(HEAD));
+    }
+}
