@@ -87,6 +87,21 @@ pub struct SecretListing {
     pub namespace: String,
 }
 
+/// A secret with the functions that use it: `/api/v1/secrets`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecretInUse {
+    /// Its name.
+    pub name: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Whether functions still name it, though it was removed.
+    pub missing: bool,
+    /// The functions that use it, each as `name.namespace`.
+    pub used_by: Vec<String>,
+    /// Whether the user who asks may change it.
+    pub may_change: bool,
+}
+
 /// A node's request for the secrets that a function names. Answered only if the node has to run the function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretsRequest {

@@ -105,7 +105,7 @@ impl State {
 
     /// `spec` for a namespace whose memory has a limit: only requests count, so a replica that may take much requests all of it, and
     /// none may take what a whole node has.
-    fn bounded(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
+    pub(crate) fn bounded(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
         let namespace = self.namespaces.get(spec.name.namespace());
         if namespace.is_none_or(|namespace| namespace.quota.memory.is_none()) {
             return spec;

@@ -63,6 +63,11 @@ pub fn is_missing(state: &State, spec: &FunctionSpec) -> bool {
     Runtime::of_image(&spec.image).is_some() && !state.function(&spec.name).is_some_and(keeps)
 }
 
+/// The refusal of a deployment of `image` whose source code [`is_missing`].
+pub fn needed_by(image: &str) -> String {
+    format!("{image} runs source code: write it in the portal, or send it as `source` without an image")
+}
+
 /// The source code for the replicas of `function` on `node`: the newest version that one of them should run.
 pub fn granted<'a>(
     state: &'a State,

@@ -120,10 +120,7 @@ async fn put(
             Action::DeploySource { spec, source, expect }
         }
         None if source::is_missing(&controller.state(), &spec) => {
-            return Err(ApiError::bad_request(format!(
-                "{} runs source code: write it in the portal, or send it as `source` without an image",
-                spec.image
-            )));
+            return Err(ApiError::bad_request(source::needed_by(&spec.image)));
         }
         None => {
             let spec = Arc::new(spec);

@@ -1,10 +1,12 @@
 //! `/system/secrets` (docs/openfaas.md): create, change, list and remove. Values are write-only.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use api::{
-    FunctionName, FunctionSpec,
+    FunctionName,
     ids::DEFAULT_NAMESPACE,
     openfaas::Secret,
-    secrets::{MAX_SECRET_BYTES, SecretError, SecretListing, check_name, kept},
+    secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
 };
 use axum::{
     Extension, Json,
@@ -12,7 +14,7 @@ use axum::{
     extract::{Query, State},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use cluster::{Action, command::Expect, secrets::SecretName, topics};
+use cluster::{Action, command::Expect, permissions, secrets::SecretName, topics};
 use http::StatusCode;
 use zeroize::{Zeroize, Zeroizing};
 
@@ -38,6 +40,26 @@ pub(crate) async fn list(
         namespace: name.namespace().to_owned(),
     };
     Ok(Json(its.map(listing).collect()))
+}
+
+/// GET `/api/v1/secrets`: the secrets of all namespaces, with the functions that use them.
+pub(crate) async fn in_use(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+) -> Json<Vec<SecretInUse>> {
+    let state = controller.state();
+    let mut users = users(&state);
+    for name in state.secrets().keys() {
+        users.entry(name.clone()).or_default();
+    }
+    let listed = users.into_iter().map(|(name, functions)| SecretInUse {
+        name: name.name().to_owned(),
+        namespace: name.namespace().to_owned(),
+        missing: state.secret(&name).is_none(),
+        used_by: functions.iter().map(ToString::to_string).collect(),
+        may_change: permissions::check(&state, &who.user, &Action::RemoveSecret { name }).is_ok(),
+    });
+    Json(listed.collect())
 }
 
 /// POST: create a secret; 409 if the name exists.
@@ -124,18 +146,31 @@ pub(crate) async fn remove(
     Ok((StatusCode::ACCEPTED, words))
 }
 
+fn is_broker(secret: &SecretName) -> bool {
+    *secret == SecretName::new(DEFAULT_NAMESPACE, topics::BROKER)
+}
+
+/// The functions that use each secret, whether it is there or not.
+fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>> {
+    let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for (name, function) in state.functions() {
+        let named = function.spec.secrets.iter();
+        let named = named.map(|secret| SecretName::new(name.namespace(), secret));
+        let topic = function.spec.topics().next();
+        let broker = topic.map(|_| SecretName::new(DEFAULT_NAMESPACE, topics::BROKER));
+        for secret in named.chain(broker.filter(|broker| state.secret(broker).is_some())) {
+            users.entry(secret).or_default().insert(name);
+        }
+    }
+    users
+}
+
 /// The message about functions that use the removed secret; empty if there are none.
 fn missed(state: &cluster::State, secret: &SecretName) -> String {
-    let is_broker = *secret == SecretName::new(DEFAULT_NAMESPACE, topics::BROKER);
-    let uses_it = |name: &FunctionName, spec: &FunctionSpec| match is_broker {
-        true => spec.topics().next().is_some(),
-        false => name.namespace() == secret.namespace() && spec.secrets.contains(secret.name()),
-    };
-    let functions = state.functions().iter();
-    let functions = functions.filter(|(name, function)| uses_it(name, &function.spec));
-    let functions: Vec<&str> = functions.map(|(name, _)| name.name()).collect();
+    let functions = users(state).remove(secret).unwrap_or_default();
+    let functions: Vec<&str> = functions.into_iter().map(FunctionName::name).collect();
     let names = functions.join(", ");
-    match is_broker {
+    match is_broker(secret) {
         _ if names.is_empty() => String::new(),
         true => format!("Messages of the MQTT broker no longer run: {names}."),
         false => format!(

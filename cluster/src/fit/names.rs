@@ -1,0 +1,56 @@
+//! Whether a function can have a name, and a similar one that it can have.
+
+use api::{FunctionName, fit::NameIs};
+
+use crate::State;
+
+/// Letters of a name that leave room for a hyphen and a number.
+const STEM: usize = 55;
+
+/// Whether a function of `namespace` can be called `name`.
+pub(super) fn judge(state: &State, name: &str, namespace: &str) -> NameIs {
+    let is_taken = |name: FunctionName| state.function(&name).is_some();
+    // The namespace is judged by itself.
+    if FunctionName::new(name, "").is_err() {
+        NameIs::Invalid
+    } else if FunctionName::new(name, namespace).is_ok_and(is_taken) {
+        NameIs::Taken
+    } else {
+        NameIs::Free
+    }
+}
+
+/// `typed` if it is free; else the same in the letters of names, with a number if need be.
+pub(super) fn free(state: &State, typed: &str, namespace: &str) -> String {
+    let is_free = |name: &str| judge(state, name, namespace) == NameIs::Free;
+    if is_free(typed) {
+        return typed.to_owned();
+    }
+    let mut name = spelt(typed);
+    let stem = match name.rsplit_once('-') {
+        Some((stem, number)) if number.parse::<u8>().is_ok() => stem.to_owned(),
+        _ => name.clone(),
+    };
+    let mut number = 1;
+    while !is_free(&name) {
+        number += 1;
+        name = format!("{stem}-{number}");
+    }
+    name
+}
+
+/// `My Function` as `my-function`.
+fn spelt(typed: &str) -> String {
+    let umlauts = [("ä", "ae"), ("ö", "oe"), ("ü", "ue"), ("ß", "ss")].into_iter();
+    let small = umlauts.fold(typed.to_lowercase(), |text, (one, two)| text.replace(one, two));
+    let words = small.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let mut name = words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join("-");
+    name.truncate(STEM);
+    match name.trim_end_matches('-') {
+        "" => "function".to_owned(),
+        name => name.to_owned(),
+    }
+}
