@@ -1,82 +1,67 @@
-// The form for what a function is: every field of a deployment, for deploying and for changing one.
+// The form for what a function is: every field of a deployment, for deploying and for changing one. While it is filled in, it says
+// what would become of it.
 
 import { h, say, set } from "./dom.js";
 import { HOME, get } from "./api.js";
+import { ask, fits, inWords, judge, pis, verdict, watch } from "./fit.js";
+import { pageOf } from "./format.js";
+import { missingSecret } from "./secret-form.js";
+import { field, rows } from "./spec-fields.js";
+import { parts, t } from "./texts.js";
+
+const [MIN, MAX] = ["com.openfaas.scale.min", "com.openfaas.scale.max"];
 
 /** Which part of the form a word in the server's refusal is about. */
 const ABOUT = [
-  [/^service\b/, "service"], [/^namespace\b/, "namespace"], [/^image\b/, "image"], [/^envProcess\b/, "envProcess"],
-  [/^envVars\b/, "envVars"], [/^constraint/, "constraints"], [/^label/, "labels"], [/^annotation/, "annotations"],
-  [/secret/, "secrets"], [/^limits\.memory/, "limits.memory"], [/^limits\.cpu/, "limits.cpu"],
+  [/^service\b|^function \S+ already exists/, "service"], [/^namespace\b|^there is no namespace/, "namespace"], [/^image\b/, "image"],
+  [/^envProcess\b/, "envProcess"], [/^envVars\b/, "envVars"], [/^constraint/, "constraints"],
+  [/^label com.openfaas.scale.min/, MIN], [/^label com.openfaas.scale.max/, MAX], [/^label/, "labels"], [/^annotation/, "annotations"],
+  [/^(unable to find )?secret/, "secrets"], [/^limits\.memory/, "limits.memory"], [/^limits\.cpu/, "limits.cpu"],
   [/^requests\.memory/, "requests.memory"], [/^requests\.cpu/, "requests.cpu"],
 ];
 
-let numbers = 0;
-const id = (name) => `spec-${name.replace(".", "-")}-${(numbers += 1)}`;
-
-/** A labelled input with a hint and a place for what is wrong with it. */
-function field(name, title, hint, attributes = {}) {
-  const own = id(name);
-  const input = h("input", { id: own, name, autocomplete: "off", autocapitalize: "none", spellcheck: "false", ...attributes });
-  const problem = h("span", { class: "problem", id: `${own}-problem` });
-  const element = h("div", { class: "field" }, h("label", { for: own }, title), input, hint && h("span", { class: "hint", id: `${own}-hint` }, hint), problem);
-  set(input, "aria-describedby", hint ? `${own}-hint ${own}-problem` : `${own}-problem`);
-  return { name, title, element, input, problem, focus: () => input.focus() };
-}
-
-/** Rows of names, with values where `value` names them. */
-function rows(name, title, hint, key, value) {
-  const own = id(name);
-  const problem = h("span", { class: "problem" });
-  const body = h("div", { class: "pairs" });
-  const add = h("button", { type: "button", class: "quiet" }, `+ Add`);
-  set(add, "aria-label", `Add to ${title}`);
-  const element = h("fieldset", { class: "field", id: own, "data-field": name }, h("legend", null, title), body, add, hint && h("span", { class: "hint" }, hint), problem);
-  const make = (first = "", second = "") => {
-    const common = { autocomplete: "off", autocapitalize: "none", spellcheck: "false" };
-    const one = h("input", { ...common, "aria-label": `${title}: ${key}`, placeholder: key, class: "key" });
-    one.value = first;
-    const other = value && h("textarea", { ...common, rows: 1, "aria-label": `${title}: ${value}`, placeholder: value });
-    if (other) other.value = second;
-    const away = h("button", { type: "button", class: "icon", "aria-label": `Remove this entry from ${title}` }, "×");
-    const row = h("div", { class: value ? "pair" : "pair single" }, one, other, away);
-    away.addEventListener("click", () => {
-      row.dispatchEvent(new Event("input", { bubbles: true }));
-      row.remove();
-      add.focus();
-    });
-    body.append(row);
-    return one;
-  };
-  add.addEventListener("click", () => make().focus());
-  const read = () => [...body.children].map((row) => [row.children[0].value.trim(), value ? row.children[1].value : ""]).filter(([one, other]) => one || other);
-  return { name, title, element, problem, make, read, clear: () => body.replaceChildren(), focus: () => (body.querySelector("input") ?? add).focus() };
-}
-
 /**
  * Fills `form`. `send(deployment)` does what the button says and throws what the server refuses; the words appear at
- * the field that they are about, and nothing typed is lost.
+ * the field that they are about, and nothing typed is lost. `locked`: it is about a function that exists. `loading`: nothing can be
+ * changed before the first `show`.
  */
-export function specForm(form, { button, locked = false, send }) {
-  const service = field("service", "Name", "Use lower-case letters, digits and hyphens, such as my-function. The name becomes part of the address.", { required: true, readonly: locked });
-  const namespace = field("namespace", "Namespace", null, { list: "namespaces", placeholder: HOME, readonly: locked });
-  const image = field("image", "Image", "The full name, as for docker pull: registry/name:tag.", { required: true });
-  const process = field("envProcess", "Process", "The command that the image's watchdog runs. Leave it empty to use the image's own. With bramble/sh, it may contain pipes.");
-  const env = rows("envVars", "Environment variables", null, "NAME", "value");
-  const labels = rows("labels", "Labels", "Such as com.openfaas.scale.min and com.openfaas.scale.max.", "name", "value");
-  const annotations = rows("annotations", "Annotations", null, "name", "value");
-  const secrets = rows("secrets", "Secrets", "Names of secrets that the bramble keeps. The function can read them in /var/openfaas/secrets.", "secret");
-  const constraints = rows("constraints", "Constraints", "Which Pis may run the function. Examples: kubernetes.io/arch=arm64, board=pi-4b, node=pi-4b-7f2a.", "key=value");
-  const amounts = [["limits.memory", "Memory limit", "64Mi"], ["limits.cpu", "CPU limit", "500m"], ["requests.memory", "Memory request", "32Mi"], ["requests.cpu", "CPU request", "50m"]]
-    .map(([name, title, example]) => field(name, title, null, { placeholder: example }));
+export function specForm(form, { button, locked = false, loading = locked, send }) {
+  const service = field("service", t("spec.name"), !locked && t("spec.name_hint"), { required: true, readonly: locked });
+  const namespace = field("namespace", t("spec.namespace"), null, { list: "namespaces", placeholder: HOME, readonly: locked });
+  const image = field("image", t("spec.image"), t("spec.image_hint"), { required: true });
+  const process = field("envProcess", t("spec.process"), t("spec.process_hint"));
+  const scale = [
+    field(MIN, t("spec.least"), null, { inputmode: "numeric", placeholder: "1" }),
+    field(MAX, t("spec.most"), null, { inputmode: "numeric" }),
+  ];
+  const env = rows("envVars", t("spec.env"), null, t("spec.variable"), t("spec.value"));
+  const labels = rows("labels", t("spec.labels"), t("spec.labels_hint"), t("spec.key"), t("spec.value"));
+  const annotations = rows("annotations", t("spec.annotations"), null, t("spec.key"), t("spec.value"));
+  const secrets = rows("secrets", t("spec.secrets"), t("spec.secrets_hint"), t("spec.secret"));
+  const constraints = rows("constraints", t("spec.constraints"), t("spec.constraints_hint"), t("spec.constraint"));
+  const amounts = [
+    ["limits.memory", t("spec.memory_limit"), "128Mi"], ["limits.cpu", t("spec.cpu_limit"), "500m"],
+    ["requests.memory", t("spec.memory_request"), "64Mi"], ["requests.cpu", t("spec.cpu_request"), "50m"],
+  ].map(([name, title, example]) => field(name, title, null, { placeholder: example }));
   const readOnly = h("input", { type: "checkbox", name: "readOnlyRootFilesystem" });
   const summary = h("p", { class: "problem summary", role: "alert" });
   const news = h("p", { class: "hint", role: "status" });
   const press = h("button", { class: "primary", "data-needs": "change_functions" }, button);
-  const more = h("details", { class: "more" }, h("summary", null, "More settings"), env.element,
-    h("div", { class: "amounts" }, amounts.map((amount) => amount.element)), labels.element, annotations.element, secrets.element, constraints.element,
-    h("label", { class: "check" }, readOnly, "Read-only file system: the function can write only to /tmp"));
-  const fields = [service, namespace, image, process, env, labels, annotations, secrets, constraints, ...amounts];
+  const side = (some) => h("div", { class: "amounts" }, some.map((one) => one.element));
+  const more = h("details", { class: "more" }, h("summary", null, t("spec.more")), env.element, secrets.element, labels.element, annotations.element,
+    h("label", { class: "check" }, readOnly, t("spec.read_only")), constraints.element, side(amounts));
+  const fields = [service, namespace, image, process, env, labels, annotations, secrets, constraints, ...scale, ...amounts];
+
+  const nameNews = h("div", { class: "name-news", "aria-live": "polite" });
+  service.input.after(nameNews);
+  const lacking = h("div", { class: "offers", "aria-live": "polite" });
+  secrets.element.append(lacking);
+  const judged = h("p", { class: "verdict rest", "aria-live": "polite" }, t("spec.loading"));
+  const where = h("ul", { class: "pis", "aria-label": t("fit.pis") });
+  const aside = h("p", { class: "hint unknown" });
+  const all = h("fieldset", { class: "spec", disabled: loading },
+    h("div", { class: "asked" }, service.element, namespace.element, image.element, process.element, side(scale), more, news),
+    h("div", { class: "forecast", "data-needs": "change_functions" }, judged, h("p", { class: "line" }, press), summary, where, aside));
 
   namespace.element.hidden = true;
   get("/system/namespaces").then((names) => {
@@ -96,8 +81,8 @@ export function specForm(form, { button, locked = false, send }) {
       show(fn);
       return;
     }
-    const theirs = h("button", { type: "button", onclick: () => show(fn) }, "Load the new settings");
-    news.replaceChildren(`This function has been changed elsewhere. “${button}” would replace the new settings with the ones shown here. `, theirs);
+    const theirs = h("button", { type: "button", onclick: () => show(fn) }, t("spec.load_new"));
+    news.replaceChildren(t("spec.changed_elsewhere", { button }), " ", theirs);
   }
 
   function show(fn) {
@@ -107,9 +92,11 @@ export function specForm(form, { button, locked = false, send }) {
     namespace.input.value = fn.namespace ?? "";
     image.input.value = fn.image ?? "";
     process.input.value = fn.envProcess ?? "";
+    for (const one of scale) one.input.value = fn.labels?.[one.name] ?? "";
     for (const map of maps) {
       map.clear();
-      for (const [one, other] of Object.entries(fn[map.name] ?? {})) map.make(one, other);
+      const hasField = (key) => map === labels && [MIN, MAX].includes(key);
+      for (const [key, value] of Object.entries(fn[map.name] ?? {})) if (!hasField(key)) map.make(key, value);
     }
     for (const names of [secrets, constraints]) {
       names.clear();
@@ -123,19 +110,24 @@ export function specForm(form, { button, locked = false, send }) {
     const special = [...maps, secrets, constraints].some((part) => part.read().length) || amounts.some((amount) => amount.input.value) || readOnly.checked;
     if (special) more.open = true;
     delete form.dataset.typed;
+    all.disabled = false;
+    again(0);
   }
+
+  const filled = (some) => some.map((one) => [one.name, one.input.value.trim()]).filter(([, value]) => value);
+  const entries = (map) => [...map.read(), ...(map === labels ? filled(scale) : [])];
 
   function read() {
     const resources = (which) => {
-      const chosen = amounts.filter((amount) => amount.name.startsWith(`${which}.`) && amount.input.value.trim());
-      return chosen.length ? Object.fromEntries(chosen.map((amount) => [amount.name.split(".")[1], amount.input.value.trim()])) : undefined;
+      const chosen = filled(amounts).filter(([name]) => name.startsWith(`${which}.`));
+      return chosen.length ? Object.fromEntries(chosen.map(([name, value]) => [name.split(".")[1], value])) : undefined;
     };
     return {
       service: service.input.value.trim(),
       namespace: namespace.input.value.trim() || HOME,
       image: image.input.value.trim(),
       envProcess: process.input.value.trim() || undefined,
-      ...Object.fromEntries(maps.map((map) => [map.name, Object.fromEntries(map.read())])),
+      ...Object.fromEntries(maps.map((map) => [map.name, Object.fromEntries(entries(map))])),
       secrets: secrets.read().map(([one]) => one),
       constraints: constraints.read().map(([one]) => one),
       limits: resources("limits"),
@@ -144,62 +136,122 @@ export function specForm(form, { button, locked = false, send }) {
     };
   }
 
-  function forget() {
-    say(summary, "");
-    for (const one of fields) {
-      say(one.problem, "");
-      if (one.input) set(one.input, "aria-invalid", null);
-    }
+  function blame(one, words) {
+    say(one.problem, words);
+    if (one.input) set(one.input, "aria-invalid", words ? "true" : null);
   }
 
-  function refuse(words) {
-    const text = words.replace(/^validation failed: /, "");
-    const [, name] = ABOUT.find(([pattern]) => pattern.test(text)) ?? [];
+  /** The field that a refusal is about, if any, and its words. */
+  async function understand(english, message) {
+    const [, name] = ABOUT.find(([pattern]) => pattern.test(english.replace(/^validation failed: /, ""))) ?? [];
     const about = fields.find((one) => one.name === name);
-    if (!about) {
-      say(summary, text);
-      return;
-    }
-    if (more.contains(about.element)) more.open = true;
-    const [, rest] = /^[\w.]+: (.*)/s.exec(text) ?? [null, text];
-    say(about.problem, rest);
-    say(summary, `${about.title}: ${rest}`);
-    if (about.input) set(about.input, "aria-invalid", true);
-    about.focus();
+    const words = message ?? await inWords(english);
+    return { about, words: about ? words.replace(/^validation failed: /, "").replace(/^[\w.]+: /, "") : words };
+  }
+
+  const titled = ({ about, words }) => (about ? `${about.title}: ${words}` : words);
+
+  function refuse(wrong) {
+    say(summary, titled(wrong));
+    if (!wrong.about) return;
+    if (more.contains(wrong.about.element)) more.open = true;
+    // What is wrong with a name or a secret stands there already, with its cure.
+    if (!wrong.about.element.querySelector(".offer")) blame(wrong.about, wrong.words);
+    wrong.about.focus();
   }
 
   /** A name that is given twice would silently lose one of its values. */
   function twice() {
-    for (const map of maps) {
-      const names = map.read().map(([one]) => one);
-      const again = names.find((one, place) => names.indexOf(one) !== place);
-      if (again === "") return `${map.name}: two rows have no name; give each of them one`;
-      if (again) return `${map.name}: ${again} appears twice; remove one of them`;
+    for (const about of maps) {
+      const names = entries(about).map(([one]) => one);
+      const name = names.find((one, place) => names.indexOf(one) !== place);
+      if (name !== undefined) return { about, words: name ? t("spec.twice", { name }) : t("spec.nameless") };
     }
     return null;
   }
 
-  form.addEventListener("input", () => { form.dataset.typed = ""; });
+  /** Says whether the name can be had, and offers one that can; answers whether it cannot. */
+  function showName(deployment, { name, free_name: free }) {
+    const typed = deployment.service;
+    if (locked || !typed || name === "free") {
+      nameNews.replaceChildren(locked || !typed ? "" : h("p", { class: "free" }, t("spec.name_free", { name: typed })));
+      return false;
+    }
+    const use = () => {
+      service.input.value = free;
+      service.input.dispatchEvent(new Event("input", { bubbles: true }));
+      service.focus();
+    };
+    const link = h("a", { href: pageOf({ namespace: deployment.namespace, name: typed }) }, typed);
+    const words = name === "taken" ? parts("spec.name_taken", { name: link }) : t("spec.name_invalid");
+    nameNews.replaceChildren(h("p", { class: "offer" }, h("span", null, words), h("button", { type: "button", onclick: use }, t("spec.use_name", { name: free }))));
+    set(service.input, "aria-invalid", "true");
+    return true;
+  }
+
+  const again = watch(form, {
+    async find() {
+      if (all.disabled) return null;
+      const deployment = read();
+      const [fit] = await ask([deployment], { new: !locked });
+      const wrong = twice() ?? (deployment.image && fit.problem ? await understand(fit.problem) : null);
+      return { deployment, fit, wrong, items: fit.room ? await pis(fit.room) : [] };
+    },
+    show(found) {
+      if (!found) return;
+      const { deployment, fit, wrong, items } = found;
+      const { room, missing_secrets: missing } = fit;
+      for (const one of fields) blame(one, one === wrong?.about ? wrong.words : "");
+      const isMisnamed = showName(deployment, fit);
+      lacking.replaceChildren(...missing.map((name) => missingSecret(name, deployment.namespace, () => {
+        say(summary, "");
+        again(0);
+        secrets.focus();
+      })));
+      where.replaceChildren(...items);
+      say(aside, room && !room.image_known ? t("fit.unknown_image") : "");
+      if (wrong) judge(judged, "bad", titled(wrong));
+      else if (!room) judge(judged, "rest", t("spec.no_image"));
+      else if (!fits(room)) judge(judged, "warn", verdict(room));
+      else if (missing.length) judge(judged, "warn", t("spec.lacks_secrets", { count: missing.length, names: missing.join(", ") }));
+      else if (isMisnamed) judge(judged, "warn", t("spec.needs_name"));
+      else judge(judged, "good", verdict(room));
+    },
+    fail(error) {
+      judge(judged, "rest", error.message);
+      where.replaceChildren();
+    },
+  });
+
+  form.addEventListener("input", () => {
+    form.dataset.typed = "";
+    say(summary, "");
+    again();
+  });
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    forget();
+    say(summary, "");
     const wrong = twice();
     if (wrong) return refuse(wrong);
-    press.disabled = true;
+    if (press.hasAttribute("aria-busy")) return undefined;
     set(press, "aria-busy", true);
+    const deployment = read();
     try {
-      await send(read());
-      delete form.dataset.typed;
+      await send(deployment);
+      // What was typed meanwhile is still unsent.
+      if (JSON.stringify(read()) === JSON.stringify(deployment)) delete form.dataset.typed;
       news.replaceChildren();
     } catch (error) {
-      refuse(error.message);
+      const refused = await understand(error.english ?? "", error.message);
+      if (refused.about === service && error.status === 409) refused.words = t("spec.name_taken", { name: deployment.service });
+      else if (refused.about === service) refused.words = t("spec.name_hint");
+      refuse(refused);
     } finally {
-      press.disabled = false;
       set(press, "aria-busy", null);
     }
     return undefined;
   });
 
-  form.replaceChildren(service.element, namespace.element, image.element, process.element, more, news, summary, h("p", { class: "line" }, press));
+  form.replaceChildren(all);
   return { show, follow };
 }

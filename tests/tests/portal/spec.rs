@@ -82,7 +82,7 @@ fn a_form_with_a_mistake_keeps_what_was_typed_and_says_what_is_wrong() {
 
     browser.wait(
         "the mistake",
-        "document.querySelector(\"[name='limits.memory']\").hasAttribute('aria-invalid')",
+        "document.querySelector(\"[name='limits.memory']\").hasAttribute('aria-invalid') && !!document.querySelector('#spec .summary').textContent",
     );
     let problem = browser.run(
         "return document.querySelector(\"[name='limits.memory']\").closest('.field').querySelector('.problem').textContent;",
@@ -165,6 +165,7 @@ fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
     );
 
     browser.click("#tab-try");
+    browser.click("#request summary");
     browser.choose("#method", "POST");
     browser.fill("#path", "/a/path?q=1");
     browser.fill("#type", "text/x-lesson");
@@ -266,7 +267,6 @@ fn answers_of_every_kind_are_shown() {
         "HTML as text",
         "document.querySelector('#answer pre').textContent.includes('<h1')",
     );
-    browser.click("#answer .chips button:nth-child(2)");
     browser.wait(
         "its preview",
         "document.querySelector('#answer iframe').checkVisibility()",
