@@ -1,14 +1,18 @@
 // A function's answer, shown so that it can do nothing: text as text, pictures and sounds by their bytes. HTML is
-// shown as its text, and as a preview in a frame that runs no script and is of no origin.
+// shown in a frame that runs no script and is of no origin, and as its text.
 
 import { h } from "./dom.js";
-import { bytes, milliseconds } from "./format.js";
+import { bytes, milliseconds, pageOfPi } from "./format.js";
+import { LANGUAGE, parts, t } from "./texts.js";
 
 /** Most of a text that is shown; the rest is there to download. */
 const SHOWN_CHARACTERS = 100_000;
 
 /** Most that is kept of an answer, in bytes: phones have little memory. */
-export const MOST_BYTES = 64 << 20;
+const MOST_BYTES = 64 << 20;
+
+/** Characters of a line that a phone shows in letters of the usual size. */
+const BROAD = /^.{33}/m;
 
 const PICTURES = ["image/png", "image/jpeg", "image/gif", "image/webp", "image/bmp", "image/avif", "image/svg+xml"];
 
@@ -16,17 +20,17 @@ const preview = globalThis.trustedTypes?.createPolicy("preview", { createHTML: (
 
 /** Reads a body up to MOST_BYTES; answers the bytes, and whether that is all of it. */
 export async function collect(body) {
-  const parts = [];
+  const pieces = [];
   let size = 0;
   const reader = body?.getReader();
   for (;;) {
     const { done, value } = reader ? await reader.read() : { done: true };
-    if (done) return { blob: new Blob(parts), size, whole: true };
-    parts.push(value);
+    if (done) return { blob: new Blob(pieces), size, whole: true };
+    pieces.push(value);
     size += value.length;
     if (size >= MOST_BYTES) {
       await reader.cancel();
-      return { blob: new Blob(parts), size, whole: false };
+      return { blob: new Blob(pieces), size, whole: false };
     }
   }
 }
@@ -44,10 +48,14 @@ async function decoded(blob) {
   }
 }
 
-function cut(text) {
-  const pre = h("pre", { tabindex: 0, "aria-label": "The answer's text" }, text.slice(0, SHOWN_CHARACTERS));
+/** Several lines may be a drawing or a table, and keep their shape; one line, or an error, is wrapped so that its end is read. */
+function cut(text, isError) {
+  const start = text.slice(0, SHOWN_CHARACTERS);
+  const isShaped = !isError && start.trim().includes("\n");
+  const looks = isShaped ? (BROAD.test(start) ? "shaped broad" : "shaped") : null;
+  const pre = h("pre", { class: looks, tabindex: 0, role: "group", "aria-label": t("answer.text_label") }, start);
   if (text.length <= SHOWN_CHARACTERS) return [pre];
-  return [pre, h("p", { class: "faint" }, `Only the first ${SHOWN_CHARACTERS.toLocaleString("en")} characters are shown. Download the answer to see the rest.`)];
+  return [pre, h("p", { class: "faint" }, t("answer.cut", { count: SHOWN_CHARACTERS }))];
 }
 
 function pretty(text) {
@@ -61,38 +69,39 @@ function pretty(text) {
 /** Two ways to look at one thing. */
 function either(first, one, second, other) {
   const buttons = [first, second].map((title, place) => h("button", { type: "button", "aria-pressed": String(place === 0) }, title));
-  const parts = [h("div", null, one), h("div", { hidden: true }, other)];
+  const views = [h("div", null, one), h("div", { hidden: true }, other)];
   buttons.forEach((button, place) => button.addEventListener("click", () => {
     buttons.forEach((each, at) => each.setAttribute("aria-pressed", String(at === place)));
-    parts.forEach((part, at) => { part.hidden = at !== place; });
+    views.forEach((view, at) => { view.hidden = at !== place; });
   }));
-  return [h("div", { class: "chips", role: "group", "aria-label": "View" }, buttons), ...parts];
+  return [h("div", { class: "chips", role: "group", "aria-label": t("answer.view") }, buttons), ...views];
 }
 
 function framed(text) {
-  const frame = h("iframe", { sandbox: "", title: "Preview of the answer, without scripts", referrerpolicy: "no-referrer" });
+  const frame = h("iframe", { sandbox: "", title: t("answer.preview_label"), referrerpolicy: "no-referrer" });
   frame.srcdoc = preview ? preview.createHTML(text) : text;
   return frame;
 }
 
-async function shown(blob, type, address, open) {
+async function shown(blob, { type, address, open, isError }) {
   const essence = type.split(";")[0].trim().toLowerCase();
-  if (blob.size === 0) return [h("p", { class: "faint" }, "The answer is empty.")];
-  if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: address, alt: "The answer as a picture" })];
+  if (blob.size === 0) return [h("p", { class: "faint" }, t("answer.empty"))];
+  if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: address, alt: t("answer.picture") })];
   if (essence.startsWith("audio/")) return [h("audio", { controls: true, src: address })];
   if (essence.startsWith("video/")) return [h("video", { controls: true, src: address })];
   const text = await decoded(blob);
-  if (text === null || (!textual(type, essence) && /[\0-\x08]/.test(text))) return [h("p", { class: "faint" }, `This answer is not text (type: ${essence || "unknown"}). Download it to open it in another program.`)];
+  if (text === null || (!textual(type, essence) && /[\0-\x08]/.test(text))) return [h("p", { class: "faint" }, t("answer.not_text", { type: essence || "?" }))];
   if (essence === "text/html" || essence === "application/xhtml+xml") {
-    const link = open ? [h("p", null, h("a", { class: "button", href: open, target: "_blank", rel: "noopener noreferrer" }, "Open in a new tab"))] : [];
-    return [...link, ...either("Text", cut(text), "Preview", [framed(text), h("p", { class: "faint" }, "Shown without scripts and styles.")])];
+    const link = open ? [h("p", null, h("a", { class: "button", href: open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")))] : [];
+    return [...link, ...either(t("answer.preview"), [framed(text), h("p", { class: "faint" }, t("answer.preview_note"))], t("answer.text"), cut(text, isError))];
   }
   const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? pretty(text) : null;
-  if (neat !== null && neat !== text.trim()) return either("Formatted", cut(neat), "As sent", cut(text));
-  return cut(text);
+  if (neat !== null && neat !== text.trim()) return either(t("answer.formatted"), cut(neat, isError), t("answer.as_sent"), cut(text, isError));
+  return cut(text, isError);
 }
 
-const kind = (code) => (code < 300 ? "good" : code < 400 ? "rest" : code < 500 ? "warn" : "bad");
+/** The look of a status. */
+export const kind = (code) => (code < 300 ? "good" : code < 400 ? "rest" : code < 500 ? "warn" : "bad");
 
 /** A file's name for an answer of this type; the function's label may say how it ends. */
 function fileName(name, type, ending) {
@@ -104,25 +113,29 @@ function fileName(name, type, ending) {
 }
 
 /**
- * Shows an answer below `parent`. `open` is where the same page can be had by itself, if it can. Answers what frees
- * the memory that it takes.
+ * Shows an answer below `parent`. `open` is where the same page can be had by itself, if it can. An earlier answer has its time in
+ * `at`, and no `body.blob` if it was too large to keep. Answers what frees the memory that it takes.
  */
-export async function showAnswer(parent, { name, ending, answer, body, took, open }) {
+export async function showAnswer(parent, { name, ending, answer, body, took, open, at }) {
   const type = answer.headers.get("content-type") ?? "";
   // A page that is opened from the download would have the portal's origin: only what is seen or heard here keeps its type.
-  const blob = new Blob([body.blob], { type: /^(image|audio|video)\//i.test(type) ? type.split(";")[0] : "application/octet-stream" });
+  const blob = new Blob([body.blob ?? ""], { type: /^(image|audio|video)\//i.test(type) ? type.split(";")[0] : "application/octet-stream" });
   const address = URL.createObjectURL(blob);
   const node = answer.headers.get("x-bramble-node");
   const headers = [...answer.headers.entries()].map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value)));
-  parent.replaceChildren(
+  const content = body.blob ? await shown(blob, { type, address, open, isError: answer.status >= 400 }) : h("p", { class: "faint" }, t("answer.not_kept"));
+  parent.replaceChildren(...[
     h("p", { class: "result", role: "status" },
       h("span", { class: `status ${kind(answer.status)}` }, `${answer.status} ${answer.statusText}`.trim()),
       h("b", { class: "took" }, milliseconds(took)),
-      node ? h("span", { class: "by" }, "answered by ", h("b", { class: "node" }, node)) : h("span", { class: "by" }, "answered by the gateway"),
-      h("span", { class: "faint" }, bytes(body.size))),
-    ...(body.whole ? [] : [h("p", { class: "problem" }, `The answer is too large for this page: only the first ${bytes(MOST_BYTES)} are here. Use a program such as curl to get all of it.`)]),
-    h("div", { class: "content" }, await shown(blob, type, address, open)),
-    h("div", { class: "line" }, h("a", { class: "button", href: address, download: fileName(name, type, ending) }, "Download")),
-    h("details", null, h("summary", null, `Headers (${headers.length})`), h("div", { class: "wide" }, h("table", null, h("tbody", null, headers)))));
+      h("span", { class: "faint" }, bytes(body.size)),
+      h("span", { class: "by" }, node ? parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }) : t("answer.by_gateway"))),
+    at && h("p", { class: "hint" }, t("answer.earlier", { time: new Date(at).toLocaleString(LANGUAGE) })),
+    body.blob && !body.whole && h("p", { class: "problem" }, t("answer.too_large", { most: bytes(MOST_BYTES) })),
+    h("div", { class: "content" }, content),
+    h("div", { class: "after" },
+      h("details", null, h("summary", null, t("answer.headers", { count: headers.length })), h("table", null, h("tbody", null, headers))),
+      body.blob && h("a", { href: address, download: fileName(name, type, ending) }, t("answer.download"))),
+  ].filter(Boolean));
   return () => URL.revokeObjectURL(address);
 }

@@ -3,6 +3,7 @@
 import { h } from "./dom.js";
 import { send } from "./api.js";
 import { ago } from "./format.js";
+import { t } from "./texts.js";
 import { difference } from "./versions.js";
 
 /**
@@ -19,12 +20,12 @@ export async function clash(place, { source, version, theirs, keepMine, takeThei
   }
   const choice = (words, act) => h("button", { type: "button", onclick: () => { place.hidden = true; act(); } }, words);
   place.replaceChildren(
-    h("h2", null, `${by} saved other code for this function`),
-    h("p", null, `That was ${ago(at)}, while you were writing. Your text is still in the editor. Choose which one the function runs; the other is kept.`),
-    changes ? h("div", null, h("h3", null, `What ${by} changed`), difference(changes)) : "",
-    h("details", { open: !changes }, h("summary", null, `All of the code that ${by} saved`),
+    h("h2", null, t("code.clash_title", { by })),
+    h("p", null, t("code.clash_choose", { when: ago(at) })),
+    changes ? h("div", null, h("h3", null, t("code.clash_changes", { by })), difference(changes)) : "",
+    h("details", { open: !changes }, h("summary", null, t("code.clash_all", { by })),
       Object.entries(theirs.files).map(([name, text]) => [h("h3", null, name), h("pre", { class: "difference", tabindex: 0 }, text)])),
-    h("p", { class: "line" }, choice("Save mine", keepMine), choice(`Take the code of ${by}`, takeTheirs)));
+    h("p", { class: "line" }, choice(t("code.keep_mine"), keepMine), choice(t("code.take_theirs", { by }), takeTheirs)));
   place.hidden = false;
   place.focus();
 }

@@ -12,7 +12,7 @@ const LANGUAGES = new Map(Object.entries({ py: python, js: javascript, json, sh:
   .map(([ending, mode]) => [ending, [StreamLanguage.define(mode), indentUnit.of(ending === "py" ? "    " : "  ")]]));
 
 /** Pixels that the bars at the screen's edges take, in which a marked line would not be seen. */
-const ABOVE = 120;
+const ABOVE = 190;
 
 const colours = HighlightStyle.define([
   { tag: tags.comment, color: "var(--faint)", fontStyle: "italic" },

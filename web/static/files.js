@@ -3,6 +3,7 @@
 import { h, say, set } from "./dom.js";
 import { editor } from "./editor.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
 /** The file that is called: it keeps its name, and comes first. */
 const isHandler = (name) => /^handler\.\w+$/.test(name);
@@ -33,11 +34,11 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
   let renamed = null;
   const input = h("input", {
     required: true, maxlength: 100, autocomplete: "off", autocapitalize: "none", spellcheck: "false",
-    pattern: "[A-Za-z0-9_\\-][A-Za-z0-9_.\\-]*(/[A-Za-z0-9_\\-][A-Za-z0-9_.\\-]*)*", title: "Letters, digits, _, - and ., such as words.txt",
+    pattern: "[A-Za-z0-9_\\-][A-Za-z0-9_.\\-]*(/[A-Za-z0-9_\\-][A-Za-z0-9_.\\-]*)*", title: t("code.file_pattern"),
   });
   const problem = h("span", { class: "problem", role: "alert" });
-  const naming = h("form", { class: "line", hidden: true }, h("label", { class: "field" }, "Name of the file", input), h("button", { class: "primary" }, "OK"),
-    h("button", { type: "button", onclick: () => { naming.hidden = true; } }, "Cancel"), problem);
+  const naming = h("form", { class: "line", hidden: true }, h("label", { class: "field" }, t("code.file_name"), input), h("button", { class: "primary" }, t("code.ok")),
+    h("button", { type: "button", onclick: () => { naming.hidden = true; } }, t("function.cancel")), problem);
 
   function ask(about) {
     renamed = about;
@@ -51,7 +52,7 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     event.preventDefault();
     const name = input.value;
     if (name !== renamed && texts.has(name)) {
-      say(problem, `There is already a file called ${name}.`);
+      say(problem, t("code.file_exists", { name }));
       return;
     }
     const content = renamed ? text.shown().doc.toString() : "";
@@ -63,10 +64,10 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     changed();
   });
 
-  const add = h("button", { type: "button", class: "quiet", onclick: () => ask(null) }, "+ File");
-  const rename = h("button", { type: "button", class: "quiet", onclick: () => ask(shown) }, "Rename");
-  const remove = h("button", { type: "button", class: "quiet" }, "Remove");
-  sure(remove, "Really remove this file?", () => {
+  const add = h("button", { type: "button", class: "quiet", onclick: () => ask(null) }, t("code.add_file"));
+  const rename = h("button", { type: "button", class: "quiet", onclick: () => ask(shown) }, t("code.rename"));
+  const remove = h("button", { type: "button", class: "quiet" }, t("code.remove"));
+  sure(remove, t("code.remove_sure"), () => {
     texts.delete(shown);
     choose(all()[0]);
     changed();

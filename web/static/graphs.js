@@ -3,29 +3,31 @@
 import { drawing, h, say, set } from "./dom.js";
 import { get } from "./api.js";
 import { count, milliseconds, rate } from "./format.js";
+import { LANGUAGE, t } from "./texts.js";
 
-const percent = (value) => `${value} %`;
+const percent = (value) => `${count(value)} %`;
+const load = (value) => value.toLocaleString(LANGUAGE, { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 
 /** What is drawn: a title, how numbers are written, and a line for each of these fields of a sample, with its name. */
 export const FUNCTION = [
-  ["Invocations", rate, { rate: "all", error_rate: "failed" }],
-  ["Duration", milliseconds, { median_ms: "median", p95_ms: "95 % within" }],
-  ["Replicas", count, { ready: "ready", wanted: "wanted" }],
+  [t("graphs.calls"), rate, { rate: t("graphs.all"), error_rate: t("graphs.failed") }],
+  [t("graphs.duration"), milliseconds, { median_ms: t("graphs.median"), p95_ms: t("graphs.p95") }],
+  [t("graphs.replicas"), count, { ready: t("graphs.ready"), wanted: t("graphs.wanted") }],
 ];
 export const NODE = [
-  ["Load", (value) => value.toFixed(2), { load: "now" }],
-  ["Memory in use", percent, { memory_percent: "now" }],
-  ["Temperature", (value) => `${Math.round(value)} °C`, { temperature_c: "now" }],
-  ["Replicas", count, { replicas: "now" }],
+  [t("graphs.load"), load, { load: t("graphs.now") }],
+  [t("graphs.memory"), percent, { memory_percent: t("graphs.now") }],
+  [t("graphs.temperature"), (value) => `${Math.round(value)} °C`, { temperature_c: t("graphs.now") }],
+  [t("graphs.replicas"), count, { replicas: t("graphs.now") }],
 ];
 
-/** A path in a drawing of 24 by 24, the newest value at its right; a missing one leaves a gap. */
+/** A path in a drawing of 24 by 24, the newest value at its right; a missing one leaves a gap, and one alone is a short dash. */
 function line(values, top) {
   const step = 24 / Math.max(1, values.length - 1);
   return values.map((value, at) => {
     if (value === null) return "";
     const point = `${(24 - (values.length - 1 - at) * step).toFixed(2)} ${(24 - (24 * value) / top).toFixed(2)}`;
-    return (values[at - 1] ?? null) === null ? `M${point}h0` : `L${point}`;
+    return (values[at - 1] ?? null) === null ? `M${point}m-.3 0h.3` : `L${point}`;
   }).join("");
 }
 
@@ -35,7 +37,7 @@ function graph([title, words, fields]) {
   const element = h("figure", null,
     h("figcaption", null, h("b", null, title), lines.map(({ value }) => value), most),
     h("div", { class: "plot" }, lines.map(({ svg }) => svg)),
-    h("div", { class: "axis" }, from, h("span", null, "now")));
+    h("div", { class: "axis" }, from, h("span", null, t("graphs.now"))));
   return {
     element,
     show(samples, began) {
@@ -47,7 +49,7 @@ function graph([title, words, fields]) {
         say(value, `${name} ${last === null ? "–" : words(last)}`);
         set(svg.firstChild, "d", line(all[at], top || 1));
       });
-      say(most, `at most ${words(top)}`);
+      say(most, t("graphs.most", { value: words(top) }));
       say(from, began);
     },
   };
@@ -65,7 +67,7 @@ export function graphs(place, kinds) {
       const { every_seconds: every, samples } = await get(`${path}/history`);
       if (samples.length === 0) return;
       const began = new Date(Date.now() - samples.length * every * 1000);
-      for (const { show } of all) show(samples, began.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit" }));
+      for (const { show } of all) show(samples, began.toLocaleTimeString(LANGUAGE, { hour: "2-digit", minute: "2-digit" }));
       place.hidden = false;
     } catch {
       // What was drawn stays until the next look.

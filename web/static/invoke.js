@@ -1,103 +1,122 @@
-// Invokes a function from the portal and shows what comes back and who answered.
+// Runs a function from the portal, shows what comes back and who answered, and opens earlier calls again.
 //
 // The request carries no session (`credentials: omit`): what a function gets is what is written here.
 
-import { h, say, set } from "./dom.js";
-import { collect, showAnswer } from "./answer.js";
-import { DEFAULT_NAMESPACE, milliseconds } from "./format.js";
+import { $, h, list, say, set } from "./dom.js";
+import { collect, kind, showAnswer } from "./answer.js";
+import { KEPT_BYTES, MOST_CALLS, callsOf, forgetCalls, keepCall, unpack } from "./calls.js";
+import { DEFAULT_NAMESPACE, bytes, milliseconds } from "./format.js";
+import { shelf } from "./kept.js";
+import { hasBody, requestForm, requestOf, suffixOf } from "./request.js";
+import { LANGUAGE, t } from "./texts.js";
 
-const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "HEAD"];
-const TYPES = ["text/plain", "application/json", "text/markdown", "text/csv", "application/x-www-form-urlencoded", "application/octet-stream", "image/png", "image/jpeg"];
-const BODILESS = ["GET", "HEAD"];
-const LAST_ANSWERS = 8;
+/** Most characters by which a call is told from others in the history. */
+const GIST = 80;
 
-/** Bytes of base64 text. */
-const bytesOf = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+/** The request that a user last wrote for each function. */
+const drafts = shelf("request");
 
-/** Lines `Name: value` as pairs; throws in words where one is none. */
-function headersOf(text) {
-  return text.split("\n").map((line) => line.trim()).filter(Boolean).map((line) => {
-    const at = line.indexOf(":");
-    if (at < 1) throw new Error(`“${line}” is not a header. Write each one as Name: value.`);
-    return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
-  });
+/** What was sent, in few words. */
+function gist(request) {
+  const body = !hasBody(request) ? "" : request.kind === "file" ? request.file.name : request.text ?? "…";
+  return [body ? "" : request.method, suffixOf(request), body.slice(0, GIST)].filter(Boolean).join(" ");
+}
+
+/** The time of today's calls, the day of earlier ones. */
+function when(date) {
+  const isToday = date.toDateString() === new Date().toDateString();
+  return isToday ? date.toLocaleTimeString(LANGUAGE, { hourCycle: "h23" }) : date.toLocaleDateString(LANGUAGE);
 }
 
 /**
- * Fills `form` for the function and shows answers in `place`. The button is called `words`, and stands in `bar` if there is one.
- * Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob)` is told what came.
+ * Minds the page's request, answer and history for a function. The form begins with `example`, unless the user wrote a request here
+ * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob)` is told what came.
  *
- * Answers `{ aim(fn), example(example) }`: the first chooses another function, the second fills the form.
+ * Answers `{ aim(fn), example(example), isOwn(), reset(), run(), forget() }`: `aim` chooses another function, `isOwn` tells whether
+ * the request is the user's, `reset` puts the example in its place, and `forget` deletes all that this browser keeps of it.
  */
-export function invokePanel(form, place, { name, namespace, words = "Invoke", bar, prepare, answered = () => {} }) {
-  let fn;
-  let base;
-  let prepared = null;
+export function invokePanel({ name, namespace, example, prepare, answered = () => {} }) {
+  const [form, place, send, problem] = [$("invoke"), $("answer"), $("send"), $("request-problem")];
+  let fn = { name, namespace };
   let running = null;
   let free = () => {};
+  let shown = null;
+  let isOwn = false;
 
-  const labelled = (title, input, hint) => h("div", { class: "field" }, h("label", { for: input.id }, title), input, hint);
-  const plain = { autocomplete: "off", autocapitalize: "none", spellcheck: "false" };
-  const method = h("select", { id: "method", name: "method" }, METHODS.map((one) => h("option", { selected: one === "POST" }, one)));
-  const path = h("input", { id: "path", name: "path", placeholder: "/path?query", ...plain });
-  const kind = h("select", { id: "kind", name: "kind" }, h("option", { value: "text" }, "Text"), h("option", { value: "file" }, "File"));
-  const text = h("textarea", { id: "body", name: "body", rows: 5, spellcheck: "false", "aria-label": "Body" });
-  const file = h("input", { id: "file", name: "file", type: "file", "aria-label": "File to send" });
-  const sample = h("p", { class: "faint", hidden: true });
-  const type = h("input", { id: "type", name: "type", list: "types", placeholder: "text/plain", ...plain });
-  const headers = h("textarea", { id: "headers", name: "headers", rows: 2, placeholder: "X-Name: value", ...plain });
-  const body = h("div", { class: "body" },
-    h("div", { class: "pairline" }, labelled("Body", kind), labelled("Content type", type)), text, file, sample,
-    h("datalist", { id: "types" }, TYPES.map((one) => h("option", { value: one }))));
-  const more = h("details", null, h("summary", null, "Headers"), labelled("One per line", headers));
-  const send = h("button", { class: "primary", id: "send", form: form.id }, words);
-  const stop = h("button", { type: "button", hidden: true }, "Stop");
-  const problem = h("p", { class: "problem", role: "alert" });
-  const buttons = h("div", { class: "line" }, send, stop);
-  const last = h("ol", { class: "last", "aria-label": "Recent answers" });
-  const shownBase = h("span", { class: "faint" });
-
-  form.replaceChildren(
-    h("div", { class: "request" }, labelled("Method", method), h("div", { class: "field" }, h("label", { for: "path" }, "Path and query"),
-      h("div", { class: "address" }, shownBase, path))),
-    body, more, problem, buttons, last);
-  bar?.append(buttons, problem);
-
-  function aim(next) {
-    fn = next;
-    base = fn.namespace === DEFAULT_NAMESPACE ? `/function/${fn.name}` : `/function/${fn.name}.${fn.namespace}`;
-    set(say(shownBase, base), "title", base);
-  }
-  aim({ name, namespace });
-
-  function arrange() {
-    body.hidden = BODILESS.includes(method.value);
-    text.hidden = kind.value !== "text";
-    file.hidden = kind.value !== "file";
-    sample.hidden = kind.value !== "example";
-  }
-  method.addEventListener("change", arrange);
-  kind.addEventListener("change", arrange);
-  form.addEventListener("input", () => { form.dataset.typed = ""; });
-  text.addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) form.requestSubmit();
+  const about = () => `${fn.namespace}/${fn.name}`;
+  const base = () => `/function/${fn.name || "…"}${fn.namespace === DEFAULT_NAMESPACE ? "" : `.${fn.namespace}`}`;
+  const fields = requestForm(() => {
+    form.dataset.typed = "";
+    keepDraft();
   });
-  arrange();
 
-  function request(added) {
-    const made = { method: method.value, headers: [...headersOf(headers.value), ...added], credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer" };
-    if (!BODILESS.includes(method.value)) {
-      if (kind.value === "file" && !file.files.length) throw new Error("Choose a file first.");
-      made.body = { text: () => text.value, file: () => file.files[0], example: () => prepared }[kind.value]();
-      const chosen = type.value.trim() || (kind.value === "file" ? file.files[0].type : "");
-      if (chosen) made.headers.push(["content-type", chosen]);
-    }
-    return made;
+  function keepDraft() {
+    isOwn = true;
+    const request = fields.read();
+    if (request.text.length > KEPT_BYTES || !drafts.write(about(), request)) drafts.forget(about());
   }
 
-  function remember(status, took, node) {
-    last.prepend(h("li", null, h("span", { class: status < 400 ? "good" : "bad" }, status), ` ${milliseconds(took)} `, h("span", { class: "faint" }, node ?? "gateway")));
-    while (last.children.length > LAST_ANSWERS) last.lastElementChild.remove();
+  function reset() {
+    isOwn = false;
+    drafts.forget(about());
+    delete form.dataset.typed;
+    fields.fill(requestOf(example));
+  }
+
+  async function show({ request, answer, body, took, at }) {
+    const open = request.method === "GET" ? base() + suffixOf(request) : null;
+    const before = free;
+    free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, open, at });
+    before();
+    place.scrollIntoView({ block: "nearest" });
+  }
+
+  async function reopen({ id, at, request, took, status, statusText, headers, size, whole, data }) {
+    fields.fill({ ...request, text: request.text ?? "" });
+    keepDraft();
+    say(problem, request.text === null ? t("run.text_not_kept", { most: bytes(KEPT_BYTES) }) : "");
+    shown = id;
+    showHistory();
+    const body = { blob: data === null ? null : unpack(data), size, whole };
+    await show({ request, answer: { status, statusText, headers: new Headers(headers) }, body, took, at });
+  }
+
+  const showCalls = list($("earlier-calls"), ({ id }) => id, (call) => {
+    const at = new Date(call.at);
+    const button = h("button", { type: "button", onclick: () => reopen(call) },
+      h("span", { class: `status ${kind(call.status)}` }, call.status), " ", h("span", { class: "gist" }, gist(call.request)), " ",
+      h("span", { class: "faint" }, milliseconds(call.took)), " ", h("time", { class: "faint", datetime: at.toISOString() }, when(at)));
+    return { element: h("li", null, button), update: () => set(button, "aria-current", call.id === shown && "true") };
+  });
+
+  function showHistory() {
+    const calls = callsOf(fn);
+    showCalls(calls);
+    $("earlier").hidden = calls.length === 0;
+  }
+
+  async function call(signal) {
+    const added = (await prepare()) ?? [];
+    const request = fields.read();
+    const options = fields.sent();
+    delete form.dataset.typed;
+    const began = performance.now();
+    const answer = await fetch(base() + suffixOf(request), {
+      ...options, headers: [...options.headers, ...added], credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
+    });
+    const made = { request, answer, body: await collect(answer.body), took: performance.now() - began };
+    shown = await keepCall(fn, made);
+    showHistory();
+    await show(made);
+    await answered(answer, made.body.blob);
+  }
+
+  function busy(is) {
+    set(send, "aria-busy", is && "true");
+    set(place, "data-waiting", is);
+    say($("send-words"), is ? t("run.waiting") : t("run.run"));
+    if (!is && document.activeElement === $("stop")) send.focus();
+    $("stop").hidden = !is;
   }
 
   form.addEventListener("submit", async (event) => {
@@ -105,53 +124,59 @@ export function invokePanel(form, place, { name, namespace, words = "Invoke", ba
     if (running) return;
     say(problem, "");
     running = new AbortController();
-    set(send, "aria-busy", true);
-    say(send, "Waiting …");
-    stop.hidden = false;
+    busy(true);
     try {
-      const added = (await prepare()) ?? [];
-      const suffix = path.value.trim();
-      const address = base + (suffix === "" || /^[/?]/.test(suffix) ? suffix : `/${suffix}`);
-      const began = performance.now();
-      const answer = await fetch(address, { ...request(added), signal: running.signal });
-      const received = await collect(answer.body);
-      const took = performance.now() - began;
-      free();
-      free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body: received, took, open: method.value === "GET" ? address : null });
-      place.scrollIntoView({ block: "nearest" });
-      await answered(answer, received.blob);
-      remember(answer.status, took, answer.headers.get("x-bramble-node"));
-      delete form.dataset.typed;
+      await call(running.signal);
     } catch (error) {
-      const reason = error.name === "AbortError" ? "Stopped. The function may still finish its work."
-        : error instanceof TypeError ? "No answer: the connection was lost. Check the Wi-Fi and try again. If this keeps happening, a header may be wrong, or the function may redirect to another website." : error.message;
-      say(problem, reason);
+      say(problem, error.name === "AbortError" ? t("run.stopped") : error instanceof TypeError ? t("run.no_answer") : error.message);
+      problem.scrollIntoView({ block: "nearest" });
     } finally {
       running = null;
-      set(send, "aria-busy", null);
-      say(send, words);
-      stop.hidden = true;
+      busy(false);
     }
   });
-  stop.addEventListener("click", () => running?.abort());
+  form.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
+    event.preventDefault();
+    form.requestSubmit();
+  });
+  $("stop").addEventListener("click", () => running?.abort());
+  $("reset").addEventListener("click", reset);
+  $("forget").addEventListener("click", () => {
+    forgetCalls(fn);
+    showHistory();
+    place.focus();
+  });
+
+  // Somebody may have begun to type before this script came.
+  const early = $("body").value;
+  const draft = early ? requestOf({ method: "POST", body: early }) : drafts.read(about());
+  fields.aim(base());
+  fields.fill(draft ?? requestOf(example));
+  if (draft) keepDraft();
+  say($("earlier-note"), t("run.history_note", { calls: MOST_CALLS, most: bytes(KEPT_BYTES) }));
+  showHistory();
+  send.disabled = false;
 
   return {
-    aim,
+    aim(next) {
+      const isAnother = next.name !== fn.name;
+      if (isAnother) drafts.forget(about());
+      fn = { ...next };
+      if (isAnother && isOwn) keepDraft();
+      fields.aim(base());
+      showHistory();
+    },
     example(given) {
-      method.value = given.method;
-      path.value = (given.path ?? "") + (given.query ? `?${given.query}` : "");
-      type.value = given.content_type ?? "";
-      headers.value = Object.entries(given.headers ?? {}).map(([key, value]) => `${key}: ${value}`).join("\n");
-      if (headers.value) more.open = true;
-      if (given.body_base64) {
-        prepared = bytesOf(given.body_base64);
-        kind.append(h("option", { value: "example" }, "Example"));
-        kind.value = "example";
-        say(sample, `An example file of ${prepared.length} bytes.`);
-      } else {
-        text.value = given.body ?? "";
-      }
-      arrange();
+      example = given;
+      if (!isOwn) fields.fill(requestOf(given));
+    },
+    isOwn: () => isOwn,
+    reset,
+    run: () => form.requestSubmit(),
+    forget() {
+      drafts.forget(about());
+      forgetCalls(fn);
     },
   };
 }

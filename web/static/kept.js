@@ -1,12 +1,16 @@
-// Text that is not saved yet is kept in this browser: it outlasts a lost connection, a lost session and a reload.
+// What a user writes is kept in this browser: it outlasts a lost connection, a lost session and a reload. Signing out deletes all
+// of it: the next person at this device must not see it.
 //
-// Each page has an entry of its own for what is written in it. Entries of earlier pages are offered to the same user until they
-// are opened or deleted. Signing out deletes all of them: the next person at this device must not see them.
+// For code that is not saved yet, each page has an entry of its own. Entries of earlier pages are offered to the same user until they
+// are opened or deleted.
 
 /** Changes when somebody signs out: that is how other pages learn of it. */
 const SIGNED_OUT = "bramble-signed-out";
 
-const mine = `bramble-text ${encodeURIComponent(document.querySelector("header .user").textContent)} `;
+/** What is kept: code that is not saved, the last request to each function, and earlier calls. */
+const KINDS = ["text", "request", "call"];
+
+const user = encodeURIComponent(document.querySelector("header .user").textContent);
 
 let isOut = false;
 
@@ -19,43 +23,62 @@ function attempt(what, otherwise) {
   }
 }
 
-const forget = (key) => attempt(() => localStorage.removeItem(key));
-const keys = (prefix) => Object.keys(localStorage).filter((key) => key.startsWith(prefix));
+const keys = (prefix) => attempt(() => Object.keys(localStorage).filter((key) => key.startsWith(prefix)), []);
 
-/** What is kept of the function that `about` names: `{ keep(text), forget(), leave(), others() }`. */
+/** This user's values of one of the KINDS, by name. `write` answers whether it worked. */
+export function shelf(kind) {
+  const mine = `bramble-${kind} ${user} `;
+  return {
+    names: (prefix = "") => keys(mine + prefix).map((key) => key.slice(mine.length)),
+    read: (name) => attempt(() => JSON.parse(localStorage.getItem(mine + name)), null),
+    write: (name, value) => !isOut && attempt(() => {
+      localStorage.setItem(mine + name, JSON.stringify(value));
+      return true;
+    }, false),
+    forget: (name) => attempt(() => localStorage.removeItem(mine + name)),
+    /** Of values whose names end with their time, leaves the newest that fit into `room` characters, whoever wrote them. */
+    trim(room) {
+      const time = (key) => Number(key.split(" ").pop());
+      let taken = 0;
+      for (const key of keys(`bramble-${kind} `).sort((one, other) => time(other) - time(one))) {
+        taken += localStorage.getItem(key)?.length ?? 0;
+        if (taken > room) localStorage.removeItem(key);
+      }
+    },
+  };
+}
+
+const texts = shelf("text");
+
+/** The code that is kept of the function that `about` names: `{ keep(text), forget(), leave(), others() }`. */
 export function kept(about) {
-  const prefix = `${mine}${about} `;
-  const draw = () => prefix + Math.random().toString(36).slice(2);
+  const draw = () => `${about} ${Math.random().toString(36).slice(2)}`;
   let own = draw();
 
   return {
     /** Keeps this text in place of what was kept of this page; answers whether that worked. */
-    keep: (text) => !isOut && attempt(() => {
-      localStorage.setItem(own, JSON.stringify({ ...text, at: new Date().toISOString() }));
-      return true;
-    }, false),
-    forget: () => forget(own),
+    keep: (text) => texts.write(own, { ...text, at: new Date().toISOString() }),
+    forget: () => texts.forget(own),
     /** Leaves what was kept to be offered; what comes next is kept beside it. */
     leave() {
       own = draw();
     },
     /** What other pages left, the newest first: `{ at, …text, forget() }`. */
-    others: () => attempt(() => keys(prefix).filter((key) => key !== own)
-      .map((key) => ({ ...JSON.parse(localStorage.getItem(key)), forget: () => forget(key) }))
-      .sort((one, other) => (one.at < other.at ? 1 : -1)), []),
+    others: () => texts.names(`${about} `).filter((name) => name !== own)
+      .map((name) => ({ ...texts.read(name), forget: () => texts.forget(name) }))
+      .filter(({ at }) => at)
+      .sort((one, other) => (one.at < other.at ? 1 : -1)),
   };
 }
 
 /** What the texts that this user has not saved are about. */
-export const unsaved = () => attempt(() => [...new Set(keys(mine).map((key) => key.slice(mine.length).split(" ")[0]))], []);
+export const unsaved = () => [...new Set(texts.names().map((name) => name.split(" ")[0]))];
 
-/** Deletes the texts that this user has not saved; no page keeps any from now on. */
+/** Deletes all that is kept of this user; no page keeps anything from now on. */
 export function signOut() {
   isOut = true;
-  attempt(() => {
-    keys(mine).forEach(forget);
-    localStorage.setItem(SIGNED_OUT, Date.now());
-  });
+  for (const { names, forget } of KINDS.map(shelf)) names().forEach(forget);
+  attempt(() => localStorage.setItem(SIGNED_OUT, Date.now()));
 }
 
 // Other pages still show their text, and so does this one if the browser has kept it for "back".

@@ -1,7 +1,9 @@
-// A function's log, line by line as it is written.
+// A function's log, line by line as it is written, in order of time.
 
-import { h, say, set } from "./dom.js";
-import { plural } from "./format.js";
+import { $, h, list, say } from "./dom.js";
+import { reason, translateRefusal } from "./api.js";
+import { search } from "./search.js";
+import { LANGUAGE, t } from "./texts.js";
 
 /** Most lines that are kept. */
 const MOST_LINES = 2000;
@@ -9,6 +11,8 @@ const TAIL = 200;
 const RETRY_MS = 2000;
 /** A browser has six connections to a place, for all its tabs together. */
 const HIDDEN_MS = 2000;
+/** The date with which watchdogs begin their lines. Each line is shown with its time already. */
+const OWN_DATE = /^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d /;
 
 /** Splits a stream of bytes into lines. */
 export async function* linesOf(body) {
@@ -24,58 +28,112 @@ export async function* linesOf(body) {
   }
 }
 
-/** Adds lines to `place`, which stays at its end unless somebody reads further up. */
-export function append(place, lines) {
+/** Does `change` to `place`, which stays at its end unless somebody reads further up. */
+function atItsEnd(place, change) {
   const atEnd = place.scrollHeight - place.scrollTop - place.clientHeight < 40;
-  place.append(...lines);
-  while (place.children.length > MOST_LINES) place.firstElementChild.remove();
+  change();
   if (atEnd) place.scrollTop = place.scrollHeight;
 }
 
-/** Shows the log in `place`; answers `{ start(), stop() }`: nothing is asked while nobody looks. */
-export function logView({ place, state, pause, clear }, { name, namespace }) {
+/** Adds lines to the end of `place`. */
+export function append(place, lines) {
+  atItsEnd(place, () => {
+    place.append(...lines);
+    while (place.children.length > MOST_LINES) place.firstElementChild.remove();
+  });
+}
+
+const clock = new Intl.DateTimeFormat(LANGUAGE, { timeStyle: "medium", hourCycle: "h23" });
+
+function lineOf({ timestamp, instance, text }) {
+  const at = Date.parse(timestamp);
+  const words = text.replace(OWN_DATE, "").replace(/\n$/, "");
+  const element = h("div", { class: "logline" }, h("time", { datetime: timestamp, title: timestamp }, clock.format(at)), " ",
+    h("span", { class: "instance" }, instance), " ", h("span", null, words));
+  return { at, instance, words, element };
+}
+
+/**
+ * Shows the log on the page. Answers `{ start(), stop(), replicas(placements) }`: nothing is asked while nobody looks; the last
+ * tells on which Pis the replicas are.
+ */
+export function logView({ name, namespace }) {
+  const [place, state, pause, choice] = [$("lines"), $("log-state"), $("pause"), $("log-replica")];
+  let lines = [];
+  /** Lines that are not shown yet: they come many at a time, or the log is paused. */
+  const held = [];
   let paused = false;
-  let held = [];
   let asking = null;
   let since = null;
+  let drawing = null;
+  let nodes = new Map();
 
-  function line({ timestamp, instance, text }) {
-    return h("div", { class: "logline" }, h("time", { datetime: timestamp, title: timestamp }, new Date(timestamp).toLocaleTimeString("en-GB")), " ",
-      h("span", { class: "instance" }, instance), " ", h("span", null, text.replace(/\n$/, "")));
+  const matches = search(filter);
+  const isWanted = ({ instance, words }) => (!choice.value || choice.value === instance) && matches(words);
+  const showChoices = list(choice, (replica) => replica, (replica) => {
+    const element = h("option", { value: replica });
+    const node = () => nodes.get(replica);
+    return { element, update: () => say(element, !replica ? t("logs.all") : node() ? t("logs.replica_on", { replica, node: node() }) : replica) };
+  });
+
+  function arrange() {
+    const replicas = new Set(["", choice.value, ...nodes.keys(), ...lines.map(({ instance }) => instance)]);
+    showChoices([...replicas].sort((one, other) => one.localeCompare(other, "en", { numeric: true })));
+    const isSeen = lines.some(({ element }) => !element.hidden);
+    say($("log-empty"), isSeen ? "" : lines.length ? t("logs.not_found") : t("logs.empty"));
   }
 
-  const show = (lines) => append(place, lines.map(line));
+  function filter() {
+    for (const line of lines) line.element.hidden = !isWanted(line);
+    place.scrollTop = place.scrollHeight;
+    arrange();
+  }
+
+  /** The bramble sorts what it has at one moment; lines of a slow Pi come later, and go to their place here. */
+  function insert(line) {
+    const at = lines.findLastIndex((other) => other.at <= line.at) + 1;
+    line.element.hidden = !isWanted(line);
+    place.insertBefore(line.element, lines[at]?.element ?? null);
+    lines.splice(at, 0, line);
+    if (lines.length > MOST_LINES) lines.shift().element.remove();
+  }
+
+  function draw() {
+    drawing = null;
+    if (paused) {
+      say(state, held.length ? t("logs.held", { count: held.length }) : t("logs.paused"));
+      return;
+    }
+    atItsEnd(place, () => held.splice(0).forEach(insert));
+    arrange();
+  }
 
   function take(text) {
-    let message;
+    let line;
     try {
-      message = JSON.parse(text);
+      line = lineOf(JSON.parse(text));
     } catch {
       return;
     }
-    since = message.timestamp;
-    if (paused) {
-      held.push(message);
-      if (held.length > MOST_LINES) held.shift();
-      say(state, `${plural(held.length, "new line")} waiting.`);
-    } else {
-      show([message]);
-    }
+    since = Math.max(since ?? 0, line.at);
+    held.push(line);
+    if (held.length > MOST_LINES) held.shift();
+    drawing ??= requestAnimationFrame(draw);
   }
 
   async function follow(stop) {
     while (!stop.aborted) {
       try {
         const asked = new URLSearchParams({ name, namespace, follow: "true" });
-        if (since) asked.set("since", new Date(Date.parse(since) + 1).toISOString());
+        if (since !== null) asked.set("since", new Date(since + 1).toISOString());
         else asked.set("tail", String(TAIL));
         const answer = await fetch(`/system/logs?${asked}`, { signal: stop });
-        if (!answer.ok) throw new Error((await answer.text()).trim() || `The bramble answered with error ${answer.status}, trying again …`);
-        if (!paused) say(state, "New lines appear here.");
+        if (!answer.ok) throw new Error((await translateRefusal(await reason(answer))) || t("logs.error", { status: answer.status }));
+        if (!paused) say(state, t("logs.following"));
         for await (const text of linesOf(answer.body)) take(text);
       } catch (error) {
         if (stop.aborted) return;
-        say(state, error instanceof TypeError ? "Connection lost, trying again …" : error.message);
+        say(state, error instanceof TypeError ? t("logs.lost") : error.message);
       }
       await new Promise((wake) => { setTimeout(wake, RETRY_MS); });
     }
@@ -83,15 +141,17 @@ export function logView({ place, state, pause, clear }, { name, namespace }) {
 
   pause.addEventListener("click", () => {
     paused = !paused;
-    set(pause, "aria-pressed", String(paused));
-    say(pause, paused ? "Resume" : "Pause");
-    if (!paused) {
-      show(held);
-      held = [];
-    }
-    say(state, paused ? "Paused." : "New lines appear here.");
+    say(pause, paused ? t("logs.resume") : t("logs.pause"));
+    say(state, t("logs.following"));
+    draw();
   });
-  clear.addEventListener("click", () => place.replaceChildren());
+  $("clear").addEventListener("click", () => {
+    lines = [];
+    place.replaceChildren();
+    arrange();
+  });
+  choice.addEventListener("change", filter);
+  arrange();
 
   function ask() {
     if (asking) return;
@@ -120,6 +180,10 @@ export function logView({ place, state, pause, clear }, { name, namespace }) {
     stop() {
       wanted = false;
       leave();
+    },
+    replicas(placements) {
+      nodes = new Map(placements.map(({ replica, node }) => [replica, node]));
+      arrange();
     },
   };
 }

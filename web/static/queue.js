@@ -2,9 +2,11 @@
 
 import { h, list, notify, say, set } from "./dom.js";
 import { Refusal, get, send } from "./api.js";
+import { translate } from "./api/status.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
-const WORDS = { waiting: ["waiting", "rest"], running: ["running", "good"], failed: ["given up", "bad"] };
+const WORDS = { waiting: [t("queue.waiting"), "rest"], running: [t("queue.running"), "good"], failed: [t("queue.given_up"), "bad"] };
 
 /** Shows the calls of `name` in `place`, and how many there are in `sum`; answers a function that looks again. */
 export function queue(place, sum, { name, namespace }) {
@@ -22,16 +24,16 @@ export function queue(place, sum, { name, namespace }) {
   const show = list(place, ({ number }) => number, ({ number }) => {
     const state = h("span", { class: "status" });
     const reason = h("span", { class: "note" });
-    const retry = h("button", { type: "button", onclick: () => act("POST", `/api/v1/calls/${number}/retry`, `Call ${number} is tried again.`) }, "Try again");
-    const remove = h("button", { type: "button" }, "Delete");
-    sure(remove, "Delete it?", () => act("DELETE", `/api/v1/calls/${number}`, `Call ${number} was deleted.`));
+    const retry = h("button", { type: "button", onclick: () => act("POST", `/api/v1/calls/${number}/retry`, t("queue.retried", { number })) }, t("queue.retry"));
+    const remove = h("button", { type: "button" }, t("queue.delete"));
+    sure(remove, t("queue.delete_sure"), () => act("DELETE", `/api/v1/calls/${number}`, t("queue.deleted", { number })));
     return {
-      element: h("li", null, `Call ${number} `, state, reason, h("span", { class: "line", "data-needs": "change_functions" }, retry, remove)),
+      element: h("li", null, t("queue.call", { number }), " ", state, reason, h("span", { class: "line", "data-needs": "change_functions" }, retry, remove)),
       update(call) {
         const [words, kind] = WORDS[call.state];
         say(state, words);
         set(state, "class", `status ${kind}`);
-        say(reason, call.reason ?? "");
+        say(reason, translate(call.reason ?? ""));
         retry.hidden = call.state !== "failed";
       },
     };
@@ -44,7 +46,7 @@ export function queue(place, sum, { name, namespace }) {
       return;
     }
     const failed = calls.filter((call) => call.state === "failed").length;
-    say(sum, calls.length ? `${calls.length} queued, ${failed} of them given up.` : "No call is queued. Calls to /async-function/ run later, and are tried again if they fail.");
+    say(sum, calls.length ? t("queue.sum", { queued: calls.length, failed }) : t("queue.none"));
     show(calls.slice(0, 50));
   }
   return look;

@@ -3,6 +3,7 @@
 import { h, list } from "./dom.js";
 import { get, send } from "./api.js";
 import { bytes } from "./format.js";
+import { LANGUAGE, t } from "./texts.js";
 
 const LOOKS = { "+": "added", "-": "removed" };
 
@@ -10,7 +11,7 @@ const LOOKS = { "+": "added", "-": "removed" };
 const FILE = /^(--- .*\n\+\+\+ .*\n)(?=@@ )/m;
 
 /** A unified difference, as the API has it. */
-export const difference = (text) => h("pre", { class: "difference", tabindex: 0, "aria-label": "Difference: + is new, - is gone" },
+export const difference = (text) => h("pre", { class: "difference", tabindex: 0, role: "group", "aria-label": t("code.difference") },
   text.split(FILE).map((part, at) => (at % 2 ? h("b", null, part)
     : part.match(/[^\n]*\n?/g).map((line) => h("span", { class: LOOKS[line[0]] }, line)))));
 
@@ -21,9 +22,9 @@ export const difference = (text) => h("pre", { class: "difference", tabindex: 0,
 export function versions(place, { source, locked, takeBack }) {
   const show = list(place, ({ version }) => version, ({ version, at, by, bytes: size }) => {
     const changes = h("div");
-    const open = h("details", null, h("summary", null, "What changed"), changes);
-    const back = h("button", { type: "button", "data-changes": true, onclick: () => takeBack(version) }, "Restore");
-    const element = h("li", null, h("p", { class: "line" }, h("b", null, new Date(at).toLocaleString()), `by ${by}`, h("span", { class: "faint" }, bytes(size)), back), open);
+    const open = h("details", null, h("summary", null, t("code.changes")), changes);
+    const back = h("button", { type: "button", "data-changes": true, onclick: () => takeBack(version) }, t("code.restore"));
+    const element = h("li", null, h("p", { class: "line" }, h("b", null, new Date(at).toLocaleString(LANGUAGE)), t("activity.by", { user: by }), h("span", { class: "faint" }, bytes(size)), back), open);
     open.addEventListener("toggle", async () => {
       if (!open.open || changes.firstChild) return;
       try {

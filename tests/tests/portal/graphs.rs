@@ -20,12 +20,13 @@ fn the_last_hour_of_a_function_and_of_a_board_is_drawn_with_its_numbers() {
 
     browser.screen(Screen::phone(true));
     visit.open("/ui/functions/openfaas-fn/env");
+    browser.click("#tab-graphs");
     browser.wait(
         "two lines in each of three graphs",
         "document.querySelectorAll('#graphs figure:not([hidden]) path[d^=M]').length === 6",
     );
     let words = browser.text("#graphs");
-    for part in ["Invocations", "failed 0/s", "median", "ready 1", "wanted 1"] {
+    for part in ["Calls", "failed 0/s", "median", "ready 1", "wanted 1"] {
         assert!(words.contains(part), "{part}: {words}");
     }
     let fits = "document.documentElement.scrollWidth <= innerWidth";

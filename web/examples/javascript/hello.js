@@ -2,7 +2,7 @@
 
 module.exports = async (event, context) => {
   // The bramble calls this for every request. What succeed() gets is the answer.
-  // Write ?name=Ada into "Path and query", and press Run again.
+  // Open "More", write ?name=Ada into "Path and query", and press Run again.
   const name = event.query.name ?? "world";
   return context.status(200).succeed(`Hello, ${name}!`);
 };

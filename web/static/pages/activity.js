@@ -4,39 +4,51 @@ import "../shell.js";
 import { $, say } from "../dom.js";
 import { on } from "../live.js";
 import { get } from "../api.js";
+import { translate } from "../api/status.js";
 import { events } from "../events.js";
-import { plural } from "../format.js";
 import { search } from "../search.js";
+import { t } from "../texts.js";
 
-const MORE = 1000;
+/** More than a bramble keeps. */
+const ALL = 1000;
 
-let older = [];
+/** The newest events, which come by themselves. */
 let newest = null;
+/** All events up to some moment, once somebody wants the older ones or searches. */
+let whole = null;
+let asking = false;
 const matches = search(show);
 const showEvents = events($("events"));
 
-/** The newest, and those older ones that were asked for. */
-function all() {
-  if (!older.length) return newest ?? [];
-  const known = new Set(older.map((event) => `${event.time} ${event.text}`));
-  return [...(newest ?? []).filter((event) => !known.has(`${event.time} ${event.text}`)), ...older];
+const keyOf = ({ time, text }) => `${time} ${text}`;
+
+/** Asks for all events. */
+async function ask() {
+  if (asking) return;
+  asking = true;
+  try {
+    whole = await get(`/api/v1/activity?limit=${ALL}`);
+    show();
+  } catch (error) {
+    say($("count"), error.message);
+  } finally {
+    asking = false;
+  }
 }
 
 function show() {
   if (!newest) return;
-  const found = all().filter((event) => matches(event.actor, event.text));
+  const words = $("search").value.trim();
+  const known = new Set(whole?.map(keyOf));
+  const later = newest.filter((event) => !known.has(keyOf(event)));
+  // Where the two do not meet, events between them are missing.
+  if ((words || whole) && later.length > 0 && later.length === newest.length) ask();
+  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", translate(event.text)));
   showEvents(found);
-  say($("count"), found.length ? plural(found.length, "event") : `Nothing found for “${$("search").value.trim()}”.`);
+  $("more").hidden = whole !== null;
+  say($("count"), found.length ? t("activity.count", { count: found.length }) : words ? t("functions.not_found", { words }) : t("activity.none"));
 }
 
-$("more").addEventListener("click", async () => {
-  try {
-    older = await get(`/api/v1/activity?limit=${MORE}`);
-    $("more").hidden = true;
-    show();
-  } catch (error) {
-    say($("count"), error.message);
-  }
-});
+$("more").addEventListener("click", ask);
 
 on("activity", (data) => { newest = data; show(); });

@@ -6,11 +6,13 @@ import { on } from "../live.js";
 import { HOME, Refusal, get, may, send } from "../api.js";
 import { clash } from "../clash.js";
 import { files } from "../files.js";
+import { attempt } from "../form.js";
 import { ago, pageOf } from "../format.js";
 import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
 import { start } from "../start.js";
+import { t } from "../texts.js";
 import { versions } from "../versions.js";
 
 /** Milliseconds without a key after which the text is kept in this browser. */
@@ -33,23 +35,14 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   describedBy: "keys",
   locked,
   changed,
-  run: () => $("invoke").requestSubmit(),
+  run: () => panel.run(),
   save: () => attempt(save),
 });
-const panel = invokePanel($("invoke"), $("answer"), { ...fn, words: "Run", bar: $("bar"), prepare, answered });
-panel.example({ method: "GET" });
-$("send").hidden = true;
+let opened;
+/** Who presses Run before the code is there waits for it. */
+const loaded = new Promise((resolve) => { opened = resolve; });
+const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, answered });
 const showVersions = versions($("versions"), { source, locked, takeBack });
-
-/** Does it, and says what stands in the way. */
-async function attempt(what) {
-  try {
-    await what();
-  } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    notify(error.message, "bad");
-  }
-}
 
 // What is not saved yet is kept in this browser, and offered to whoever comes back.
 
@@ -69,7 +62,7 @@ function settle() {
   set($("text"), "data-typed", typed);
   if (!typed) own.forget();
   const safe = !typed || own.keep({ ...begun, files: text.read() });
-  say($("state"), !safe ? "Not saved yet, and this browser cannot keep it." : typed ? "Not saved yet." : fn.name ? "Saved." : "");
+  say($("state"), !safe ? t("code.not_kept") : typed ? t("code.not_saved") : fn.name ? t("code.saved") : "");
 }
 addEventListener("pagehide", settle);
 
@@ -104,14 +97,16 @@ function offer() {
       one.forget();
       offer();
     };
-    return h("p", { class: "line" }, `You wrote something here ${ago(one.at)} that is not saved.`,
-      h("button", { type: "button", onclick: take }, "Open it"), h("button", { type: "button", onclick: drop }, "Delete it"));
+    return h("p", { class: "line" }, t("code.offer", { when: ago(one.at) }),
+      h("button", { type: "button", onclick: take }, t("code.offer_open")), h("button", { type: "button", onclick: drop }, t("code.offer_delete")));
   }));
 }
 
 // Running is saving, and calling what was saved.
 
 async function prepare() {
+  await loaded;
+  if (!begun) throw new Error($("state").textContent);
   text.unmark();
   settle();
   await save();
@@ -125,7 +120,7 @@ async function answered(answer, body) {
   if (!file) return;
   const words = (await body.text()).trim();
   text.mark(file, Number(line), words);
-  say($("state"), words);
+  say($("state"), t("code.wrong", { file, line }));
 }
 
 /** One after the other: each begins with the version of the one before. */
@@ -175,6 +170,7 @@ async function create(written) {
       own = kept(`${fn.namespace}/${name}`);
       fn.name = name;
       history.replaceState(null, "", `${pageOf(fn)}/code`);
+      document.title = document.title.replace(t("functions.new"), t("code.title", { name }));
       return exists();
     } catch (error) {
       // A class begins with the same example: everybody gets a function of their own.
@@ -186,13 +182,13 @@ async function create(written) {
 /** Shows what there is only of a function that exists. */
 function exists() {
   say($("title"), fn.name);
-  document.title = `${fn.name}: code · Bramble`;
   set($("page"), "href", pageOf(fn)).hidden = false;
   $("start").hidden = true;
   delete $("name").dataset.typed;
   $("saved").hidden = false;
   panel.aim(fn);
-  logView({ place: $("lines"), state: $("log-state"), pause: $("pause"), clear: $("clear") }, fn).start();
+  $("log").hidden = false;
+  logView(fn).start();
   offer();
 }
 
@@ -203,12 +199,15 @@ $("saved").addEventListener("toggle", () => $("saved").open && attempt(showVersi
 function takeBack(version) {
   return attempt(async () => {
     const earlier = await get(`${source()}/${version}`);
-    if (earlier.runtime !== begun.runtime) throw new Refusal(409, "This version is in another language. Use its text for a new function.");
+    if (earlier.runtime !== begun.runtime) {
+      notify(t("code.other_language"), "bad");
+      return;
+    }
     setAside();
     text.open(earlier.files);
     await save();
     offer();
-    notify("The earlier code is back.");
+    notify(t("code.restored"));
   });
 }
 
@@ -221,7 +220,7 @@ async function choose() {
     theirs,
     keepMine() {
       begun = { ...begun, version: theirs.version, files: theirs.files };
-      $("invoke").requestSubmit();
+      panel.run();
     },
     takeTheirs() {
       setAside();
@@ -237,12 +236,13 @@ async function look() {
   if (saving || !newest || !(newest.version > begun.version)) return;
   const typed = isTyped();
   if (!typed) open(newest);
-  notify(`${newest.versions[0].by} saved other code for this function. ${typed ? "Yours is still here: when you run it, you can choose." : "It is shown now."}`);
+  const [{ by }] = newest.versions;
+  notify(typed ? t("code.others_saved_typed", { by }) : t("code.others_saved", { by }));
 }
 
 let heard;
 on("activity", async (events) => {
-  const last = events.find((event) => event.text.includes(`${fn.name}.${fn.namespace}`))?.time;
+  const last = events.find((event) => event.function === `${fn.name}.${fn.namespace}`)?.time;
   if (!fn.name || !begun || last === heard) return;
   heard = last;
   await look();
@@ -260,10 +260,11 @@ try {
     });
   }
   $("send").hidden = locked && !fn.name;
-  if (locked) say($("state"), fn.name ? "You may read and run this code, but not change it." : "You may not write functions. Ask an admin.");
+  if (locked) say($("state"), fn.name ? t("code.read_only") : t("code.may_not"));
 } catch (error) {
   if (!(error instanceof Refusal)) throw error;
   $("code").hidden = error.status === 404;
   $("gone").hidden = error.status !== 404;
   say($("state"), error.message);
 }
+opened();

@@ -1,18 +1,24 @@
-// One function: how it stands, trying it, its replicas, logs and settings.
+// One function: how it stands, trying it, its graphs, logs, replicas and settings.
 
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, imageOf, send, store } from "../api.js";
-import { bytes, count, pageOf, status } from "../format.js";
+import { Refusal, get, send } from "../api.js";
+import { translate } from "../api/status.js";
+import { translate as translateStore } from "../api/store.js";
+import { bytes, count, pageOf, pageOfPi, status } from "../format.js";
 import { byNode, dots, drawn, mark } from "../dots.js";
+import { described, emblem, entryOf } from "../emblem.js";
 import { events } from "../events.js";
+import { isFirstRun } from "../first-run.js";
 import { FUNCTION, graphs } from "../graphs.js";
 import { invokePanel } from "../invoke.js";
 import { logView } from "../logs.js";
 import { queue } from "../queue.js";
+import { scaleForm } from "../scale.js";
 import { specForm } from "../spec-form.js";
 import { tabs } from "../tabs.js";
+import { LANGUAGE, parts, t } from "../texts.js";
 
 const { name, namespace } = $("function").dataset;
 const full = { name, namespace };
@@ -21,25 +27,36 @@ const DETAILS_EVERY_MS = 1000;
 
 let summary = null;
 let settled = false;
+/** Whether the example is still to run by itself. */
+let isDue = isFirstRun(full);
 
 mark($("mark"), full);
 const showEvents = events($("events"));
 let known;
 const ready = new Promise((resolve) => { known = resolve; });
-const panel = invokePanel($("invoke"), $("answer"), {
+const panel = invokePanel({
   ...full,
-  // Who presses before it is known that there is an example waits for it.
-  prepare: () => ("typed" in $("invoke").dataset ? null : ready),
+  example: { method: "POST" },
+  prepare() {
+    isDue = false;
+    // Who presses before it is known that there is an example waits for it.
+    return panel.isOwn() ? null : ready;
+  },
 });
-const logs = logView({ place: $("lines"), state: $("log-state"), pause: $("pause"), clear: $("clear") }, full);
-const drawGraphs = graphs($("graphs"), FUNCTION);
+if (isDue) {
+  panel.reset();
+  say($("unanswered"), t("function.first_run"));
+}
+const logs = logView(full);
+const drawGraphs = graphs($("plots"), FUNCTION);
+const showWanted = scaleForm(full);
 const showQueue = queue($("queue"), $("queue-sum"), full);
 const spec = specForm($("spec"), {
-  button: "Save changes",
+  button: t("function.save"),
   locked: true,
   async send(deployment) {
     await send("PUT", "/system/functions", deployment);
-    notify(`${name} has been changed. Its replicas are being replaced one by one.`);
+    notify(t("function.changed", { name }));
   },
 });
 
@@ -47,45 +64,49 @@ const spec = specForm($("spec"), {
 const showWhere = list($("where"), ({ node }) => node, ({ node }) => {
   const replicas = h("ul", { class: "dots" });
   const show = dots(replicas);
-  const element = h("li", null, h("span", { class: "node" }, node), replicas);
+  const element = h("li", null, h("a", { class: "node", href: pageOfPi(node) }, node), replicas);
   return { element, update: ({ phases }) => show(drawn(full, phases)) };
 });
 
-const showPlacements = list($("placements"), ({ replica }) => replica, () => {
-  const cells = [h("td"), h("td"), h("td"), h("td", { class: "number" }), h("td")];
-  const [replica, node, phase, restarts, address] = cells;
-  const words = h("span", { class: "status" });
-  const reason = h("span", { class: "note" });
-  phase.append(words, reason);
+const showPlacements = list($("placements"), ({ replica }) => replica, ({ replica }) => {
+  const [node, words, restarts, address, reason] = [h("a"), h("span"), h("span", { class: "faint" }), h("code", { class: "faint" }), h("span", { class: "note" })];
   return {
-    element: h("tr", null, cells),
+    element: h("li", null, h("b", null, replica), node, words, restarts, address, reason),
     update(now) {
-      say(replica, now.replica);
-      say(node, now.node);
-      say(words, now.phase);
-      set(words, "class", `status ${{ ready: "good", starting: "busy", failing: "bad" }[now.phase] ?? "rest"}`);
-      say(reason, now.reason);
-      say(restarts, now.restarts);
-      say(address, now.address ?? "");
+      set(say(node, now.node), "href", pageOfPi(now.node));
+      set(say(words, status(now.phase)[0]), "class", `status ${status(now.phase)[1]}`);
+      say(restarts, now.restarts ? t("function.restarts", { count: now.restarts }) : "");
+      say(address, now.address);
+      say(reason, translate(now.reason ?? ""));
     },
   };
 });
 
 // How it stands: the summary comes by the stream of events, the details are asked for when it changes.
-function showSummary(fn) {
+function showSummary(fn, before) {
   const gone = !fn;
   $("function").hidden = gone;
   $("gone").hidden = !gone;
   if (gone) return;
-  mark($("mark"), fn);
+  if (fn.image !== before?.image) {
+    emblem($("mark"), fn);
+    $("image").replaceChildren(...parts("function.image", { image: h("code", null, fn.image) }));
+  }
   const [text, kind] = status(fn.status);
-  say($("status"), text);
-  set($("status"), "class", `status ${kind}`);
-  say($("sentence"), fn.sentence);
-  say($("image"), fn.image);
-  say($("usage"), fn.usage ? `Uses ${count(fn.usage.cpu)} milli-CPU and ${bytes(fn.usage.totalMemoryBytes)} of memory.` : "");
-  if (document.activeElement !== $("wanted") && !("typed" in $("wanted").dataset)) $("wanted").value = String(fn.replicas ?? 0);
+  const sentence = translate(fn.sentence);
+  set(say($("status"), text), "class", `status ${kind}`);
+  set(say($("sentence"), sentence), "title", sentence);
+  // The head of the page keeps its height, and may cut the sentence: its end has the cure.
+  say($("hindrance"), sentence).hidden = !["waiting", "failing", "partly_ready"].includes(fn.status);
+  say($("usage"), fn.usage ? t("function.usage", { cpu: count(fn.usage.cpu), memory: bytes(fn.usage.totalMemoryBytes) }) : "");
+  showWanted(fn.replicas ?? 0);
   showWhere([...byNode(fn.placements)].sort(([a], [b]) => (a < b ? -1 : 1)).map(([node, phases]) => ({ node, phases })));
+  if (isDue && (fn.ready > 0 || fn.status === "scaled_to_zero")) {
+    isDue = false;
+    // What somebody has typed meanwhile is theirs to send.
+    if (panel.isOwn()) say($("unanswered"), t("run.unanswered"));
+    else panel.run();
+  }
 }
 
 function showDetails(fn) {
@@ -93,17 +114,18 @@ function showDetails(fn) {
   $("source").hidden = !fn.source;
   set($("source").firstChild, "href", `${pageOf(full)}/code`);
   showPlacements(fn.placements);
+  logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
-  $("why").replaceChildren(...why.map((sentence) => h("li", null, sentence)));
+  $("why").replaceChildren(...why.map((sentence) => h("li", null, translate(sentence))));
   say($("runs"), fn.trigger ? runs(fn.trigger) : "");
-  const codes = Object.entries(fn.invocations_by_code ?? {});
-  say($("codes"), codes.length ? `Invocations by status: ${codes.map(([code, times]) => `${code}: ${count(times)}`).join(", ")}` : "Not invoked yet.");
+  const codes = Object.entries(fn.invocations_by_code ?? {}).map(([code, times]) => `${count(times)} × ${code}`).join(", ");
+  say($("codes"), codes ? t("function.codes", { codes }) : t("function.not_called"));
   showEvents(fn.events);
+  $("no-events").hidden = fn.events.length > 0;
   showQueue();
   if (!settled) {
     settled = true;
     spec.show(fn);
-    prefill(fn).finally(known);
   } else {
     spec.follow(fn);
   }
@@ -111,19 +133,22 @@ function showDetails(fn) {
 
 /** When it runs by itself. */
 function runs({ by, last, next, problem }) {
-  const at = (time) => new Date(time).toLocaleString();
-  const times = [next && `next at ${at(next)}`, last && `last at ${at(last)}`, problem].filter(Boolean);
-  return `Runs by ${by}${times.length ? `: ${times.join(", ")}` : ""}.`;
+  const at = (time) => ({ time: new Date(time).toLocaleString(LANGUAGE) });
+  return [
+    t("function.runs_by", { by: translate(by) }),
+    next && t("function.runs_next", at(next)),
+    last && t("function.ran_last", at(last)),
+    problem && t("function.runs_not", { problem: translate(problem) }),
+  ].filter(Boolean).join(" ");
 }
 
 /** What the store says about trying it. */
 async function prefill(fn) {
-  try {
-    const entry = (await store()).find((one) => imageOf(one) === fn.image);
-    if (entry?.example && !("typed" in $("invoke").dataset)) panel.example(entry.example);
-  } catch {
-    // Without a store there is no example, and all else works.
-  }
+  const entry = await entryOf(fn);
+  if (!entry) return;
+  $("described").replaceChildren(...described(translateStore(entry.description)));
+  $("described").hidden = false;
+  if (entry.example) panel.example(entry.example);
 }
 
 let asked = 0;
@@ -141,10 +166,13 @@ function details() {
 
 on("functions", (functions) => {
   const now = functions.find((fn) => fn.name === name && fn.namespace === namespace);
-  const changed = JSON.stringify(now) !== JSON.stringify(summary);
+  const before = summary;
   summary = now;
-  showSummary(now);
-  if (now && changed) details();
+  // The first list may be from just before it was deployed.
+  if (!now && before === null && isDue) return;
+  if (now && !before) prefill(now).finally(known);
+  showSummary(now, before);
+  if (now && JSON.stringify(now) !== JSON.stringify(before)) details();
 });
 // Why it is as it is may change with a node alone.
 let phases = "";
@@ -152,38 +180,8 @@ on("nodes", (nodes) => {
   const now = nodes.map((node) => `${node.name} ${node.phase}`).join();
   if (now !== phases && summary) details();
   phases = now;
-  if (summary) drawGraphs(path);
+  if (summary && !$("graphs").hidden) drawGraphs(path);
 });
-
-// Scaling.
-async function scale(replicas) {
-  $("wanted").value = String(replicas);
-  delete $("wanted").dataset.typed;
-  try {
-    const answer = await send("POST", `/system/scale-function/${name}?namespace=${encodeURIComponent(namespace)}`, { serviceName: name, namespace, replicas });
-    const held = await answer.text();
-    if (held) {
-      notify(held);
-      $("wanted").value = String(summary?.replicas ?? 0);
-    }
-  } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    notify(error.message, "bad");
-    $("wanted").value = String(summary?.replicas ?? 0);
-  }
-}
-const wanted = () => Number.parseInt($("wanted").value, 10);
-$("wanted").addEventListener("input", () => { $("wanted").dataset.typed = ""; });
-$("wanted").addEventListener("blur", () => {
-  if ("typed" in $("wanted").dataset) $("scale").requestSubmit();
-});
-$("scale").addEventListener("submit", (event) => {
-  event.preventDefault();
-  if (Number.isInteger(wanted()) && wanted() >= 0) scale(wanted());
-  else $("wanted").value = String(summary?.replicas ?? 0);
-});
-$("fewer").addEventListener("click", () => scale(Math.max(0, (wanted() || 0) - 1)));
-$("more").addEventListener("click", () => scale((wanted() || 0) + 1));
 
 // Removing, after its name was typed.
 $("confirm").addEventListener("input", () => {
@@ -194,6 +192,7 @@ $("remove").addEventListener("submit", async (event) => {
   if ($("confirm").value !== name) return;
   try {
     await send("DELETE", `/system/functions?namespace=${encodeURIComponent(namespace)}`, { functionName: name, namespace });
+    panel.forget();
     location.assign("/ui/functions");
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
@@ -204,4 +203,5 @@ $("remove").addEventListener("submit", async (event) => {
 tabs(document.querySelector("[role=tablist]"), (panelName) => {
   if (panelName === "logs") logs.start();
   else logs.stop();
+  if (panelName === "graphs" && summary) drawGraphs(path);
 });

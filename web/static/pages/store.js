@@ -1,13 +1,19 @@
-// The built-in functions: one press deploys one and leads to its page, where the example waits.
+// The built-in functions: one press deploys one and leads to its page, where the example runs.
 
 import "../shell.js";
 import { $, h, list, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, deploymentOf, imageOf, send, store } from "../api.js";
-import { pageOf, plural } from "../format.js";
+import { translate } from "../api/store.js";
+import { described, icon } from "../emblem.js";
+import { runOnArrival } from "../first-run.js";
+import { pageOf } from "../format.js";
 import { search } from "../search.js";
+import { t } from "../texts.js";
 
-const CATEGORIES = { text: "Text", pictures: "Pictures", numbers: "Numbers", network: "Network", machine: "The machine", pages: "Pages" };
+const CATEGORIES = {
+  text: t("store.text"), pictures: t("store.pictures"), numbers: t("store.numbers"), network: t("store.network"), machine: t("store.machine"), pages: t("store.pages"),
+};
 
 let entries = [];
 let running = new Map();
@@ -15,31 +21,34 @@ let category = new URLSearchParams(location.search).get("category") ?? "";
 const matches = search(show);
 
 async function deploy(entry, button, problem) {
-  set(button, "aria-busy", true);
+  set(button, "aria-busy", "true");
   button.disabled = true;
   say(problem, "");
   try {
     await send("POST", "/system/functions", deploymentOf(entry));
-    location.assign(pageOf({ namespace: HOME, name: entry.name }));
+    const fn = { namespace: HOME, name: entry.name };
+    runOnArrival(fn);
+    location.assign(pageOf(fn));
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     say(problem, error.message);
+  } finally {
     button.disabled = false;
     set(button, "aria-busy", false);
   }
 }
 
 function card(entry) {
+  const title = translate(entry.title);
   const problem = h("p", { class: "problem", role: "alert" });
-  const button = h("button", { type: "button", class: "primary", "aria-label": `Deploy ${entry.title}`, "data-needs": "change_functions" }, "Deploy");
+  const button = h("button", { type: "button", class: "primary", "aria-label": t("store.deploy_named", { title }), "data-needs": "change_functions" }, t("store.deploy"));
   button.addEventListener("click", () => deploy(entry, button, problem));
-  const open = h("a", { class: "button", href: pageOf({ namespace: HOME, name: entry.name }), "aria-label": `Open ${entry.title}` }, "Open");
-  const more = h("a", { class: "quiet", href: `/ui/deploy?store=${encodeURIComponent(entry.name)}`, "aria-label": `Customise ${entry.title}` }, "Customise …");
-  const state = h("span", { class: "status good" }, "deployed");
-  const icon = new URL(entry.icon, location.href).pathname;
+  const open = h("a", { class: "button", href: pageOf({ namespace: HOME, name: entry.name }), "aria-label": t("store.open_named", { title }) }, t("store.open"));
+  const more = h("a", { class: "quiet", href: `/ui/deploy?store=${encodeURIComponent(entry.name)}`, "aria-label": t("store.customise_named", { title }), "data-needs": "change_functions" }, t("store.customise"));
+  const state = h("span", { class: "status good" }, t("store.deployed"));
   const element = h("li", { class: "card entry", "data-name": entry.name },
-    h("img", { src: icon, alt: "", width: 56, height: 56, loading: "lazy" }),
-    h("div", { class: "words" }, h("h2", null, entry.title, state), h("p", null, entry.description),
+    icon(entry, 56),
+    h("div", { class: "words" }, h("h2", null, title, state), h("p", null, described(translate(entry.description))),
       h("p", { class: "faint small" }, CATEGORIES[entry.category] ?? entry.category, " · ", h("code", null, imageOf(entry)))),
     h("p", { class: "line" }, button, open, more), problem);
   return {
@@ -57,7 +66,7 @@ const showCards = list($("cards"), (entry) => entry.name, card);
 
 function chips() {
   const used = Object.entries(CATEGORIES).filter(([name]) => entries.some((entry) => entry.category === name));
-  $("categories").replaceChildren(...[["", "All"], ...used].map(([name, title]) => h("button", {
+  $("categories").replaceChildren(...[["", t("store.all")], ...used].map(([name, title]) => h("button", {
     type: "button",
     "aria-pressed": String(name === category),
     onclick: (event) => {
@@ -70,9 +79,9 @@ function chips() {
 
 function show() {
   const found = entries.filter((entry) => (!category || entry.category === category)
-    && matches(entry.name, entry.title, entry.description, CATEGORIES[entry.category] ?? ""));
+    && matches(entry.name, translate(entry.title), translate(entry.description), CATEGORIES[entry.category] ?? ""));
   showCards(found);
-  if (entries.length) say($("count"), found.length ? plural(found.length, "function") : `Nothing found for “${$("search").value.trim()}”.`);
+  if (entries.length) say($("count"), found.length ? t("functions.count", { count: found.length }) : t("functions.not_found", { words: $("search").value.trim() }));
 }
 
 on("functions", (functions) => {
@@ -82,7 +91,7 @@ on("functions", (functions) => {
 
 try {
   entries = await store();
-  if (!entries.length) say($("count"), "The store is empty: this copy of Bramble came without its functions. You can still deploy your own image.");
+  if (!entries.length) say($("count"), t("store.empty"));
   chips();
   show();
 } catch (error) {

@@ -1,0 +1,23 @@
+// How a function from the store is presented wherever it appears: by its icon and its description.
+
+import { h } from "./dom.js";
+import { imageOf, store } from "./api.js";
+import { mark } from "./dots.js";
+
+/** The store's entry for the image of a function, if it has one. Without a store, all else works. */
+export const entryOf = ({ image }) => store().then((entries) => entries.find((entry) => imageOf(entry) === image), () => undefined);
+
+/** The icon of an entry of the store, from the address at which this browser reaches the bramble. */
+export const icon = (entry, size) => h("img", { src: new URL(entry.icon, location.href).pathname, alt: "", width: size, height: size, loading: "lazy" });
+
+/** What people type, within a description: `in backticks`, or a query such as ?width=. */
+const TYPED = /`([^`]+)`|(\?\w+=[\w=&-]*)/;
+
+/** A description as children, in which what people type stands out and is not torn apart. */
+export const described = (text) => text.split(TYPED).map((part, at) => (at % 3 === 0 || !part ? part ?? "" : h("code", { class: at % 3 === 2 && "query" }, part)));
+
+/** Makes the dot `element` the mark of `fn`: its icon, or else its two letters. Answers it. */
+export function emblem(element, fn) {
+  entryOf(fn).then((entry) => entry && element.replaceChildren(icon(entry, 42)));
+  return mark(element, fn);
+}
