@@ -303,10 +303,16 @@ impl Sync {
         if let Some(before) = update.before {
             facts.version = before;
         }
+        let replicas = report.replicas.iter().flatten();
+        let calls = replicas.map(|(id, _)| (*id, self.gateway.local_calls(*id)));
+        let vitals = NodeVitals {
+            calls: calls.filter(|(_, calls)| *calls > 0).collect(),
+            ..self.vitals(report.engine_facts.warnings)
+        };
         SyncRequest {
             incarnation: self.counts.incarnation(),
             facts,
-            vitals: self.vitals(report.engine_facts.warnings),
+            vitals,
             generation: self.shared.replicas().generation(),
             routes: self.routes,
             replicas: report.replicas,

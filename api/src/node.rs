@@ -1,13 +1,19 @@
 //! A node's report on itself: facts, which change seldom and are replicated, and vitals, which change all the time
 //! and are only in the leader's memory.
 
-use std::{collections::BTreeSet, fmt, net::SocketAddr, str::FromStr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    net::SocketAddr,
+    str::FromStr,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     devices::Devices,
+    ids::ReplicaId,
     sensors::{Sensors, Warning},
     units::{Cpu, Memory},
 };
@@ -231,6 +237,9 @@ pub struct NodeVitals {
     /// Problems of the machine, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Warning>,
+    /// How many calls each of its replicas has taken since this process began, from any gateway; without those that have had none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub calls: BTreeMap<ReplicaId, u64>,
 }
 
 #[cfg(test)]

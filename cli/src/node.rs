@@ -33,6 +33,10 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "ADDRESS:PORT")]
     http: Vec<SocketAddr>,
 
+    /// Port for HTTPS, on the addresses for HTTP; 0 for none [default: 443, and none with --http unless that has port 80]
+    #[arg(long, value_name = "PORT", env = "BRAMBLE_HTTPS_PORT")]
+    https_port: Option<u16>,
+
     /// Address for Prometheus [default: port 8082 on all addresses, and none with --http]
     #[arg(long, value_name = "ADDRESS:PORT")]
     metrics: Option<SocketAddr>,
@@ -60,6 +64,10 @@ pub(crate) struct NodeArgs {
     /// The board that a virtual Pi imitates, as JSON
     #[arg(long, hide = true, value_parser = board)]
     virtual_board: Option<VirtualBoard>,
+
+    /// Folder of the demo that this virtual Pi is part of
+    #[arg(long, hide = true, value_name = "DIR", requires = "virtual_board")]
+    demo: Option<PathBuf>,
 
     /// This node's light, in place of those in bramble.toml; can be repeated: onboard, led:NAME, gpio:17, rgb:17,27,22,
     /// blinkt, terminal or none
@@ -142,7 +150,10 @@ fn config(args: NodeArgs, program: Program, settings: Settings) -> Result<NodeCo
     Ok(NodeConfig {
         state: args.state,
         program,
-        settings,
+        settings: Settings {
+            https_port: args.https_port.or(settings.https_port),
+            ..settings
+        },
         http: args.http,
         metrics: args.metrics,
         node_port: args.node_port,
@@ -152,6 +163,7 @@ fn config(args: NodeArgs, program: Program, settings: Settings) -> Result<NodeCo
         own_network: args.own_network.filter(|interface| !interface.is_empty()),
         fast_start: args.brisk,
         virtual_board: args.virtual_board,
+        plugs: args.demo.map(crate::demo::plugs_in).transpose()?,
         lights: args.light,
         screen_message: args.sign,
         root: args.root,

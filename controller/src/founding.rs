@@ -157,7 +157,7 @@ fn put_admin(password_hash: String) -> Action {
 }
 
 /// Eight characters in two groups: `k7q2-m9fd`.
-fn random_code() -> Result<String, ControllerError> {
+pub(crate) fn random_code() -> Result<String, ControllerError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(|_| crate::VaultError::Random)?;
     let mut code: String = bytes
@@ -230,7 +230,7 @@ impl Controller {
 }
 
 /// Normalises a code: without the characters that people add or leave out when they copy it.
-fn plain(code: &str) -> String {
+pub(crate) fn plain(code: &str) -> String {
     let kept = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
     kept.flat_map(char::to_lowercase).collect()
 }

@@ -1,5 +1,5 @@
 //! Live data for open pages: nodes, functions, activity, lessons and nodes that wait to be admitted, rendered once for
-//! all listeners; and whether there is a standstill.
+//! all listeners; the projector's scene; and whether there is a standstill.
 //!
 //! Level-triggered: each kind is sent as a whole, never as a difference, so late and new listeners see the same.
 //! Nothing is rendered while there is no listener.
@@ -17,12 +17,15 @@ use api::{NodeId, Revision};
 use cluster::views;
 use serde::Serialize;
 use tokio::{
-    sync::watch,
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{standstill::Noticed, sync_server::SyncServer, waiting_nodes::WaitingNodes};
+use crate::{
+    code_rate_limiter::CodeRateLimiter, show::Scene, standstill::Noticed, sync_server::SyncServer,
+    waiting_nodes::WaitingNodes,
+};
 
 /// Shortest time between two renderings: people cannot follow more than two a second.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -35,6 +38,9 @@ const EVENTS_SHOWN: usize = 50;
 
 /// Maximum number of open pages: a class with two tabs each.
 const MAX_LISTENERS: usize = 128;
+
+/// How many of them may have come by the projector's read-only link: those never keep users out.
+const MAX_GUESTS: usize = 64;
 
 /// An empty list, as JSON.
 const NOBODY: &str = "[]";
@@ -56,26 +62,37 @@ struct Inner {
     activity: watch::Sender<Shown>,
     lessons: watch::Sender<Shown>,
     waiting: watch::Sender<Shown>,
+    scene: watch::Sender<Shown>,
     joining: WaitingNodes,
+    guests: Arc<Semaphore>,
+    /// Apart from the tries of other codes: pages whose link was withdrawn must not keep a class from joining.
+    guest_tries: CodeRateLimiter,
     listeners: AtomicUsize,
     rendering: AtomicBool,
     closing: CancellationToken,
 }
 
+/// What kind of page listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Page {
+    /// One with the portal's menu.
+    Portal,
+    /// The projector of a user.
+    Projector,
+    /// The projector of somebody who has its read-only link.
+    Guest,
+}
+
 /// One open page, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Listener {
-    pub(crate) nodes: watch::Receiver<Shown>,
-    pub(crate) functions: watch::Receiver<Shown>,
-    pub(crate) activity: watch::Receiver<Shown>,
-    /// Lessons without their codes; not sent as long as there are none.
-    pub(crate) lessons: watch::Receiver<Shown>,
-    /// Nodes that wait to be admitted; not sent as long as there are none.
-    pub(crate) waiting: watch::Receiver<Shown>,
+    /// What it is sent, by the names of the events.
+    pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
     /// The standstill; always sent at first, also if there is none.
     pub(crate) standstill: watch::Receiver<Option<Noticed>>,
     /// Cancelled when this controller ends.
     pub(crate) closing: CancellationToken,
+    _guest: Option<OwnedSemaphorePermit>,
     inner: Arc<Inner>,
 }
 
@@ -95,7 +112,10 @@ impl Live {
                 activity: watch::Sender::new(None),
                 lessons: watch::Sender::new(Some(NOBODY.into())),
                 waiting: watch::Sender::new(Some(NOBODY.into())),
+                scene: watch::Sender::new(None),
                 joining,
+                guests: Arc::new(Semaphore::new(MAX_GUESTS)),
+                guest_tries: CodeRateLimiter::default(),
                 listeners: AtomicUsize::new(0),
                 rendering: AtomicBool::new(false),
                 closing: CancellationToken::new(),
@@ -104,36 +124,54 @@ impl Live {
     }
 
     /// Adds a listener; `None` if there are too many.
-    pub(crate) fn listen(&self) -> Option<Listener> {
+    pub(crate) fn listen(&self, page: Page) -> Option<Listener> {
         let inner = Arc::clone(&self.inner);
+        let guest = (page == Page::Guest).then(|| Arc::clone(&inner.guests).try_acquire_owned());
+        let guest = guest.transpose().ok()?;
         if inner.listeners.fetch_add(1, Ordering::AcqRel) >= MAX_LISTENERS {
             inner.listeners.fetch_sub(1, Ordering::AcqRel);
             return None;
         }
+        // The present content is new to a new listener.
+        let always = |kind, shown: &watch::Sender<Shown>| {
+            let mut shown = shown.subscribe();
+            shown.mark_changed();
+            (kind, shown)
+        };
+        let if_any = |kind, shown: &watch::Sender<Shown>| {
+            let mut shown = shown.subscribe();
+            if shown.borrow().as_deref() != Some(NOBODY) {
+                shown.mark_changed();
+            }
+            (kind, shown)
+        };
+        let kinds = match page {
+            Page::Portal => vec![
+                always("nodes", &inner.nodes),
+                always("functions", &inner.functions),
+                always("activity", &inner.activity),
+                if_any("lessons", &inner.lessons),
+                if_any("waiting", &inner.waiting),
+            ],
+            Page::Projector | Page::Guest => vec![always("scene", &inner.scene)],
+        };
         let mut listener = Listener {
-            nodes: inner.nodes.subscribe(),
-            functions: inner.functions.subscribe(),
-            activity: inner.activity.subscribe(),
-            lessons: inner.lessons.subscribe(),
-            waiting: inner.waiting.subscribe(),
+            kinds,
             standstill: inner.sync_server.standstill.watch(),
             closing: inner.closing.clone(),
+            _guest: guest,
             inner,
         };
-        // The present content is new to a new listener.
-        listener.nodes.mark_changed();
-        listener.functions.mark_changed();
-        listener.activity.mark_changed();
         listener.standstill.mark_changed();
-        for rare in [&mut listener.lessons, &mut listener.waiting] {
-            if rare.borrow().as_deref() != Some(NOBODY) {
-                rare.mark_changed();
-            }
-        }
         if !self.inner.rendering.swap(true, Ordering::AcqRel) {
             tokio::spawn(render_while_looked_at(Arc::clone(&self.inner)));
         }
         Some(listener)
+    }
+
+    /// Limits tries of the code of the projector's read-only link.
+    pub(crate) fn guest_tries(&self) -> &CodeRateLimiter {
+        &self.inner.guest_tries
     }
 
     /// Cancelled when this controller stops.
@@ -156,7 +194,7 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
     loop {
         if inner.listeners.load(Ordering::Acquire) == 0 || inner.closing.is_cancelled() {
             // The next listener must not see stale data.
-            for shown in [&inner.nodes, &inner.functions, &inner.activity] {
+            for shown in [&inner.nodes, &inner.functions, &inner.activity, &inner.scene] {
                 shown.send_replace(None);
             }
             for shown in [&inner.lessons, &inner.waiting] {
@@ -188,7 +226,14 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
                 show(&inner.nodes, &views::nodes(&seen, &memory));
                 vitals_shown = Some(Instant::now());
             }
-            show(&inner.functions, &views::function_summaries(&seen, &memory));
+            let functions = views::function_summaries(&seen, &memory);
+            show(&inner.functions, &functions);
+            if inner.scene.is_closed() {
+                inner.scene.send_replace(None);
+            } else {
+                let nodes = views::nodes(&seen, &memory);
+                show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions));
+            }
         }
         show(&inner.waiting, &inner.joining.list(&seen));
         if changed {

@@ -1,9 +1,10 @@
 //! What a node tells people while it reaches no controller: why nothing can be changed, and what goes on.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use api::{NodeId, ids::DEFAULT_NAMESPACE, sensors::Warning, sync::Routes};
 use cluster::standstill::{Standstill, UNHEARD};
+use web::meanwhile::{self, KnownPi};
 
 use crate::trouble;
 
@@ -22,19 +23,21 @@ pub(crate) struct Alone<'a> {
 }
 
 impl Alone<'_> {
-    /// Why nothing can be changed.
-    pub(crate) fn why(&self) -> String {
+    /// Why nobody leads; `None` while somebody else may be about to.
+    fn standstill(&self) -> Option<Standstill> {
         let silent = |id: &&NodeId| !self.there.contains(id);
         let missed: Vec<&NodeId> = self.routes.controllers.iter().filter(silent).collect();
-        let mut words = match self.silence < UNHEARD {
-            // Somebody else may be about to lead.
-            true => "No controller answers at the moment. Functions go on.".to_owned(),
-            false => {
-                let is_lost = self.trouble.as_ref().is_some_and(trouble::is_lost);
-                let too_few = !is_lost && (!missed.is_empty() || self.routes.controllers.is_empty());
-                let names = missed.iter().filter_map(|id| self.routes.names.get(id).cloned());
-                Standstill::new(too_few, names.collect(), self.silence).to_string()
-            }
+        let is_lost = self.trouble.as_ref().is_some_and(trouble::is_lost);
+        let too_few = !is_lost && (!missed.is_empty() || self.routes.controllers.is_empty());
+        let names = missed.iter().filter_map(|id| self.routes.names.get(id).cloned());
+        (self.silence >= UNHEARD).then(|| Standstill::new(too_few, names.collect(), self.silence))
+    }
+
+    /// Why nothing can be changed.
+    pub(crate) fn why(&self) -> String {
+        let mut words = match self.standstill() {
+            Some(standstill) => standstill.to_string(),
+            None => "No controller answers at the moment. Functions go on.".to_owned(),
         };
         if let Some(trouble) = &self.trouble {
             words.push_str(&format!("\n{trouble}"));
@@ -42,8 +45,8 @@ impl Alone<'_> {
         words
     }
 
-    /// The functions that can be called, and the other nodes that are there; in lines of their own.
-    pub(crate) fn what_goes_on(&self) -> String {
+    /// The same for a page, with all nodes and the functions that can be called.
+    pub(crate) fn page(&self) -> meanwhile::Alone {
         let is_there = |node: &NodeId| self.there.contains(node);
         let functions = self.routes.functions.iter();
         let functions: Vec<String> = functions
@@ -53,21 +56,22 @@ impl Alone<'_> {
                 _ => name.to_string(),
             })
             .collect();
-        let others = self.routes.nodes.iter();
-        let others: Vec<String> = others
-            .filter(|(id, _)| **id != self.me && is_there(id))
-            .map(|(_, address)| address.ip().to_string())
-            .collect();
-        let mut lines = String::new();
-        for (title, list) in [
-            ("Functions that answer at /function/NAME", functions),
-            ("Other Pis that are on", others),
-        ] {
-            if !list.is_empty() {
-                lines.push_str(&format!("\n{title}: {}.", list.join(", ")));
-            }
+        let pi = |(id, address): (&NodeId, &SocketAddr)| KnownPi {
+            // The leader of an earlier version names only controllers.
+            name: self.routes.names.get(id).cloned().unwrap_or_else(|| id.tail()),
+            address: address.ip(),
+            answers: is_there(id),
+            is_me: *id == self.me,
+        };
+        let mut pis: Vec<KnownPi> = self.routes.nodes.iter().map(pi).collect();
+        pis.sort_by(|one, other| one.name.cmp(&other.name));
+        meanwhile::Alone {
+            standstill: self.standstill(),
+            trouble: self.trouble.as_ref().map(ToString::to_string),
+            silence: self.silence,
+            pis,
+            functions,
         }
-        lines
     }
 }
 
@@ -140,12 +144,17 @@ mod tests {
     #[test]
     fn it_says_which_functions_still_answer_and_who_else_is_there() {
         let routes = routes();
+        assert_eq!(alone(&routes, &[1], 5).page().functions, ["cows"]);
+        let page = alone(&routes, &[1, 3], 5).page();
+        assert_eq!(page.functions, ["env.lab", "cows"]);
+        let pis = page.pis.iter().map(|pi| (pi.name.as_str(), pi.answers, pi.is_me));
         assert_eq!(
-            alone(&routes, &[1], 5).what_goes_on(),
-            "\nFunctions that answer at /function/NAME: cows."
+            pis.collect::<Vec<_>>(),
+            [
+                ("0001", true, true),
+                ("desk", true, false),
+                ("window", false, false)
+            ]
         );
-        let more = alone(&routes, &[1, 3], 5).what_goes_on();
-        assert!(more.contains("env.lab, cows."), "{more}");
-        assert!(more.ends_with("Other Pis that are on: 192.168.1.3."), "{more}");
     }
 }

@@ -2,13 +2,9 @@
 //!
 //! `cluster::bootstrap` decides; this module feeds it events and carries out its decisions.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use agent::{AgentConfig, Heartbeat, NodeLight, RejectedPeers, ScreenMessage, Stage, discovery::Event};
+use agent::{AgentConfig, Heartbeat, NodeLight, RejectedPeers, Stage, discovery::Event};
 use anyhow::{Context, Result};
 use api::{
     NodeId,
@@ -39,6 +35,7 @@ use transport::{
 use crate::{
     discovery::{DiscoveryConfig, NodeDiscovery},
     home::{Contact, Membership, NodeDirectory},
+    search::Search,
 };
 
 /// Time between checks of the link, and between queries to the addresses of the list.
@@ -51,14 +48,10 @@ pub(crate) struct Candidate<'a> {
     pub(crate) secret: Option<Arc<JoinSecret>>,
     pub(crate) discovery_config: &'a DiscoveryConfig,
     pub(crate) config: &'a AgentConfig,
-    /// Name of the bramble, should this node found it.
-    pub(crate) bramble: &'a str,
     /// Whether all nodes start at once on one machine.
     pub(crate) fast_start: bool,
-    /// The text that visitors see meanwhile.
-    pub(crate) shown: Arc<Mutex<String>>,
-    /// The message for people in front of this Pi.
-    pub(crate) screen_message: ScreenMessage,
+    /// What people are told meanwhile.
+    pub(crate) search: Search,
     /// Beats while this node looks for a bramble.
     pub(crate) heartbeat: Heartbeat,
     /// The node's light.
@@ -76,7 +69,10 @@ enum CandidateEvent {
     JoinRequested(Sighting, bool),
     Answered(NodeId, bootstrap::Answer),
     Admitted(Box<Admitted>),
-    Shows(String),
+    /// This node waits at that one, with this fingerprint.
+    Waits(NodeId, String),
+    /// That node refused it, for this reason.
+    Refused(NodeId, String),
     Identify(Duration),
 }
 
@@ -152,6 +148,7 @@ impl Candidate<'_> {
             memory: facts.memory,
             version: facts.version.clone(),
         };
+        self.search.found(&me);
         let introduction = Arc::new(Introduction {
             announcement: me.clone(),
             port: self.discovery_config.port,
@@ -194,7 +191,9 @@ impl Candidate<'_> {
 
         loop {
             self.heartbeat.beat();
-            candidate.link(self.link_is_up(), now());
+            let link_is_up = self.link_is_up();
+            candidate.link(link_is_up, now());
+            self.search.link(link_is_up);
             let decision = candidate.decide(now());
             match self.carry_out(&decision, &introduction, &tell) {
                 CandidateStep::On => {}
@@ -211,14 +210,33 @@ impl Candidate<'_> {
                 event = looking.next() => match event {
                     Event::Sighted(sighting) => {
                         self.compare_keys(&sighting.announcement);
+                        self.search.found(&sighting.announcement);
                         candidate.sighted(&sighting, now());
                     }
-                    Event::Lost(node) => candidate.lost(node),
+                    Event::Lost(node) => {
+                        self.search.lost(node);
+                        candidate.lost(node);
+                    }
                 },
                 Some(news) = news.recv() => match news {
-                    CandidateEvent::JoinRequested(sighting, vote) => candidate.join_requested(&sighting, vote, now()),
-                    CandidateEvent::Answered(node, answer) => candidate.answered(node, &answer, now()),
-                    CandidateEvent::Shows(words) => self.show(words),
+                    CandidateEvent::JoinRequested(sighting, vote) => {
+                        self.search.found(&sighting.announcement);
+                        candidate.join_requested(&sighting, vote, now());
+                    }
+                    CandidateEvent::Answered(node, answer) => {
+                        if answer == bootstrap::Answer::Unreachable {
+                            self.search.unreachable(node);
+                        }
+                        candidate.answered(node, &answer, now());
+                    }
+                    CandidateEvent::Waits(at, fingerprint) => {
+                        self.light.stage(Stage::Waiting);
+                        self.search.waits(at, fingerprint);
+                    }
+                    CandidateEvent::Refused(by, reason) => {
+                        self.light.stage(Stage::Waiting);
+                        self.search.refused(by, &reason);
+                    }
                     CandidateEvent::Identify(long) => self.light.identify(long.min(LONGEST_IDENTIFY)),
                     CandidateEvent::Admitted(admitted) => {
                         stop_listening.cancel();
@@ -239,38 +257,14 @@ impl Candidate<'_> {
             .is_none_or(agent::discovery::Interfaces::link_is_up)
     }
 
-    /// Logs that a discovered bramble does not accept this node's key: one of the two may be mistyped.
+    /// Tells if a discovered bramble does not accept this node's key.
     fn compare_keys(&self, seen: &Announcement) {
         let Some(secret) = &self.secret else { return };
         if let Standing::Member { key, .. } = seen.standing
             && key != Some(secret.tag())
         {
-            let has = if key.is_some() {
-                "another join key"
-            } else {
-                "no join key"
-            };
-            self.tell(format!(
-                "Found a bramble that has {has}; this Pi does not join it. If it should, compare join_key in both bramble.toml files."
-            ));
+            self.search.saw_other_key(key.is_some());
         }
-    }
-
-    /// Shows the answer of the bramble that this node waits for.
-    fn show(&self, words: String) {
-        self.light.stage(Stage::Waiting);
-        self.tell(words);
-    }
-
-    /// Shows the text to people in front of this Pi, and logs it.
-    fn tell(&self, words: String) {
-        self.screen_message.say(Some(&words));
-        let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
-        // Logged once, since logs are written to the card.
-        if *shown != words {
-            info!("{words}");
-        }
-        *shown = words;
     }
 
     fn carry_out(
@@ -316,13 +310,16 @@ impl Candidate<'_> {
         let (_, certificate) = authority.issue(&request).context("failed to certify this node")?;
         let identity = Identity::new((*self.key).clone(), certificate, authority.certificate().clone())?;
         let membership = Membership {
-            name: self.bramble.to_owned(),
+            name: self.search.bramble().to_owned(),
             work: false,
             node_name: None,
             controllers: Vec::new(),
         };
         self.home.join(&identity, &membership)?;
-        info!(bramble = self.bramble, "found no other bramble: founds a bramble");
+        info!(
+            bramble = membership.name,
+            "found no other bramble: founds a bramble"
+        );
         Ok(())
     }
 
@@ -391,9 +388,7 @@ async fn try_join(
                 let fingerprint = line.fingerprint();
                 let bramble = line.bramble();
                 debug!(%fingerprint, %bramble, "waits to be admitted in the portal");
-                _ = tell.send(CandidateEvent::Shows(format!(
-                    "This Pi waits to be admitted. Compare in the portal: {fingerprint}"
-                )));
+                _ = tell.send(CandidateEvent::Waits(node, fingerprint.to_string()));
                 _ = tell.send(CandidateEvent::Answered(
                     node,
                     bootstrap::Answer::Waiting { bramble },
@@ -415,9 +410,7 @@ async fn try_join(
             Ok(Answer::NotYet(_)) => bootstrap::Answer::NotYet,
             Ok(Answer::Elsewhere(controllers)) => bootstrap::Answer::Elsewhere(controllers),
             Ok(Answer::Refused(refusal)) => {
-                _ = tell.send(CandidateEvent::Shows(format!(
-                    "This Pi was not admitted: {refusal}."
-                )));
+                _ = tell.send(CandidateEvent::Refused(node, refusal.to_string()));
                 bootstrap::Answer::Refused
             }
             // Repeated after an answer that decided nothing.

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     path::Path,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use agent::{
@@ -26,13 +26,14 @@ use transport::{NodeKey, join::JoinSecret};
 
 use crate::{
     NodeConfig,
-    candidate::Candidate,
+    candidate::{Candidate, timings},
     card,
     discovery::DiscoveryConfig,
     home::NodeDirectory,
-    http,
     lights::{self, Lights},
+    meanwhile,
     member::Ended,
+    search::Search,
     service, traces,
 };
 
@@ -225,20 +226,19 @@ impl Node {
         let stop = CancellationToken::new();
         let _stop_when_dropped = stop.clone().drop_guard();
         let removed_from = self.home.removed_from();
-        let words = removed_from.as_ref().map(|bramble| {
-            warn!("was removed from the bramble {bramble}: waits to be admitted again");
-            format!(
-                "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or flash its card anew."
-            )
-        });
-        self.screen_message.say(words.as_deref());
-        let words = words.unwrap_or_else(|| "This Pi is looking for its bramble.".to_owned());
-        let shown = Arc::new(Mutex::new(words));
+        let search = Search::new(
+            self.config.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME),
+            timings(self.config.fast_start),
+            self.screen_message.clone(),
+        );
+        if let Some(bramble) = &removed_from {
+            search.removed_from(bramble);
+        }
         let stop_showing = stop.child_token();
         self.light.stage(Stage::Looking);
         let mut showing = JoinSet::new();
         for listener in self.http_listeners().await? {
-            showing.spawn(http::show(listener, Arc::clone(&shown), stop_showing.clone()));
+            showing.spawn(meanwhile::show(listener, search.clone(), stop_showing.clone()));
         }
         let candidate = Candidate {
             home: &self.home,
@@ -246,11 +246,9 @@ impl Node {
             secret: self.secret.clone(),
             discovery_config: &self.discovery_config,
             config,
-            bramble: self.config.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME),
             fast_start: self.config.fast_start,
-            shown,
+            search,
             light: self.light.clone(),
-            screen_message: self.screen_message.clone(),
             rejected_peers: self.rejected_peers.clone(),
             heartbeat: self.heartbeat.clone(),
             formerly,

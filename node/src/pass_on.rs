@@ -11,14 +11,12 @@ use api::{NodeId, sensors::Warning};
 use cluster::standstill::UNHEARD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, text_response};
-use http::{
-    HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header, request::Parts,
-    uri::PathAndQuery,
-};
+use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
 use tokio::{sync::watch, time::sleep};
 use transport::{Client, ClientError, Peer};
+use web::meanwhile::Meanwhile;
 
-use crate::{alone::Alone, http::not_yet, trouble};
+use crate::{alone::Alone, meanwhile, trouble};
 
 /// Time between checks for a new leader.
 const LOOK: Duration = Duration::from_millis(100);
@@ -41,6 +39,8 @@ pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visito
 /// Knows the controllers and how to reach them.
 #[derive(Clone, Debug)]
 pub(crate) struct PassOn {
+    /// What the cards call the bramble.
+    bramble: Arc<str>,
     client: Client,
     members: Members,
     /// The problem that keeps this node's own controller from running.
@@ -53,12 +53,14 @@ pub(crate) struct PassOn {
 
 impl PassOn {
     pub(crate) fn new(
+        bramble: &str,
         client: Client,
         members: Members,
         trouble: watch::Receiver<Option<Warning>>,
         told: watch::Receiver<LeaderNotice>,
     ) -> Self {
         Self {
+            bramble: bramble.into(),
             client,
             members,
             trouble,
@@ -103,6 +105,12 @@ impl PassOn {
         any: bool,
     ) -> Result<Response<Body>, Box<Request<RequestBody>>> {
         let (original, body) = request.into_parts();
+        // Else each file of a page would wait for every controller that is off.
+        if self.leader().is_none()
+            && let Some(file) = meanwhile::file(&original).await
+        {
+            return Ok(file);
+        }
         let mut parts = original.clone();
         let path = parts.uri.path_and_query().map_or("/", PathAndQuery::as_str);
         match format!("{PREFIX}{path}").parse::<Uri>() {
@@ -133,7 +141,7 @@ impl PassOn {
         match source.reader() {
             Some(body) => Err(Box::new(Request::from_parts(original, body))),
             // Its beginning is not there any more.
-            None => Ok(self.answer_alone(&original.headers).await),
+            None => Ok(self.answer_alone(original).await),
         }
     }
 
@@ -219,8 +227,11 @@ impl PassOn {
         self.trouble.borrow().as_ref().is_some_and(trouble::is_lost)
     }
 
-    /// The answer to a request with these `headers` where no controller can give any: what this node knows by itself.
-    pub(crate) async fn answer_alone(&self, headers: &HeaderMap) -> Response<Body> {
+    /// The answer to a `request` where no controller can give any: what this node knows by itself.
+    pub(crate) async fn answer_alone(&self, request: Parts) -> Response<Body> {
+        if let Some(file) = meanwhile::file(&request).await {
+            return file;
+        }
         let routes = self.members.gateway().routes();
         let mut asked = FuturesUnordered::new();
         for (id, address) in routes.nodes.iter().filter(|(id, _)| **id != self.client.id()) {
@@ -239,14 +250,13 @@ impl PassOn {
                 alone.there.insert(id);
             }
         }
-        // The portal's own scripts show an error as text.
-        let accept = headers.get(header::ACCEPT);
-        let opens_page = accept.is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
-        let words = match opens_page {
-            true => format!("{}{}", alone.why(), alone.what_goes_on()),
-            false => alone.why(),
-        };
-        not_yet(words, opens_page)
+        meanwhile::answer(
+            request,
+            &self.bramble,
+            Meanwhile::Alone(alone.page()),
+            alone.why(),
+        )
+        .await
     }
 
     /// Returns some time after `leader` was replaced by another node, or fell silent.

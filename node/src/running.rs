@@ -5,9 +5,9 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use agent::{Members, OwnController};
 use anyhow::{Context, Result};
 use api::{Generation, NodeId, sensors::Warning, settings::Settings};
-use axum::Router;
+use axum::{Extension, Router};
 use cluster::Recovery;
-use controller::{Controller, ControllerConfig, ControllerError, Founding};
+use controller::{Controller, ControllerConfig, ControllerError, Founding, Plugs};
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -112,6 +112,8 @@ pub(crate) struct ControllerSupervisor {
     pub(crate) members: Members,
     /// The problem of the controller; the node goes on without one.
     pub(crate) trouble: watch::Sender<Option<Warning>>,
+    /// The plugs of all nodes, in the demo.
+    pub(crate) plugs: Option<Arc<dyn Plugs>>,
     serves: Serves,
 }
 
@@ -129,6 +131,7 @@ impl ControllerSupervisor {
             peers,
             members,
             trouble: watch::Sender::default(),
+            plugs: None,
             serves,
         }
     }
@@ -197,7 +200,10 @@ impl ControllerSupervisor {
         self.home.in_a_thread(NodeDirectory::resume_controller).await?;
         let controller = Controller::open(self.config.clone(), self.peers.clone()).await?;
         info!("runs a controller");
-        let router = controller.router(web::router(controller.clone()));
+        let mut router = controller.router(web::router(controller.clone()));
+        if let Some(plugs) = &self.plugs {
+            router = router.layer(Extension(Arc::clone(plugs)));
+        }
         self.serves.0.send_replace(Some(Served {
             controller: controller.clone(),
             router,

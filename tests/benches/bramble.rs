@@ -1,5 +1,5 @@
 //! Figures of a whole bramble, from the programs as released: the invocation path beside nginx, queued calls beside direct ones,
-//! memory of nodes, the time from creating a function to its first answer beside a bare `docker run`, and that of a sleeping one.
+//! memory of nodes, the cost of open pages, the time from creating a function to its first answer beside a bare `docker run`, and that of a sleeping one.
 //!
 //! `make bench` runs it; `cargo bench -p tests --bench bramble waking` one part. Absolute figures depend on the machine; the ratios are of one run on one machine.
 
@@ -18,7 +18,10 @@ use std::{
 };
 
 use serde_json::json;
-use tests::demo::{Demo, engine};
+use tests::{
+    demo::{Demo, engine},
+    following::Following,
+};
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
 const SECONDS: u64 = 5;
@@ -239,6 +242,35 @@ fn memory_at_rest() {
     print_memory(&demo);
 }
 
+/// What open pages cost the leader, while a class calls twenty functions.
+fn open_pages() {
+    let demo = Demo::start();
+    for number in 0..20 {
+        demo.deploy(json!({"service": format!("env{number}"), "image": "bramble/env:latest"}));
+    }
+    let leader = demo.leader();
+    let (pid, client) = (demo.pid(&leader), demo.node_client(&leader));
+    let session = demo.node_visitor(&leader).with_session("admin", &demo.password);
+    println!("\nThe leader with open pages (four nodes, 20 functions, five calls a second)");
+    for (count, path) in [(0, ""), (100, "/api/v1/show"), (100, "/api/v1/events")] {
+        let pages: Vec<_> = (0..count).map(|_| session.follow(path)).collect();
+        thread::sleep(Duration::from_secs(2));
+        let received = || pages.iter().map(Following::received).sum::<usize>();
+        let (began, ticks_before, bytes_before) = (Instant::now(), ticks(pid), received());
+        for number in 0..100 {
+            client.get(&format!("/function/env{}", number % 20));
+            thread::sleep(Duration::from_millis(200));
+        }
+        let seconds = began.elapsed().as_secs_f64();
+        println!(
+            "{count:>3} {path:<15} {:>5.1} % of a core {:>6.1} MiB its own {:>7.1} kB/s",
+            (ticks(pid) - ticks_before) as f64 / seconds,
+            resident(pid, "RssAnon"),
+            (received() - bytes_before) as f64 / 1000.0 / seconds,
+        );
+    }
+}
+
 fn first_answer() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
@@ -394,7 +426,8 @@ fn main() {
             "{program} is missing: apt-get install wrk nginx-light"
         );
     }
-    let parts: [(&str, fn()); 5] = [
+    let parts: [(&str, fn()); 6] = [
+        ("pages", open_pages),
         ("memory", memory_at_rest),
         ("first", first_answer),
         ("waking", waking),

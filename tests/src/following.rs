@@ -88,6 +88,13 @@ impl Following {
         std::iter::from_fn(|| self.line()).collect()
     }
 
+    /// How many bytes have come until now, in whole lines. Those that were not read are skipped.
+    pub fn received(&self) -> usize {
+        let mut read = self.read.borrow_mut();
+        read.extend(self.lines.try_iter());
+        read.iter().map(|line| line.len() + 1).sum()
+    }
+
     /// Whether nothing comes for this long.
     pub fn is_silent_for(&self, time: Duration) -> bool {
         self.lines.recv_timeout(time) == Err(RecvTimeoutError::Timeout)

@@ -61,6 +61,13 @@ impl Layout {
         NodeFolder(self.root.join("nodes").join(name))
     }
 
+    /// The folder of the node that has this name in its bramble, or was created with it.
+    pub(super) fn node_called(&self, name: &str) -> Option<NodeFolder> {
+        let is_meant = |own: &String| own == name || self.node(own).given_name().as_deref() == Some(name);
+        let own = self.node_names().ok()?.into_iter().find(is_meant)?;
+        Some(self.node(&own))
+    }
+
     /// Names of all nodes, in the order in which they were created.
     pub(super) fn node_names(&self) -> Result<Vec<String>> {
         let list = self.root.join("nodes.list");

@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::client::ApiClient;
 use layout::Layout;
+pub(crate) use plugs::plugs_in;
 use power::PowerStrip;
 use supervisor::{VirtualPi, Wiring};
 
@@ -59,6 +60,10 @@ pub(crate) struct DemoArgs {
     /// Address of the portal; stands in for bramble.local
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "ADDRESS:PORT")]
     listen: SocketAddr,
+
+    /// Address of the portal for HTTPS [default: none; Settings links to a port of one virtual Pi]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    https: Option<SocketAddr>,
 
     /// Folder that keeps the state for the next start [default: a temporary folder]
     #[arg(long, value_name = "DIR")]
@@ -121,6 +126,16 @@ async fn start(args: DemoArgs) -> Result<()> {
         listener.local_addr().context("failed to read an address")?
     );
 
+    let encrypted = match args.https {
+        Some(address) => {
+            let listener = TcpListener::bind(address).await;
+            Some(listener.with_context(|| {
+                format!("failed to listen on {address}: choose another address for --https")
+            })?)
+        }
+        None => None,
+    };
+
     let docker_socket = std::env::var("DOCKER_HOST").ok();
     let (engine, words) = choose_engine(args.engine, docker_socket.as_deref()).await?;
     let power = match engine {
@@ -156,6 +171,7 @@ async fn start(args: DemoArgs) -> Result<()> {
 
     let stop = CancellationToken::new();
     let wiring = Wiring {
+        demo: layout.path().to_owned(),
         power: power.clone(),
         password: password.clone(),
     };
@@ -171,6 +187,11 @@ async fn start(args: DemoArgs) -> Result<()> {
         nodes.iter().map(|n| n.http).collect(),
         stop.clone(),
     ));
+
+    if let Some(listener) = encrypted {
+        let ports = nodes.iter().filter_map(|node| node.https).collect();
+        tokio::spawn(front::serve(listener, ports, stop.clone()));
+    }
 
     let client = ApiClient::new(&portal, USER, &password)?;
     let show = async {

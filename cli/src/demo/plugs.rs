@@ -1,13 +1,15 @@
-//! `bramble demo unplug` and `bramble demo plug`: find the demo and the Pi, and move the plug.
+//! `bramble demo unplug` and `bramble demo plug`: find the demo and the Pi, and move the plug. The projector does the same by [`Plugs`].
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
     path::PathBuf,
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use node::Plugs;
 use tokio::time::Instant;
 
 use super::{
@@ -33,17 +35,14 @@ pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
         Some(folder) => Layout::open(folder)?,
         None => the_one_that_runs()?,
     };
-    let names = layout.node_names()?;
-    let is_meant =
-        |name: &&String| **name == args.name || layout.node(name).given_name().as_ref() == Some(&args.name);
-    let Some(name) = names.iter().find(is_meant) else {
+    let Some(node) = layout.node_called(&args.name) else {
         bail!(
             "there is no node {}; the nodes are: {}",
             args.name,
-            names.join(", ")
+            layout.node_names()?.join(", ")
         );
     };
-    set(&layout.node(name), unplugged)
+    set(&node, unplugged)
         .await
         .with_context(|| format!("failed to move the plug of {}", args.name))?;
     let is = if unplugged {
@@ -66,6 +65,22 @@ pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(())
+}
+
+/// The plugs of the demo in `folder`, for its nodes.
+pub(crate) fn plugs_in(folder: PathBuf) -> Result<Arc<dyn Plugs>> {
+    Ok(Arc::new(Layout::open(folder)?))
+}
+
+impl Plugs for Layout {
+    fn is_in(&self, node: &str) -> bool {
+        self.node_called(node).is_some_and(|node| !node.is_unplugged())
+    }
+
+    fn set(&self, node: &str, pulled: bool) -> io::Result<()> {
+        let node = self.node_called(node).ok_or(io::ErrorKind::NotFound)?;
+        node.set_unplugged(pulled)
+    }
 }
 
 /// The running demo. Where there are several, the error asks the user to choose.

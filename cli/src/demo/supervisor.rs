@@ -45,6 +45,8 @@ pub(super) struct VirtualPi {
     pub(super) id: NodeId,
     /// Its address for HTTP.
     pub(super) http: SocketAddr,
+    /// Its address for HTTPS.
+    pub(super) https: Option<SocketAddr>,
     /// Its folder.
     pub(super) folder: NodeFolder,
     /// Its address for other nodes.
@@ -60,6 +62,8 @@ pub(super) struct VirtualPi {
 /// Settings of the processes, apart from their folder.
 #[derive(Clone, Debug)]
 pub(super) struct Wiring {
+    /// The demo's folder, where the projector moves plugs.
+    pub(super) demo: PathBuf,
     /// For the containers of a node whose plug is pulled.
     pub(super) power: PowerStrip,
     /// Given to all nodes: the leader makes it the admin's.
@@ -187,6 +191,8 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         .args(["--http", &pi.http.to_string()])
         .args(["--node-port", &pi.node_port.to_string()])
         .args(["--virtual-board", &board])
+        .arg("--demo")
+        .arg(&wiring.demo)
         // The computer's own lights do not belong to the virtual Pis.
         .args(["--light", "none"])
         // The demo holds the other end: should it be killed, its nodes end as well.
@@ -198,6 +204,10 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         .kill_on_drop(true);
     if let Some(address) = pi.metrics {
         command.args(["--metrics", &address.to_string()]);
+    }
+    if let Some(address) = pi.https {
+        // Not a flag, which earlier versions of this program would refuse.
+        command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR);
     let machine = pi.folder.file("machine");

@@ -13,8 +13,9 @@ use super::{ApiError, V1Error};
 use crate::sync_server::SyncServer;
 
 /// What changes nothing in the state, or works without a leader, though its method does not say so.
-const WORKS: [&str; 5] = [
+const WORKS: [&str; 6] = [
     "/api/v1/backup",
+    "/api/v1/plugs",
     "/api/v1/recover",
     "/templates/bramble.git/git-upload-pack",
     "/ui/sign-in",

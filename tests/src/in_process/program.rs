@@ -91,6 +91,7 @@ pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeE
         multicast: false,
         own_network: None,
         fast_start: true,
+        plugs: None,
         virtual_board: Some(VirtualBoard {
             short: "pi-4b".to_owned(),
             model: "Raspberry Pi 4 Model B".to_owned(),

@@ -13,3 +13,4 @@ mod mqtt;
 mod new_version;
 mod power_on;
 mod queue;
+mod show;

@@ -133,7 +133,7 @@ fn a_node_that_reaches_no_controller_says_what_it_knows_itself() {
     let page = page.text();
     assert!(page.contains(SENTENCE) && page.contains("Missing: "), "{page}");
     assert!(
-        page.contains("Functions that answer at /function/NAME: env."),
+        page.contains("href=\"/function/env\"") && page.matches("class=\"silent\"").count() == 3,
         "{page}"
     );
     let refused = nodes.ask(simple, "POST", "/system/functions", &env(2));
@@ -189,4 +189,15 @@ fn who_signs_in_while_nobody_can_lead_reads_until_that_is_over() {
         (status(nodes, &meanwhile) == 401).then_some(())
     });
     assert_eq!(status(&mut nodes, &before), 200);
+}
+
+#[test]
+fn a_leader_that_was_unplugged_is_not_shown_as_up_after_three_seconds() {
+    let mut nodes = four_with_three_controllers();
+    let (leader, [other, _], _) = roles(&mut nodes);
+    nodes.unplug(leader);
+    nodes.pass(Duration::from_secs(3));
+    let up = nodes.up(other);
+    assert_eq!(up.len(), 3, "{up:#?}");
+    assert!(up.iter().all(|node| nodes.number(node) != leader));
 }

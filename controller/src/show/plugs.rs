@@ -1,0 +1,66 @@
+//! `/api/v1/plugs`: pulls the plug of a virtual Pi, or puts it back in. Only the demo gives its controllers [`Plugs`].
+
+use std::{fmt::Debug, io, sync::Arc};
+
+use axum::{Extension, body::Bytes, extract::State};
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::{
+    Controller,
+    http::{ApiError, V1Error, read},
+};
+
+/// The power plugs of all nodes, by their names. Requests have them as an extension, if there are any.
+pub trait Plugs: Debug + Send + Sync {
+    /// Whether `node` has a plug here, and that is in.
+    fn is_in(&self, node: &str) -> bool;
+
+    /// Pulls the plug of `node`, or puts it back in.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] if it has none here.
+    fn set(&self, node: &str, pulled: bool) -> io::Result<()>;
+}
+
+/// Body of PUT `/api/v1/plugs`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Plug {
+    /// Name of the node.
+    node: String,
+    /// Whether its plug is to be out.
+    pulled: bool,
+}
+
+/// PUT `/api/v1/plugs`. Works without a leader, too: that is when plugs have to go back in.
+pub(crate) async fn set(
+    State(controller): State<Controller>,
+    plugs: Option<Extension<Arc<dyn Plugs>>>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let Some(Extension(plugs)) = plugs else {
+        return Err(ApiError::not_found(
+            "only the demo's Pis can be unplugged from here: pull a real plug by hand",
+        )
+        .into());
+    };
+    let Plug { node, pulled } = read(&body)?;
+    let state = controller.state();
+    let controllers = state.nodes().values().filter(|one| one.controller);
+    let mut others = controllers
+        .map(|one| &one.facts.name)
+        .filter(|name| **name != node);
+    if pulled && !others.any(|name| plugs.is_in(name)) {
+        let words = format!(
+            "{node} is the last controller that is on, and nothing could be plugged back in without it: plug in another Pi first"
+        );
+        return Err(ApiError::conflict(words).into());
+    }
+    plugs.set(&node, pulled).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => ApiError::not_found(format!("the demo has no Pi called {node}")),
+        _ => ApiError::unavailable(format!("the plug of {node} cannot be moved: {error}")),
+    })?;
+    Ok(StatusCode::NO_CONTENT)
+}

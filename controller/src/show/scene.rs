@@ -1,0 +1,102 @@
+//! All that the projector shows. Whoever has the read-only link gets exactly this: no addresses, settings, source code or codes.
+
+use std::collections::BTreeMap;
+
+use api::{NodeId, ReplicaId, sync::Phase, v1};
+use cluster::{LeaderMemory, State};
+use serde::Serialize;
+
+/// Most replicas that are drawn on one Pi; more become a number.
+const MOST_REPLICAS: usize = 36;
+
+/// The bramble at one moment.
+#[derive(Debug, Serialize)]
+pub(crate) struct Scene<'a> {
+    pis: Vec<Pi<'a>>,
+    /// By `name.namespace`.
+    functions: BTreeMap<String, Function<'a>>,
+    /// Changes when a lesson begins or ends: those who may see its code ask for it then.
+    lessons: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Pi<'a> {
+    name: &'a str,
+    board: &'a str,
+    phase: v1::NodePhase,
+    leader: bool,
+    replicas: Vec<Replica>,
+    /// How many further replicas it has.
+    more: usize,
+    /// How many calls all of them have taken: when that grows, it has answered. Unknown until it has reported to this leader.
+    calls: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct Replica {
+    id: ReplicaId,
+    function: String,
+    phase: Phase,
+    calls: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct Function<'a> {
+    name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pupil: Option<&'a v1::Pupil>,
+    ready: u32,
+    calls: u64,
+    rate: f64,
+}
+
+impl<'a> Scene<'a> {
+    /// The scene of `state`, whose views are `nodes` and `functions`.
+    pub(crate) fn of(
+        state: &State,
+        memory: &LeaderMemory,
+        nodes: &'a [v1::Node],
+        functions: &'a [v1::FunctionSummary],
+    ) -> Self {
+        let mut replicas: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for (id, replica) in state.replicas() {
+            replicas.entry(replica.node).or_default().push((*id, replica));
+        }
+        let pi = |node: &'a v1::Node| {
+            let calls = memory.vitals(node.id).map(|vitals| &vitals.calls);
+            let calls_of = |id| calls.and_then(|calls| calls.get(id)).copied().unwrap_or(0);
+            let its = replicas.get(&node.id).map(Vec::as_slice).unwrap_or_default();
+            let drawn = its.iter().take(MOST_REPLICAS).map(|(id, replica)| Replica {
+                id: *id,
+                function: replica.function.to_string(),
+                phase: replica.phase,
+                calls: calls_of(id),
+            });
+            Pi {
+                name: &node.name,
+                board: &node.board,
+                phase: node.phase,
+                leader: node.leader,
+                replicas: drawn.collect(),
+                more: its.len().saturating_sub(MOST_REPLICAS),
+                calls: calls.map(|calls| calls.values().copied().fold(0, u64::saturating_add)),
+            }
+        };
+        let function = |(name, summary): (&api::FunctionName, &'a v1::FunctionSummary)| {
+            let shown = Function {
+                name: &summary.function.name,
+                pupil: summary.pupil.as_ref(),
+                ready: summary.ready,
+                calls: memory.totals.total(state, name),
+                rate: summary.rate,
+            };
+            (name.to_string(), shown)
+        };
+        let lessons = state.lessons().values();
+        Self {
+            pis: nodes.iter().map(pi).collect(),
+            functions: state.functions().keys().zip(functions).map(function).collect(),
+            lessons: lessons.map(|lesson| lesson.began.to_rfc3339()).collect(),
+        }
+    }
+}

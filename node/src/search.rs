@@ -1,0 +1,202 @@
+//! How a candidate's search for its bramble goes, as people are told: on the Pi's screen, in its log, and on its page.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use agent::ScreenMessage;
+use api::{NodeId, join::Announcement};
+use cluster::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
+use tokio::time::Instant;
+use tracing::info;
+use web::meanwhile::{FoundPi, Joining, Step};
+
+const LOOKING: &str = "This Pi is looking for its bramble.";
+
+/// The search. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Search {
+    bramble: Arc<str>,
+    timings: BootstrapTimings,
+    screen_message: ScreenMessage,
+    known: Arc<Mutex<Known>>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// What was told last.
+    words: Option<String>,
+    /// The nodes in sight with their boards, in the order in which they were found: this one first.
+    pis: Vec<(NodeId, String)>,
+    link_since: Option<Instant>,
+    /// The last answer of a bramble, and the node that gave it.
+    answer: Option<(NodeId, Step)>,
+    was_removed: bool,
+    saw_other_key: bool,
+}
+
+impl Search {
+    /// The search of a node whose card calls the bramble `bramble`.
+    pub(crate) fn new(bramble: &str, timings: BootstrapTimings, screen_message: ScreenMessage) -> Self {
+        screen_message.say(None);
+        Self {
+            bramble: bramble.into(),
+            timings,
+            screen_message,
+            known: Arc::default(),
+        }
+    }
+
+    pub(crate) fn bramble(&self) -> &str {
+        &self.bramble
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn tell(&self, words: String) {
+        self.screen_message.say(Some(&words));
+        let mut known = self.known();
+        // Logged once, since logs are written to the card.
+        if known.words.as_ref() != Some(&words) {
+            info!("{words}");
+        }
+        known.words = Some(words);
+    }
+
+    pub(crate) fn link(&self, is_up: bool) {
+        let mut known = self.known();
+        known.link_since = is_up.then(|| known.link_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(crate) fn found(&self, seen: &Announcement) {
+        let pis = &mut self.known().pis;
+        if pis.len() < MAX_IN_SIGHT && pis.iter().all(|(node, _)| *node != seen.node) {
+            pis.push((seen.node, seen.board.clone()));
+        }
+    }
+
+    pub(crate) fn lost(&self, node: NodeId) {
+        self.known().pis.retain(|(other, _)| *other != node);
+    }
+
+    pub(crate) fn removed_from(&self, bramble: &str) {
+        self.known().was_removed = true;
+        self.tell(format!(
+            "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or flash its card anew."
+        ));
+    }
+
+    /// A bramble in sight does not accept this node's key, and `has_key` or none: one of the two may be mistyped.
+    pub(crate) fn saw_other_key(&self, has_key: bool) {
+        self.known().saw_other_key = true;
+        let has = if has_key {
+            "another join key"
+        } else {
+            "no join key"
+        };
+        self.tell(format!(
+            "Found a bramble that has {has}; this Pi does not join it. If it should, compare join_key in both bramble.toml files."
+        ));
+    }
+
+    pub(crate) fn waits(&self, at: NodeId, fingerprint: String) {
+        self.tell(format!(
+            "This Pi waits to be admitted. Compare in the portal: {fingerprint}"
+        ));
+        self.known().answer = Some((at, Step::Waiting { fingerprint }));
+    }
+
+    pub(crate) fn refused(&self, by: NodeId, reason: &str) {
+        self.tell(format!("This Pi was not admitted: {reason}."));
+        let mut reason = format!("{reason}.");
+        if let Some(first) = reason.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        self.known().answer = Some((by, Step::Refused { reason }));
+    }
+
+    /// What `node` answered before does not hold any more.
+    pub(crate) fn unreachable(&self, node: NodeId) {
+        self.known().answer.take_if(|(by, _)| *by == node);
+    }
+
+    /// What the page shows, and the text for programs.
+    pub(crate) fn shown(&self) -> (Joining, String) {
+        let known = self.known();
+        let step = match (known.link_since, &known.answer) {
+            (None, _) => Step::Offline,
+            (_, Some((_, step))) => step.clone(),
+            _ if known.was_removed => Step::Removed,
+            (Some(since), None) => Step::Looking {
+                since: since.elapsed(),
+                takes: self.takes(known.pis.len() > 1 && !known.saw_other_key),
+            },
+        };
+        let pi = |(node, board): &(NodeId, String)| FoundPi {
+            board: board.clone(),
+            tail: node.tail(),
+        };
+        let joining = Joining {
+            step,
+            pis: known.pis.iter().map(pi).collect(),
+            saw_other_key: known.saw_other_key,
+        };
+        (joining, known.words.as_deref().unwrap_or(LOOKING).to_owned())
+    }
+
+    /// How long the search is likely to take: a node that finds nobody waits much longer before it founds a bramble.
+    fn takes(&self, with_others: bool) -> Duration {
+        match with_others {
+            true => self.timings.discovery * 2,
+            false => self.timings.solo_founding_delay,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{Memory, join::Standing};
+
+    use super::*;
+
+    fn pi(number: u128) -> Announcement {
+        Announcement {
+            node: NodeId::from_number(number),
+            standing: Standing::Candidate { key: None },
+            board: format!("Pi {number}"),
+            memory: Memory::from_mib(1024),
+            version: String::new(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_page_follows_the_search() {
+        let search = Search::new("class-4b", BootstrapTimings::usual(), ScreenMessage::new(None));
+        let step = || search.shown().0.step;
+        let looking = |since, takes| Step::Looking {
+            since: Duration::from_secs(since),
+            takes: Duration::from_secs(takes),
+        };
+        search.found(&pi(9));
+        assert_eq!(step(), Step::Offline);
+        search.link(true);
+        tokio::time::advance(Duration::from_secs(5)).await;
+        search.link(true);
+        assert_eq!(step(), looking(5, 60));
+
+        [2, 3, 2].into_iter().for_each(|number| search.found(&pi(number)));
+        search.lost(pi(3).node);
+        let boards: Vec<_> = search.shown().0.pis.into_iter().map(|pi| pi.board).collect();
+        assert_eq!(boards, ["Pi 9", "Pi 2"]);
+        assert_eq!(step(), looking(5, 20));
+
+        search.waits(pi(2).node, "7avd-3z0g".to_owned());
+        search.unreachable(pi(3).node);
+        assert!(matches!(step(), Step::Waiting { .. }) && search.shown().1.ends_with("7avd-3z0g"));
+        search.unreachable(pi(2).node);
+        assert_eq!(step(), looking(5, 20), "nobody could admit it any more");
+    }
+}

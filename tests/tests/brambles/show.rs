@@ -1,0 +1,110 @@
+//! The projector's read-only link, and the plugs of the demo.
+
+use serde_json::{Value, json};
+use tests::{
+    demo::{Client, Demo},
+    following::Following,
+    table::{KEY, Table},
+};
+
+const LINK: &str = "/api/v1/show-link";
+
+/// Pages that may come by the link at the same time.
+const MOST_GUESTS: usize = 64;
+
+fn plug(client: &Client, node: &str, pulled: bool) -> u16 {
+    let body = json!({"node": node, "pulled": pulled}).to_string();
+    client.send("PUT", "/api/v1/plugs", body).status.as_u16()
+}
+
+fn keys(object: &Value) -> Vec<&str> {
+    let mut keys: Vec<&str> = object.as_object().unwrap().keys().map(String::as_str).collect();
+    keys.sort_unstable();
+    keys
+}
+
+#[test]
+fn the_link_shows_the_scene_and_nothing_else_to_so_many_until_it_is_withdrawn() {
+    let demo = Demo::builder().nodes(1).engine("process").start();
+    let (admin, guest) = (demo.client(), Client::new(&demo.portal));
+    demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"WORD": "hidden"}}));
+    let lesson = admin.post_json("/api/v1/lessons", &json!({})).json();
+    let lesson = lesson["code"].as_str().unwrap();
+    assert_eq!(admin.get(LINK).json(), json!({}));
+    assert_eq!(guest.get("/ui/show?code=").status, 403, "no link has no code");
+    let stream = || {
+        format!(
+            "/api/v1/show/{}",
+            admin.post(LINK, "").json()["code"].as_str().unwrap()
+        )
+    };
+    let (replaced, stream) = (stream(), stream());
+    assert_eq!(guest.get(&replaced).status, 403);
+
+    let pages: Vec<Following> = (0..MOST_GUESTS).map(|_| guest.follow(&stream)).collect();
+    let mut events = std::iter::from_fn(|| pages[0].event());
+    let (_, scene) = events.find(|(kind, _)| kind == "scene").unwrap();
+    assert_eq!(keys(&scene), ["functions", "lessons", "pis"]);
+    let pi = &scene["pis"][0];
+    assert_eq!(
+        keys(pi),
+        ["board", "calls", "leader", "more", "name", "phase", "replicas"]
+    );
+    assert_eq!(keys(&pi["replicas"][0]), ["calls", "function", "id", "phase"]);
+    assert_eq!(
+        keys(&scene["functions"]["env.openfaas-fn"]),
+        ["calls", "name", "rate", "ready"]
+    );
+    assert_eq!(guest.get(&stream).status, 503);
+    assert_eq!(
+        admin.follow("/api/v1/events").status,
+        200,
+        "guests keep no user out"
+    );
+
+    assert_eq!(admin.send("DELETE", LINK, "").status, 204);
+    for page in &pages {
+        let sent = page.rest().concat() + &scene.to_string();
+        for private in ["hidden", "127.0.0.1", lesson, "event: nodes", "event: activity"] {
+            assert!(!sent.contains(private), "{private} in {sent}");
+        }
+    }
+
+    let statuses: Vec<_> = (0..60).map(|_| guest.get(&stream).status.as_u16()).collect();
+    assert_eq!((statuses[0], statuses[59]), (403, 429));
+    let joined = guest.post_json("/api/v1/join", &json!({"code": lesson, "name": "Ada"}));
+    assert_eq!(joined.status, 200, "wrong links keep no pupil out");
+}
+
+#[test]
+fn plugs_go_back_in_while_nobody_leads() {
+    let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
+    let leader = demo.leader();
+    let mut others = demo.node_names();
+    others.retain(|name| *name != leader);
+    let admin = demo.node_client(&leader);
+    let is_led = || admin.get("/api/v1/nodes").header(api::v1::STALE).is_empty();
+    assert_eq!(plug(&admin, "../nobody", true), 404);
+    others
+        .iter()
+        .for_each(|node| assert_eq!(plug(&admin, node, true), 204));
+    assert_eq!(plug(&admin, &leader, true), 409, "nobody could undo it");
+    demo.wait("the standstill", || (!is_led()).then_some(()));
+    assert_eq!(plug(&admin, &others[0], false), 204);
+    demo.wait("a leader", || is_led().then_some(()));
+}
+
+#[test]
+fn a_real_bramble_offers_no_plugs() {
+    let mut table = Table::set(1, KEY);
+    table.power_on();
+    let pi = &table.pis[0];
+    pi.first_visit();
+    let name = pi.nodes()[0]["name"].as_str().unwrap().to_owned();
+    assert_eq!(plug(&pi.admin(), &name, true), 404);
+    let page = pi.admin_in_portal().get("/ui/show").text();
+    assert!(
+        page.contains("id=\"pis\"") && !page.contains("data-plugs"),
+        "{page}"
+    );
+}

@@ -1,0 +1,118 @@
+//! What a Pi shows that has no controller: before it is part of a bramble, and when the controllers are off.
+
+use serde_json::json;
+use tests::{
+    browser::{Browser, Screen},
+    demo::wait_for,
+    table::{PASSWORD, Pi, Table},
+};
+
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let script = format!("document.querySelector({selector:?})?.textContent.includes({words:?})");
+    browser.wait(words, &script);
+}
+
+fn open_at_once(browser: &Browser, pi: &mut Pi) {
+    pi.power_on();
+    wait_for("the Pi to answer", || pi.client().try_send("GET", "/healthz", ""));
+    browser.open(&pi.portal());
+}
+
+/// The page has the portal's look and the class's name, and `selector` needs no scrolling.
+fn looks_right(browser: &Browser, selector: &str) {
+    assert_eq!(browser.text("h1").trim(), "class-4b");
+    browser.wait("the logo", "document.querySelector('h1 img').naturalWidth > 0");
+    for screen in Screen::SIZES {
+        browser.screen(screen);
+        assert!(browser.is_in_view(selector), "{selector} on a {}", screen.name);
+    }
+}
+
+fn choose_the_password(browser: &Browser, pi: &Pi) {
+    browser.wait(
+        "the welcome form, by itself",
+        "!!document.querySelector('#welcome') && document.readyState === 'complete'",
+    );
+    looks_right(browser, "#welcome button");
+    assert_eq!(
+        browser.value("document.querySelector('[name=code]').placeholder"),
+        "such as k7q2-m9fd"
+    );
+    let submit = |problem: &str, field: &str| {
+        browser.click("#welcome button");
+        says(browser, "#problem", problem);
+        assert_eq!(browser.value("document.activeElement.name"), field);
+        assert_eq!(browser.typed("[name=password]"), PASSWORD);
+    };
+    browser.fill("[name=code]", "0000-0000");
+    browser.fill("[name=password]", PASSWORD);
+    browser.fill("[name=again]", "correct house");
+    submit("The two passwords differ", "again");
+    browser.fill("[name=again]", PASSWORD);
+    submit("Wrong code", "code");
+    browser.fill("[name=code]", &pi.code());
+    browser.click("#welcome button");
+    browser.wait("the portal", "!!document.querySelector('nav.main')");
+}
+
+#[test]
+fn a_pi_without_a_controller_shows_what_it_knows_and_goes_on_to_the_portal_by_itself() {
+    let mut table = Table::set(2, "bramble = \"class-4b\"\n");
+    let [first, second] = &mut table.pis[..] else {
+        unreachable!()
+    };
+    let browser = Browser::start();
+    open_at_once(&browser, first);
+    choose_the_password(&browser, first);
+    let admin = first.admin();
+    let leader = first.nodes()[0]["name"].as_str().unwrap().to_owned();
+    let env =
+        json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "2"}});
+
+    open_at_once(&browser, second);
+    let waiting = wait_for("the second Pi to wait", || first.waiting().pop());
+    says(&browser, "#fingerprint", waiting["fingerprint"].as_str().unwrap());
+    says(&browser, "#found h3", "Pis found: 2");
+    looks_right(&browser, "#fingerprint");
+    let to_programs = second.client().get("/system/info");
+    assert_eq!(to_programs.status, 503);
+    assert!(to_programs.text().starts_with("This Pi waits to be admitted."));
+    let (id, name) = (waiting["id"].as_str().unwrap(), waiting["name"].as_str().unwrap());
+    assert!(
+        admin
+            .post(&format!("/api/v1/waiting/{id}/admit"), "")
+            .status
+            .is_success()
+    );
+    browser.wait("the portal", "!!document.querySelector('nav.main')");
+
+    let wish = json!({"wish": "excluded"}).to_string();
+    let excluded = admin.send("PUT", &format!("/api/v1/nodes/{name}/controller"), wish);
+    assert!(excluded.status.is_success(), "{}", excluded.text());
+    assert_eq!(admin.post_json("/system/functions", &env).status, 202);
+    wait_for("the second Pi to answer calls, without a controller", || {
+        let has_none = first
+            .nodes()
+            .iter()
+            .any(|node| node["name"] == name && node["controller"] == false);
+        let answer = second.client().get("/function/env");
+        (has_none && answer.header("x-bramble-node") == name).then_some(())
+    });
+    first.unplug();
+    browser.speak("de");
+    wait_for("its controller to have stopped", || {
+        (second.admin().get("/api/v1/nodes").status == 503).then_some(())
+    });
+    browser.open(&format!("{}/ui/functions", second.portal()));
+    says(&browser, "#step", "Steck einen wieder ein");
+    says(&browser, ".pis .silent", &leader);
+    says(&browser, ".pis .answers", name);
+    says(&browser, "#functions", "env");
+    looks_right(&browser, "#step");
+
+    first.power_on();
+    browser.wait(
+        "the page that was asked for",
+        "location.pathname === '/ui/functions' && !!document.querySelector('nav.main')",
+    );
+}

@@ -1,0 +1,71 @@
+// The projector: all Pis on one screen, with counters, the busiest functions and a QR code for the class.
+
+import { $, h, list, say, set } from "../dom.js";
+import { on } from "../live.js";
+import { called, count, monogram, paint, rate } from "../format.js";
+import { LANGUAGE, t } from "../texts.js";
+import { isOn, showBoards } from "../show-boards.js";
+import { invite } from "../show-link.js";
+
+/** Height of a function's row, and of the line below them, in em. */
+const ROW_EM = 2.2;
+
+const counters = Array.from({ length: 4 }, () => h("li", null, h("b"), " ", h("span")));
+$("counters").append(...counters);
+
+function showCounters({ pis, functions }) {
+  const sum = (of) => Object.values(functions).reduce((all, fn) => all + fn[of], 0);
+  const [up, ready, calls, pace] = [pis.filter(isOn).length, sum("ready"), sum("calls"), sum("rate")];
+  [
+    [up === pis.length ? count(up) : `${up}/${pis.length}`, t("show.pis", { count: pis.length })],
+    [count(ready), t("show.replicas", { count: ready })],
+    [count(calls), t("show.calls", { count: calls })],
+    [pace.toLocaleString(LANGUAGE, { maximumFractionDigits: pace < 10 ? 1 : 0 }), t("show.per_second")],
+  ].forEach(([value, words], at) => {
+    say(counters[at].firstChild, value);
+    say(counters[at].lastChild, words);
+  });
+}
+
+const showRows = list($("functions"), ([key]) => key, ([, fn]) => {
+  const pace = h("span", { class: "faint" });
+  const dot = paint(h("span", { class: "dot", "aria-hidden": "true" }, monogram(fn.name)), fn);
+  return {
+    element: h("li", null, dot, h("b", null, called(fn)), pace),
+    update([, now]) {
+      set(dot, "class", now.ready ? "dot" : "dot stopped");
+      say(pace, now.rate ? rate(now.rate) : "");
+    },
+  };
+});
+
+let functions = null;
+let rows = 1;
+
+/** The busiest that have room, in an order that does not change with every call. */
+function showFunctions() {
+  if (!functions) return;
+  const all = Object.entries(functions);
+  const busiest = [...all].sort(([, a], [, b]) => Math.sign(b.rate) - Math.sign(a.rate) || b.calls - a.calls);
+  const shown = new Set(busiest.slice(0, all.length > rows ? rows - 1 : rows));
+  showRows(all.filter((entry) => shown.has(entry)));
+  const rest = all.length - shown.size;
+  say($("further"), rest ? t("show.further", { count: rest }) : all.length ? "" : t("show.no_functions"));
+}
+
+new ResizeObserver(([{ target, contentRect }]) => {
+  rows = Math.max(1, Math.floor(contentRect.height / (ROW_EM * parseFloat(getComputedStyle(target).fontSize))));
+  showFunctions();
+}).observe($("running"));
+
+on("scene", (scene) => {
+  functions = scene.functions;
+  showCounters(scene);
+  showFunctions();
+  showBoards(scene);
+  invite(scene.lessons);
+});
+
+$("full").hidden = !document.fullscreenEnabled;
+$("full").addEventListener("click", () => (document.fullscreenElement ? document.exitFullscreen() : document.documentElement.requestFullscreen()));
+document.addEventListener("fullscreenchange", () => set($("full"), "aria-pressed", String(Boolean(document.fullscreenElement))));
