@@ -41,6 +41,8 @@ const ask = () => new Promise((answered) => {
   const request = new XMLHttpRequest();
   request.open("GET", "/ui/meanwhile");
   request.setRequestHeader("accept", "text/html");
+  // Else an empty answer is read as broken XML.
+  request.overrideMimeType("text/html");
   Object.assign(request, { responseType: "document", timeout: ANSWER_MS, onloadend: () => answered(request) });
   request.send();
 });

@@ -1,7 +1,7 @@
 // The projector: all Pis on one screen, with counters, the busiest functions and a QR code for the class.
 
 import { $, h, list, say, set } from "../dom.js";
-import { on } from "../live.js";
+import { isStill, on } from "../live.js";
 import { called, count, monogram, paint, rate } from "../format.js";
 import { LANGUAGE, t } from "../texts.js";
 import { isOn, showBoards } from "../show-boards.js";
@@ -16,11 +16,13 @@ $("counters").append(...counters);
 function showCounters({ pis, functions }) {
   const sum = (of) => Object.values(functions).reduce((all, fn) => all + fn[of], 0);
   const [up, ready, calls, pace] = [pis.filter(isOn).length, sum("ready"), sum("calls"), sum("rate")];
+  // Only a leader has the counts of all Pis.
+  const counted = (value) => (isStill() ? "–" : value);
   [
     [up === pis.length ? count(up) : `${up}/${pis.length}`, t("show.pis", { count: pis.length })],
     [count(ready), t("show.replicas", { count: ready })],
-    [count(calls), t("show.calls", { count: calls })],
-    [pace.toLocaleString(LANGUAGE, { maximumFractionDigits: pace < 10 ? 1 : 0 }), t("show.per_second")],
+    [counted(count(calls)), t("show.calls", { count: calls })],
+    [counted(pace.toLocaleString(LANGUAGE, { maximumFractionDigits: pace < 10 ? 1 : 0 })), t("show.per_second")],
   ].forEach(([value, words], at) => {
     say(counters[at].firstChild, value);
     say(counters[at].lastChild, words);
@@ -34,7 +36,7 @@ const showRows = list($("functions"), ([key]) => key, ([, fn]) => {
     element: h("li", null, dot, h("b", null, called(fn)), pace),
     update([, now]) {
       set(dot, "class", now.ready ? "dot" : "dot stopped");
-      say(pace, now.rate ? rate(now.rate) : "");
+      say(pace, now.rate && !isStill() ? rate(now.rate) : "");
     },
   };
 });
