@@ -66,6 +66,7 @@ fn error_text(error: &Error) -> String {
         }
         Error::Unexpected { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
         Error::SerdeInvalidType { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
+        Error::AliasError { error, .. } => error_text(error),
         Error::Budget { .. } => {
             "there is too much in the file: split it, nest it less deeply, or use fewer aliases".to_owned()
         }
