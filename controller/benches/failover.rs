@@ -1,7 +1,7 @@
 //! Measures how long a bramble is without a leader: `cargo bench -p controller --bench failover`.
 //!
 //! Measured from the loss of the leader to the next command confirmed by a majority, requested from any of the others
-//! every 10 ms, over 300 losses each; the simulated network takes 0.2 to 2 ms each way. The clock is paused: the
+//! every 10 ms, over 100 losses each; the simulated network takes 0.2 to 2 ms each way. The clock is paused: the
 //! result is waiting time, not this computer's work. Finally, checks whether slow cards cause an election within an
 //! hour. `FAILOVERS` sets another number of losses, `TIMINGS` other timings than the bramble's: heartbeat and the
 //! shortest and longest election timeout in ms, as `100,200,300`.
@@ -47,7 +47,7 @@ fn paused() -> tokio::runtime::Runtime {
 }
 
 fn main() {
-    let losses: usize = std::env::var("FAILOVERS").map_or(300, |losses| losses.parse().unwrap());
+    let losses: usize = std::env::var("FAILOVERS").map_or(100, |losses| losses.parse().unwrap());
     for (members, loss, pace, cards) in [
         (3, Loss::Killed, None, "fast"),
         (3, Loss::Killed, Some(SLOW), "slow"),
@@ -67,13 +67,14 @@ fn main() {
         took.sort();
         let at = |percent: usize| took[(took.len() - 1) * percent / 100].as_millis();
         println!(
-            "{members} controllers, {cards} cards, leader {loss:?}: least {} ms, half within {} ms, 90 % {} ms, \
-             99 % {} ms, worst {} ms",
+            "{members} controllers, {cards} cards, leader {loss:?} {losses} times: least {} ms, half within {} ms, \
+             90 % {} ms, 99 % {} ms, worst {} ms; {} over 2 s",
             at(0),
             at(50),
             at(90),
             at(99),
             at(100),
+            took.iter().filter(|took| **took > Duration::from_secs(2)).count(),
         );
     }
     paused().block_on(async {

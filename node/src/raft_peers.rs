@@ -11,7 +11,7 @@ use controller::{
 };
 use http::Request;
 use http_body_util::{BodyExt, Limited};
-use transport::{Body, Client, Peer};
+use transport::{Body, Client, ClientError, ConnectError, Peer};
 
 /// Longest answer that is read, in bytes: answers are "yes", "no" and log positions.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
@@ -38,6 +38,20 @@ impl RaftPeers {
     }
 }
 
+/// What `error` tells about the peer, as [`Peers::call`] says it.
+fn kind(error: &ClientError) -> io::ErrorKind {
+    if let ClientError::Connect { source, .. } = error
+        && let ConnectError::Tcp(cause) = &**source
+        && cause.kind() == io::ErrorKind::ConnectionRefused
+    {
+        return io::ErrorKind::ConnectionRefused;
+    }
+    match error.nothing_was_begun() {
+        true => io::ErrorKind::NotConnected,
+        false => io::ErrorKind::Other,
+    }
+}
+
 impl Peers for RaftPeers {
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async move {
@@ -48,12 +62,8 @@ impl Peers for RaftPeers {
             let request = Request::post(format!("{RAFT_PREFIX}{rpc}"))
                 .body(Body::from(body))
                 .map_err(io::Error::other)?;
-            let response = self.client.request(peer, request).await.map_err(|error| {
-                match error.nothing_was_begun() {
-                    true => io::Error::new(io::ErrorKind::NotConnected, error),
-                    false => io::Error::other(error),
-                }
-            })?;
+            let response = self.client.request(peer, request).await;
+            let response = response.map_err(|error| io::Error::new(kind(&error), error))?;
             let status = response.status();
             let answer = Limited::new(response.into_body(), MAX_ANSWER_BYTES)
                 .collect()

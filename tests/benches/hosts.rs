@@ -21,7 +21,7 @@ const ROUNDS: usize = 3;
 const IDLE: Duration = Duration::from_secs(60);
 
 /// How often the leader is killed, unless somebody says so.
-const KILLS: usize = 30;
+const KILLS: usize = 100;
 
 /// A number that somebody may give.
 fn told(name: &str) -> Option<u64> {

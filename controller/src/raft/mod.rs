@@ -11,11 +11,13 @@
 //! - [`machine`]: applying committed commands, publishing the state, snapshots
 //! - [`network`]: the calls between members, over any implementation of [`Peers`]
 //! - [`RaftHandle`]: `propose` and `watch`
+//! - `election`: what keeps slow cards from drawing out an election
 //! - `succession`: the state that a damaged or abandoned log passes on to its successor
 //! - `recovery`: a new store of one voter, after the majority was lost for good
 //!
 //! Generic over the [`Machine`]; the bramble's own is in `cluster`. An idle member writes nothing.
 
+mod election;
 mod handle;
 pub mod log;
 pub mod machine;

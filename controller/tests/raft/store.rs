@@ -273,6 +273,20 @@ async fn of_a_vote_that_won_a_power_cut_leaves_the_promise() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn that_a_vote_won_is_written_with_the_next_entry() {
+    let disk = slow_disk();
+    let (mut log, _) = open(disk.clone()).unwrap();
+    log.save_vote(&Vote::new(4, 7)).await.unwrap();
+    log.save_vote(&Vote::new_committed(4, 7)).await.unwrap();
+    tokio::time::sleep(SECOND / 10).await;
+    let asked = Instant::now();
+    log.blocking_append([entry(0)]).await.unwrap();
+    assert!(asked.elapsed() < SECOND * 3 / 2, "{:?}", asked.elapsed());
+    let (mut log, _) = open(disk.crash(1)).unwrap();
+    assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 7)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn void_entries_are_gone_for_good_before_anything_else_happens() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();

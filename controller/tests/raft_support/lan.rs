@@ -35,6 +35,8 @@ const ASK: Duration = Duration::from_millis(10);
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     cut: Mutex<BTreeSet<NodeId>>,
+    /// Callers that are refused, and by whom.
+    barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
     elections: AtomicU64,
     luck: Mutex<fastrand::Rng>,
 }
@@ -76,7 +78,8 @@ impl Peers for Port {
             }
             self.way(to).await;
             let peer = self.lan.running.lock().unwrap().get(&to).cloned();
-            let peer = peer.ok_or(io::ErrorKind::NotConnected)?;
+            let peer = peer.filter(|_| !self.lan.barred.lock().unwrap().contains(&(self.me, to)));
+            let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
             let answer = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
             self.way(to).await;
             if !self.lan.running.lock().unwrap().contains_key(&to) {
@@ -122,6 +125,7 @@ impl Bramble {
         let lan = Lan {
             running: Mutex::default(),
             cut: Mutex::default(),
+            barred: Mutex::default(),
             elections: AtomicU64::new(0),
             luck: Mutex::new(luck.fork()),
         };
@@ -201,6 +205,15 @@ impl Bramble {
 
     pub(crate) fn cut(&self, id: NodeId) {
         self.lan.cut.lock().unwrap().insert(id);
+    }
+
+    /// Has two members refuse each other's connections, as a firewall may.
+    pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
+        self.lan
+            .barred
+            .lock()
+            .unwrap()
+            .extend([(one, other), (other, one)]);
     }
 
     pub(crate) fn mend(&self, id: NodeId) {

@@ -46,7 +46,7 @@ impl<M: Machine> RaftHandle<M> {
     /// # Errors
     /// [`CallError`]; the caller treats each as no answer.
     pub async fn handle(&self, from: NodeId, rpc: &str, body: Bytes) -> Result<Bytes, CallError> {
-        let raft = &self.inner.raft;
+        let (raft, elections) = (&self.inner.raft, &self.inner.elections);
         if self.is_behind() && matches!(rpc, call::VOTE | call::PRE_VOTE | call::TRANSFER) {
             return Err(CallError::Learns);
         }
@@ -54,6 +54,7 @@ impl<M: Machine> RaftHandle<M> {
             call::APPEND => {
                 let AppendRequest::<M>(request) = self.understand(from, call::APPEND, &body)?;
                 self.check_vote(from, call::APPEND, &request.vote)?;
+                elections.called_with(&request.vote);
                 Ok(answer(&AppendAnswer::<M>(
                     raft.append_entries(request).await.map_err(stopped)?,
                 )))
@@ -61,6 +62,7 @@ impl<M: Machine> RaftHandle<M> {
             call::VOTE => {
                 let VoteRequest::<M>(request) = read(call::VOTE, &body)?;
                 self.check_vote(from, call::VOTE, &request.vote)?;
+                elections.called_with(&request.vote);
                 Ok(answer(&VoteAnswer::<M>(
                     raft.vote(request).await.map_err(stopped)?,
                 )))
@@ -68,9 +70,12 @@ impl<M: Machine> RaftHandle<M> {
             call::PRE_VOTE => {
                 let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
                 self.check_vote(from, call::PRE_VOTE, &request.vote)?;
-                Ok(answer(&VoteAnswer::<M>(
-                    raft.pre_vote(request).await.map_err(stopped)?,
-                )))
+                let mut answered = raft.pre_vote(request.clone()).await.map_err(stopped)?;
+                // Only now: Raft may have been writing a vote while the request waited.
+                if answered.vote_granted && elections.let_finish().await {
+                    answered = raft.pre_vote(request).await.map_err(stopped)?;
+                }
+                Ok(answer(&VoteAnswer::<M>(answered)))
             }
             call::SNAPSHOT => {
                 let SnapshotRequest::<M> { vote, meta, state } =
@@ -109,6 +114,7 @@ impl<M: Machine> RaftHandle<M> {
                 };
                 Ok(answer(&answered))
             }
+            call::PING => Ok(Bytes::new()),
             other => Err(CallError::Unknown(other.to_owned())),
         }
     }

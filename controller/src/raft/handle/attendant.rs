@@ -1,11 +1,14 @@
 //! The task beside Raft: publishes the leadership and whether Raft still runs, requests a snapshot when the log has
 //! grown, lets a member that had to catch up stand for election, and stops Raft when the disk failed.
 
+use std::sync::Arc;
+
 use api::NodeId;
 use openraft::{Raft, ServerState, async_runtime::WatchReceiver};
 use tokio::sync::{mpsc, watch};
 
 use crate::raft::{
+    election::Elections,
     log::{LogNews, LogStore},
     machine::MachineStore,
     types::{Machine, Types},
@@ -34,12 +37,13 @@ pub(crate) struct AttendantStatus {
 pub(crate) fn start<M: Machine>(
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
+    elections: Arc<Elections<M>>,
     mut log_news: mpsc::UnboundedReceiver<LogNews>,
 ) -> (AttendantStatus, tokio::task::JoinHandle<()>) {
     let (tell_leadership, leadership) = watch::channel(Leadership::default());
     let (tell_stopped, stopped) = watch::channel(None);
     let task = tokio::spawn(async move {
-        let reason = attend(&raft, &log, &mut log_news, &tell_leadership).await;
+        let reason = attend(&raft, &log, &elections, &mut log_news, &tell_leadership).await;
         tell_leadership.send_modify(|last| {
             *last = Leadership {
                 term: last.term,
@@ -55,6 +59,7 @@ pub(crate) fn start<M: Machine>(
 async fn attend<M: Machine>(
     raft: &Raft<Types<M>, MachineStore<M>>,
     log: &LogStore<Types<M>>,
+    elections: &Elections<M>,
     log_news: &mut mpsc::UnboundedReceiver<LogNews>,
     leadership: &watch::Sender<Leadership>,
 ) -> String {
@@ -82,7 +87,7 @@ async fn attend<M: Machine>(
         };
         if learns && !log.is_behind() {
             learns = false;
-            raft.runtime_config().elect(true);
+            elections.stand(raft);
         }
         if let Some(before) = outgrown
             && let Some(last) = snapshot

@@ -34,8 +34,8 @@ pub struct RaftConfig {
 
 /// Heartbeat and election timeouts.
 ///
-/// A lost leader is replaced after `election_max` (its lease) and a random time between `election_min` and
-/// `election_max`.
+/// A silent leader is replaced after `election_max` (its lease) and a random time between `election_min` and
+/// `election_max`; one whose port refuses connections, after a missed heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
     /// Time between two heartbeats of the leader.

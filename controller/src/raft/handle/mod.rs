@@ -7,6 +7,7 @@ mod answering;
 mod attendant;
 mod config;
 mod error;
+mod lookout;
 mod members;
 mod proposing;
 mod survey;
@@ -35,12 +36,14 @@ pub use members::MembersError;
 pub use survey::Survey;
 
 use super::{
+    election::{Elections, VotingLog},
     log::{Disk, LogNews, LogStore, RealDisk, StoreError},
     machine::MachineStore,
     network::{Network, Peers, SNAPSHOT_PATIENCE},
     types::{Machine, Member, Types},
 };
 use attendant::AttendantStatus;
+use lookout::Lookout;
 
 /// How long a card that is well may take for a write, while it makes room for itself.
 const STALL: Duration = Duration::from_secs(5);
@@ -62,7 +65,9 @@ struct Inner<M: Machine> {
     left_behind: AtomicBool,
     peers: Arc<dyn Peers>,
     timings: Timings,
+    elections: Arc<Elections<M>>,
     attendant: tokio::task::JoinHandle<()>,
+    lookout: tokio::task::JoinHandle<()>,
     /// Locks the directory against other processes until shutdown.
     lock: Mutex<Option<File>>,
 }
@@ -70,6 +75,7 @@ struct Inner<M: Machine> {
 impl<M: Machine> Drop for Inner<M> {
     fn drop(&mut self) {
         self.attendant.abort();
+        self.lookout.abort();
     }
 }
 
@@ -184,14 +190,28 @@ impl<M: Machine> RaftHandle<M> {
             .to_openraft(SNAPSHOT_PATIENCE)
             .map_err(OpenError::Timings)?;
         let state = machine.watch();
+        let elections = Arc::new(Elections::new(id, Arc::clone(&peers), timings.heartbeat));
         let network = Network {
             peers: Arc::clone(&peers),
+            elections: Arc::clone(&elections),
         };
-        let raft = Raft::new(id, config, network, log.clone(), machine).await;
+        let voting = VotingLog {
+            log: log.clone(),
+            elections: Arc::clone(&elections),
+        };
+        let raft = Raft::new(id, config, network, voting, machine).await;
         let raft = raft.map_err(|fatal| OpenError::Start {
             reason: fatal.to_string(),
         })?;
-        let (news, attendant) = attendant::start(raft.clone(), log.clone(), log_news);
+        elections.follow(&raft);
+        let (news, attendant) = attendant::start(raft.clone(), log.clone(), Arc::clone(&elections), log_news);
+        let lookout = Lookout {
+            id,
+            raft: raft.clone(),
+            elections: Arc::clone(&elections),
+            peers: Arc::clone(&peers),
+            timings,
+        };
         let lock = Mutex::new(lock);
         let inner = Inner {
             id,
@@ -203,7 +223,9 @@ impl<M: Machine> RaftHandle<M> {
             left_behind: AtomicBool::new(false),
             peers,
             timings,
+            elections,
             attendant,
+            lookout: tokio::spawn(lookout.run()),
             lock,
         };
         Ok(Self {
@@ -217,7 +239,7 @@ impl<M: Machine> RaftHandle<M> {
             return;
         }
         let raft = &self.inner.raft;
-        raft.runtime_config().elect(true);
+        self.inner.elections.stand(raft);
         let alone_and_idle = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();

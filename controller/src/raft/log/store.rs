@@ -35,6 +35,8 @@ struct Contents<C: RaftTypeConfig> {
     entries: BTreeMap<u64, C::Entry>,
     /// The vote that is known to be durable; whether it won the election may not be durable yet.
     safe_vote: Option<VoteOf<C>>,
+    /// The record that this vote has won, until there is another record to write it with.
+    won: Option<Record<C>>,
     /// The newest commit mark; the one in `memory` is the newest that is on the disk or on its way there.
     committed: Option<LogIdOf<C>>,
 }
@@ -96,6 +98,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             memory,
             entries,
             safe_vote,
+            won: None,
             committed,
         };
         let writer = Writer::new(wal, Arc::clone(&disk), Box::new(tell));
@@ -113,6 +116,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
 
     /// Waits until everything written so far is durable or has failed, and closes the files; later writes fail.
     pub async fn close(&self) {
+        // For the record of a vote that has won. An error means that the log is closed already.
+        _ = self.write(Done::Nobody, |_| Vec::new());
         self.shared.writer.close().await;
     }
 
@@ -151,7 +156,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>,
     ) -> io::Result<()> {
         let mut contents = self.contents();
-        let records = change(&mut contents);
+        let mut records = Vec::from_iter(contents.won.take());
+        records.extend(change(&mut contents));
         records.iter().for_each(|record| contents.memory.take(record));
         self.shared.writer.submit(records, done)
     }
@@ -212,11 +218,14 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
             return Ok(());
         }
         if safe.is_some_and(|safe| safe.leader_id() == vote.leader_id() && vote.is_committed()) {
-            // The vote is durable already; this only adds that it won. Raft blocks while it waits for a vote, so that
-            // on a slow card every new leader would begin with a pause. Should a power cut undo this, the log names a
-            // candidate instead of a leader; what that leader sent comes later in the same log.
-            self.write(Done::Nobody, |_| vec![Record::Vote(vote.clone())])?;
-            self.contents().safe_vote = Some(vote.clone());
+            // The vote is durable already; this only adds that it won. It is written with the leader's first entry,
+            // which would otherwise wait for one more sync. Should a power cut undo this, the log names a candidate
+            // instead of a leader; what that leader sent comes later in the same log.
+            let won = Record::Vote(vote.clone());
+            let mut contents = self.contents();
+            contents.memory.take(&won);
+            contents.won = Some(won);
+            contents.safe_vote = Some(vote.clone());
             return Ok(());
         }
         self.write_safely(|_| vec![Record::Vote(vote.clone())]).await?;

@@ -3,7 +3,7 @@
 //! In every call, a peer that cannot be reached, does not answer in time or sends an unreadable answer is an error:
 //! openraft counts any answer to a pre-vote as granted, so an unreachable peer must never look like an answer.
 
-use std::{fmt, future::Future, io, pin::Pin, sync::Arc, time::Duration};
+use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 
 use api::{
     NodeId,
@@ -23,7 +23,10 @@ use super::messages::{
     AppendAnswer, AppendRequest, SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest,
     VoteAnswer, VoteRequest, call,
 };
-use crate::raft::types::{Enveloped, Machine, Member, Types};
+use crate::raft::{
+    election::Elections,
+    types::{Enveloped, Machine, Member, Types},
+};
 
 /// Time limit for storing entries on a peer. A card can stall for seconds, and a repeated call would write the same
 /// entries again; whether the peer is there at all is known from its heartbeats.
@@ -40,7 +43,8 @@ pub trait Peers: Send + Sync + 'static {
     /// Makes the call `rpc` (one of [`call`]) to `to` and returns the answer of
     /// [`RaftHandle::handle`](crate::raft::RaftHandle::handle) there. An error means that there is no answer: not
     /// reached, refused, or lost on the way; the kind [`io::ErrorKind::NotConnected`] means that `to` certainly did
-    /// not receive the call. Needs no time limit of its own.
+    /// not receive the call, and [`io::ErrorKind::ConnectionRefused`] that, moreover, nothing listens at its port.
+    /// Needs no time limit of its own.
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>>;
 }
 
@@ -53,6 +57,12 @@ pub(crate) struct Peer {
 impl Peer {
     pub(crate) fn new(peers: Arc<dyn Peers>, to: NodeId) -> Self {
         Self { peers, to }
+    }
+
+    /// Whether the peer's machine answers within `patience` that nothing listens at its port.
+    pub(crate) async fn refuses(&self, patience: Duration) -> bool {
+        let answer = timeout(patience, self.peers.call(self.to, call::PING, Bytes::new())).await;
+        matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
     /// Makes a call, waits at most `patience`, and decodes the answer.
@@ -123,36 +133,32 @@ impl<M: Machine> From<AskError> for RPCError<Types<M>> {
 impl AskError {
     /// Whether the peer certainly did not receive the call, so that a retry cannot repeat it.
     pub(crate) fn nothing_was_asked(&self) -> bool {
-        matches!(self, Self::Unreachable { source, .. } if source.kind() == io::ErrorKind::NotConnected)
+        matches!(self, Self::Unreachable { source, .. } if
+            matches!(source.kind(), io::ErrorKind::NotConnected | io::ErrorKind::ConnectionRefused))
     }
 }
 
 /// Makes a [`Peer`] for every member that openraft calls.
-pub(crate) struct Network {
+pub(crate) struct Network<M: Machine> {
     pub(crate) peers: Arc<dyn Peers>,
+    pub(crate) elections: Arc<Elections<M>>,
 }
 
-impl fmt::Debug for Network {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Network").finish_non_exhaustive()
-    }
-}
-
-impl<M: Machine> RaftNetworkFactory<Types<M>> for Network {
+impl<M: Machine> RaftNetworkFactory<Types<M>> for Network<M> {
     type Network = PeerNetwork<M>;
 
     async fn new_client(&mut self, target: NodeId, _: &Member) -> Self::Network {
         PeerNetwork {
             peer: Peer::new(Arc::clone(&self.peers), target),
-            machine: std::marker::PhantomData,
+            elections: Arc::clone(&self.elections),
         }
     }
 }
 
 /// openraft's calls to one peer.
-pub(crate) struct PeerNetwork<M> {
+pub(crate) struct PeerNetwork<M: Machine> {
     peer: Peer,
-    machine: std::marker::PhantomData<fn() -> M>,
+    elections: Arc<Elections<M>>,
 }
 
 impl<M: Machine> PeerNetwork<M> {
@@ -196,6 +202,7 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
         rpc: raft::VoteRequest<Types<M>>,
         option: RPCOption,
     ) -> Result<raft::VoteResponse<Types<M>>, RPCError<Types<M>>> {
+        self.elections.let_finish().await;
         self.ask_for_vote(call::PRE_VOTE, rpc, &option).await
     }
 

@@ -25,6 +25,8 @@ pub mod call {
     pub const TRANSFER: &str = "transfer";
     /// Ask the leader to propose a command.
     pub const PROPOSE: &str = "propose";
+    /// Find out whether a program listens there. Without a body; the error of a version before 0.6 tells as much.
+    pub const PING: &str = "ping";
 }
 
 /// Gives openraft's messages a name and a version. They are wrapped because neither they nor the trait are ours.

@@ -1,0 +1,216 @@
+//! Keeps slow cards from drawing out an election, or wasting it.
+//!
+//! By itself, openraft writes a candidate's vote and only then asks the voters, who write theirs. It drops an answer that
+//! takes longer than the shortest election timeout, and the time for both writes counts towards the next election. So one
+//! stalled sync costs a whole round. Here, the voters are asked *while* the candidate writes, and Raft goes on when they
+//! have answered: its own request is then granted without the disk.
+//!
+//! This only changes when things happen. Raft never sees the early answers, and counts no vote before it is durable.
+
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use api::NodeId;
+use futures_util::{StreamExt as _, future::join, stream::FuturesUnordered};
+use openraft::{
+    LogState, OptionalSend, Raft, RaftMetrics,
+    alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf, WatchReceiverOf},
+    async_runtime::WatchReceiver,
+    raft,
+    storage::{IOFlushed, RaftLogStorage},
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{
+    log::LogStore,
+    machine::MachineStore,
+    network::{Peer, Peers, VoteAnswer, VoteRequest, call},
+    types::{Machine, Types},
+};
+
+/// How long a candidate waits for a voter's card: the sync that is under way and that of the vote may both stall.
+const VOTE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// One member's part in elections.
+pub(crate) struct Elections<M: Machine> {
+    id: NodeId,
+    peers: Arc<dyn Peers>,
+    /// How long the winner of an election may take to make itself known, once the votes are durable.
+    grace: Duration,
+    /// Tells the voters; set once Raft runs.
+    metrics: OnceLock<WatchReceiverOf<Types<M>, RaftMetrics<Types<M>>>>,
+    stands: AtomicBool,
+    /// The highest candidate or leader that has called.
+    rival: watch::Sender<Option<LeaderIdOf<Types<M>>>>,
+    /// When this member last finished voting for a candidate.
+    voted: Mutex<Option<Instant>>,
+}
+
+impl<M: Machine> Elections<M> {
+    pub(crate) fn new(id: NodeId, peers: Arc<dyn Peers>, grace: Duration) -> Self {
+        Self {
+            id,
+            peers,
+            grace,
+            metrics: OnceLock::new(),
+            stands: AtomicBool::new(false),
+            rival: watch::Sender::default(),
+            voted: Mutex::default(),
+        }
+    }
+
+    /// Takes the voters from `raft` from now on.
+    pub(crate) fn follow(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
+        self.metrics.get_or_init(|| raft.metrics());
+    }
+
+    /// Lets this member stand for election from now on.
+    pub(crate) fn stand(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
+        self.stands.store(true, Ordering::Relaxed);
+        raft.runtime_config().elect(true);
+    }
+
+    /// Whether this member may stand for election.
+    pub(crate) fn stands(&self) -> bool {
+        self.stands.load(Ordering::Relaxed)
+    }
+
+    /// Notes the vote of a call before Raft gets it: two candidates must not wait for each other.
+    pub(crate) fn called_with(&self, vote: &VoteOf<Types<M>>) {
+        self.rival.send_if_modified(|rival| {
+            let is_higher = *rival < Some(vote.leader_id);
+            if is_higher {
+                *rival = Some(vote.leader_id);
+            }
+            is_higher
+        });
+    }
+
+    /// Gives the election in which this member has just voted time to end, before it helps to begin another; returns whether
+    /// there was one.
+    pub(crate) async fn let_finish(&self) -> bool {
+        let voted = *self.voted.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(left) = voted.and_then(|voted| self.grace.checked_sub(voted.elapsed())) else {
+            return false;
+        };
+        sleep(left).await;
+        true
+    }
+
+    /// The sets of voters of which a candidate needs a majority each: two while the voters change.
+    fn voters(&self) -> Vec<BTreeSet<NodeId>> {
+        self.metrics.get().map_or_else(Vec::new, |metrics| {
+            let metrics = metrics.borrow_watched();
+            metrics.membership_config.membership().get_joint_config().clone()
+        })
+    }
+
+    /// Asks the voters for `vote`, if it is this member's candidacy. Returns when a majority has it on its cards, or that is
+    /// in doubt.
+    async fn ask_ahead(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
+        if vote.leader_id.node_id != self.id {
+            return;
+        }
+        let voters = self.voters();
+        let request = &VoteRequest::<M>(raft::VoteRequest::new(vote, last));
+        let others: BTreeSet<NodeId> = voters
+            .iter()
+            .flatten()
+            .copied()
+            .filter(|id| *id != self.id)
+            .collect();
+        let mut asked = FuturesUnordered::new();
+        for id in others {
+            asked.push(async move {
+                let peer = Peer::new(Arc::clone(&self.peers), id);
+                (
+                    id,
+                    peer.ask::<_, VoteAnswer<M>>(call::VOTE, request, VOTE_PATIENCE)
+                        .await,
+                )
+            });
+        }
+        let mut granted = BTreeSet::from([self.id]);
+        let mut rival = self.rival.subscribe();
+        while voters
+            .iter()
+            .any(|voters| voters.intersection(&granted).count() * 2 <= voters.len())
+        {
+            let answer = tokio::select! {
+                answer = asked.next() => answer,
+                _ = rival.wait_for(|rival| *rival > Some(vote.leader_id)) => return,
+            };
+            match answer {
+                Some((id, Ok(answer))) if answer.0.vote_granted => _ = granted.insert(id),
+                Some((_, Err(_))) => {}
+                Some((_, Ok(_))) | None => return,
+            }
+        }
+    }
+}
+
+/// The log as Raft gets it: the same, but that a candidate's voters write their votes while it writes its own.
+pub(crate) struct VotingLog<M: Machine> {
+    pub(crate) log: LogStore<Types<M>>,
+    pub(crate) elections: Arc<Elections<M>>,
+}
+
+impl<M: Machine> RaftLogStorage<Types<M>> for VotingLog<M> {
+    type LogReader = LogStore<Types<M>>;
+
+    async fn save_vote(&mut self, vote: &VoteOf<Types<M>>) -> io::Result<()> {
+        if vote.committed {
+            return self.log.save_vote(vote).await;
+        }
+        let asking = self.elections.ask_ahead(*vote, self.log.memory().last);
+        let (saved, ()) = join(self.log.save_vote(vote), asking).await;
+        *self
+            .elections
+            .voted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        saved
+    }
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types<M>>> {
+        self.log.get_log_state().await
+    }
+
+    async fn get_log_reader(&mut self) -> Self::LogReader {
+        self.log.get_log_reader().await
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogIdOf<Types<M>>>) -> io::Result<()> {
+        self.log.save_committed(committed).await
+    }
+
+    async fn read_committed(&mut self) -> io::Result<Option<LogIdOf<Types<M>>>> {
+        self.log.read_committed().await
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types<M>>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = EntryOf<Types<M>>> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        self.log.append(entries, callback).await
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types<M>>>) -> io::Result<()> {
+        self.log.truncate_after(last).await
+    }
+
+    async fn purge(&mut self, upto: LogIdOf<Types<M>>) -> io::Result<()> {
+        self.log.purge(upto).await
+    }
+}
