@@ -23,7 +23,7 @@ pub const NODE_PORT: u16 = 7443;
 pub const DEFAULT_NAME: &str = "bramble";
 
 /// All known keys, as suggested for a misspelt one.
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 13] = [
     "bramble",
     "portal",
     "join_key",
@@ -36,6 +36,7 @@ const KEYS: [&str; 12] = [
     "engine",
     "docker",
     "light",
+    "https_port",
 ];
 
 /// Shortest join key, in characters: five words have more, and a word or a date has less.
@@ -80,6 +81,8 @@ pub struct Settings {
     pub docker: Option<String>,
     /// Settings of the lights, as `hardware` reads them.
     pub lights: Vec<Written>,
+    /// The port for HTTPS; 0 is none.
+    pub https_port: Option<u16>,
 }
 
 impl fmt::Debug for Settings {
@@ -299,6 +302,13 @@ impl Reader<'_> {
                         ));
                     }
                 });
+            }
+            "https_port" => {
+                let number = value.as_integer();
+                let port =
+                    number.and_then(|number| u16::from_str_radix(number.as_str(), number.radix()).ok());
+                let wrong = "https_port must be a number up to 65535 without quotes, such as 443; 0 switches HTTPS off";
+                self.settings.https_port = Some(port.ok_or(wrong)?);
             }
             "interfaces" => self.settings.interfaces = self.list(key, spanned)?,
             "light" => self.settings.lights = self.list(key, spanned)?,

@@ -359,12 +359,15 @@ pub struct Routes {
     pub controllers: BTreeSet<NodeId>,
     /// The leader.
     pub leader: Option<NodeId>,
-    /// Names of the controllers' nodes, for people who have to be told that none of them answers.
+    /// Names of the nodes, for people who have to be told which of them answer.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<NodeId, String>,
     /// Settings of all gateways.
     #[serde(default, skip_serializing_if = "GatewaySettings::is_usual")]
     pub gateway: GatewaySettings,
+    /// Revision at which certificates or settings of HTTPS changed last; `None` until somebody has used it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub https: Option<u64>,
     /// All functions, including those without a ready replica.
     pub functions: BTreeMap<FunctionName, FunctionRoute>,
 }

@@ -18,6 +18,7 @@ mod queue;
 mod recovering;
 mod replicas;
 mod secrets;
+mod settings;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -276,6 +277,22 @@ impl Change<'_> {
             }
             Action::NoteBackup { text, node, saved } => {
                 self.note_backup(text, node, saved);
+                Ok(())
+            }
+            Action::SetPortalName { name } => {
+                self.set_portal_name(name);
+                Ok(())
+            }
+            Action::SetTimeZone { zone } => {
+                self.set_time_zone(zone);
+                Ok(())
+            }
+            Action::SetShowCode { code } => {
+                self.set_show_code(code);
+                Ok(())
+            }
+            Action::ChangeHttps { change } => {
+                self.change_https(change);
                 Ok(())
             }
         }

@@ -1,7 +1,8 @@
 //! What a backup holds of the state, and what restoring one does.
 //!
 //! A backup holds what people made: functions, secrets, users, lessons, settings. It holds nothing of the machines: nodes,
-//! replicas and certificates stay with the bramble that it was made of, and so do sessions and tokens.
+//! replicas and authorities stay with the bramble that it was made of, and so do sessions, tokens and the projector's link. So does
+//! *HTTPS only*, which would shut out whoever restores the backup.
 //!
 //! Restoring adds what is missing, and leaves alone what is there: it loses nothing, and may be done again.
 //!
@@ -20,6 +21,7 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    https::SealedChain,
     kv::Value,
     namespaces::{Lesson, Namespace},
     secrets::{Sealed, SecretName},
@@ -39,6 +41,12 @@ pub enum Item {
     Sleep(u32),
     /// Backups to USB sticks.
     Sticks(StickBackups),
+    /// The name that the portal shows.
+    PortalName(String),
+    /// The time zone.
+    TimeZone(String),
+    /// The certificate for HTTPS that a user gave.
+    Certificate(SealedChain),
     /// A namespace.
     Namespace {
         /// Its name.
@@ -129,7 +137,13 @@ impl Item {
             Self::User { .. } => 2,
             Self::Namespace { .. } => 3,
             Self::Lesson { .. } => 4,
-            Self::Gateway(_) | Self::Lights(_) | Self::Sleep(_) | Self::Sticks(_) => 5,
+            Self::Gateway(_)
+            | Self::Lights(_)
+            | Self::Sleep(_)
+            | Self::Sticks(_)
+            | Self::PortalName(_)
+            | Self::TimeZone(_)
+            | Self::Certificate(_) => 5,
         }
     }
 }
@@ -141,6 +155,9 @@ impl fmt::Display for Item {
             Self::Lights(_) => f.write_str("the settings of the lights"),
             Self::Sleep(_) => f.write_str("the setting for sleep"),
             Self::Sticks(_) => f.write_str("the setting for backups to USB sticks"),
+            Self::PortalName(_) => f.write_str("the name of the portal"),
+            Self::TimeZone(_) => f.write_str("the time zone"),
+            Self::Certificate(_) => f.write_str("the certificate for HTTPS"),
             Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
             Self::Lesson { lesson, .. } => write!(f, "the lesson {}", lesson.title),
             Self::User { name, .. } => write!(f, "the user {name}"),
@@ -162,7 +179,10 @@ pub fn items(state: &State) -> Vec<Item> {
         .into_iter()
         .chain(lights)
         .chain(state.sleep_after_s.map(Item::Sleep))
-        .chain(sticks);
+        .chain(sticks)
+        .chain(state.portal_name.clone().map(Item::PortalName))
+        .chain(state.time_zone.clone().map(Item::TimeZone))
+        .chain(state.https.given.clone().map(Item::Certificate));
     let namespaces = state.namespaces.iter().map(|(name, namespace)| Item::Namespace {
         name: name.clone(),
         namespace: Arc::clone(namespace),
@@ -219,6 +239,9 @@ pub fn is_there(state: &State, item: &Item) -> bool {
         Item::Lights(_) => state.lights != LightSettings::default(),
         Item::Sleep(_) => state.sleep_after_s.is_some(),
         Item::Sticks(_) => state.sticks.is_some(),
+        Item::PortalName(_) => state.portal_name.is_some(),
+        Item::TimeZone(_) => state.time_zone.is_some(),
+        Item::Certificate(_) => state.https.given.is_some(),
         Item::Namespace { name, .. } => state.namespaces.contains_key(name),
         Item::Lesson { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),

@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     autopilot::ControllerPreference,
     backup::{Item, StickBackups},
+    https::HttpsChange,
     kv::KeyChanges,
     namespaces::{Lesson, Namespace, Pupil},
     permissions::Role,
@@ -581,6 +582,26 @@ pub enum Action {
         /// Whether a new backup is on that stick.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         saved: bool,
+    },
+    /// Set the name that the portal shows.
+    SetPortalName {
+        /// The name; `None` is that of the bramble.
+        name: Option<String>,
+    },
+    /// Set the time zone of quiet hours, and of schedules that name none.
+    SetTimeZone {
+        /// Its name, such as `Europe/Berlin`; `None` is that of the leader's card.
+        zone: Option<String>,
+    },
+    /// Set the code in the projector's link, with which anybody may watch.
+    SetShowCode {
+        /// The code; `None` ends the link.
+        code: Option<String>,
+    },
+    /// Change certificates or settings of HTTPS.
+    ChangeHttps {
+        /// What changes.
+        change: HttpsChange,
     },
 }
 

@@ -50,10 +50,12 @@ pub fn routes(state: &State) -> Routes {
         removed: state.removed().clone(),
         controllers: controllers().map(|(id, _)| *id).collect(),
         leader: state.leader().filter(up),
-        names: controllers()
+        names: nodes
+            .iter()
             .map(|(id, node)| (*id, node.facts.name.clone()))
             .collect(),
         gateway: state.gateway().clone(),
+        https: (!state.https.is_unused()).then_some(state.https.revision),
         functions,
     }
 }

@@ -18,6 +18,7 @@ use api::{
     images::{ImageFacts, built_in},
     join::BrambleId,
     light::LightSettings,
+    settings::DEFAULT_NAME,
     sync::Phase,
     totals::FunctionTotals,
     versioned::Versioned,
@@ -28,6 +29,7 @@ use crate::{
     autopilot::ControllerPreference,
     backup::StickBackups,
     command::Actor,
+    https::Https,
     kv::Keys,
     namespaces::{Lesson, Namespace},
     permissions::Role,
@@ -111,6 +113,14 @@ pub struct State {
     pub(crate) sticks: Option<StickBackups>,
     #[serde(default, skip_serializing_if = "Updates::is_unused")]
     pub(crate) updates: Updates,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) portal_name: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time_zone: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) show_code: Option<String>,
+    #[serde(default, skip_serializing_if = "Https::is_unused")]
+    pub(crate) https: Https,
     pub(crate) activity: VecDeque<Arc<Event>>,
     pub(crate) routes_revision: u64,
 }
@@ -118,12 +128,13 @@ pub struct State {
 impl Versioned for State {
     const NAME: &'static str = "state";
     const VERSION: u32 = 1;
-    const NEWEST: u32 = 4;
+    const NEWEST: u32 = 5;
     const EXACT: bool = true;
 
     /// Earlier versions of this program refuse what they would overlook, and lose: 0.1 queued calls and the sleep setting, 0.3
     /// also source code, what functions keep, the gateways' settings, namespaces, and what users may change in them, 0.4 also
-    /// orders to switch Pis off or drain them, updates, and backups to USB sticks.
+    /// orders to switch Pis off or drain them, updates, and backups to USB sticks, 0.5 also the portal's name, the time zone, the
+    /// projector's link, and HTTPS.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -133,7 +144,10 @@ impl Versioned for State {
             || self.users.values().any(|user| user.namespaces.is_some());
         let has_settings = !self.gateway.is_usual();
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
-        if has_orders || self.sticks.is_some() || !self.updates.is_unused() {
+        let texts = [&self.portal_name, &self.time_zone, &self.show_code];
+        if texts.iter().any(|text| text.is_some()) || !self.https.is_unused() {
+            5
+        } else if has_orders || self.sticks.is_some() || !self.updates.is_unused() {
             4
         } else if has_people || has_settings || !self.kv.is_empty() || self.functions.values().any(has_source)
         {
@@ -429,6 +443,39 @@ impl State {
     /// The bramble's name; empty before it is founded.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The name that a user gave the portal.
+    pub fn portal_name(&self) -> Option<&str> {
+        self.portal_name.as_deref()
+    }
+
+    /// The name that the portal shows until a user gives it one: that on the cards, or `Bramble`.
+    pub fn usual_name(&self) -> &str {
+        match self.name.as_str() {
+            "" | DEFAULT_NAME => "Bramble",
+            name => name,
+        }
+    }
+
+    /// The name that the portal shows.
+    pub fn shown_name(&self) -> &str {
+        self.portal_name().unwrap_or_else(|| self.usual_name())
+    }
+
+    /// The time zone that a user set.
+    pub fn time_zone(&self) -> Option<&str> {
+        self.time_zone.as_deref()
+    }
+
+    /// The code in the projector's link, if there is one.
+    pub fn show_code(&self) -> Option<&str> {
+        self.show_code.as_deref()
+    }
+
+    /// Certificates and settings of HTTPS.
+    pub fn https(&self) -> &Https {
+        &self.https
     }
 
     /// Whether the bramble exists yet.

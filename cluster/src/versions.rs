@@ -1,6 +1,6 @@
 //! What the leader may write to the log: only what every controller knows (docs/decisions/0023-versions-side-by-side.md).
 
-use crate::{command::Action, state::State};
+use crate::{backup::Item, command::Action, state::State};
 
 /// The first version of this program that has the queue.
 pub const QUEUE: [u32; 2] = [0, 2];
@@ -17,6 +17,9 @@ pub const SOURCE: [u32; 2] = [0, 4];
 /// The first one that can be told to drain a node, to shut it down ([`crate::Action::Power`]) and to update itself, that knows backups
 /// ([`crate::backup`]), and [`crate::Action::ChangeNamespace`].
 pub const POWER: [u32; 2] = [0, 5];
+
+/// The first one that knows the portal's name, the time zone, the projector's link, and HTTPS.
+pub const SETTINGS: [u32; 2] = [0, 6];
 
 /// Whether `version`, as a node reports it, is older than `first`.
 pub(crate) fn is_before(version: &str, first: [u32; 2]) -> bool {
@@ -35,7 +38,18 @@ pub fn controllers_before(state: &State, first: [u32; 2]) -> Vec<&str> {
 
 /// Names of the controllers that would stop at `action`, because their version does not know it.
 pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str> {
+    let is_setting = |item: &Item| {
+        matches!(
+            item,
+            Item::PortalName(_) | Item::TimeZone(_) | Item::Certificate(_)
+        )
+    };
     let first = match action {
+        Action::Restore { items, .. } if items.iter().any(is_setting) => SETTINGS,
+        Action::SetPortalName { .. }
+        | Action::SetTimeZone { .. }
+        | Action::SetShowCode { .. }
+        | Action::ChangeHttps { .. } => SETTINGS,
         Action::QueueCalls { .. } | Action::SettleCalls { .. } | Action::RetryCalls { .. } => QUEUE,
         Action::Rescale { .. } | Action::SetSleep { .. } => RESCALE,
         Action::DeploySource { .. }
@@ -81,6 +95,17 @@ mod tests {
     }
 
     #[test]
+    fn a_backup_with_a_new_setting_waits_for_controllers_that_know_it() {
+        let world = bramble().node_with(1, 900, |facts| "0.5.0".clone_into(&mut facts.version));
+        let waits_for = |item| {
+            let (revision, items) = (api::Revision(1), vec![item]);
+            controllers_without(&world.state, &Action::Restore { revision, items }).len()
+        };
+        assert_eq!(waits_for(Item::Sleep(60)), 0);
+        assert_eq!(waits_for(Item::TimeZone("Europe/Berlin".to_owned())), 1);
+    }
+
+    #[test]
     fn versions_are_compared_by_their_numbers() {
         for old in ["0.1.0", "0.1.99", "", "none"] {
             assert!(is_before(old, QUEUE), "{old}");
@@ -89,6 +114,6 @@ mod tests {
             assert!(!is_before(new, QUEUE), "{new}");
         }
         assert!(is_before("0.2.0", RESCALE));
-        assert!(!is_before(env!("CARGO_PKG_VERSION"), SOURCE));
+        assert!(!is_before(env!("CARGO_PKG_VERSION"), SETTINGS));
     }
 }

@@ -29,7 +29,13 @@ fn the_documented_example_says_nothing_as_it_is_and_everything_when_its_lines_ar
 }
 
 /// Invalid values for every key, and words that the remedy must contain.
-const WRONG: [(&str, &str, &[&str]); 36] = [
+const WRONG: [(&str, &str, &[&str]); 38] = [
+    (
+        "https_port",
+        "\"443\"",
+        &["without quotes", "0 switches HTTPS off"],
+    ),
+    ("https_port", "70000", &["up to 65535"]),
     ("bramble", "3", &["must be in quotes: bramble = "]),
     (
         "bramble",

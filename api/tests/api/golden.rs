@@ -124,6 +124,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         },
         vitals: NodeVitals {
             uptime_s: 60,
+            calls: BTreeMap::new(),
             load: 0.25,
             memory_available: Memory::from_mib(700),
             shortage: Shortage::None,
@@ -278,6 +279,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
             leader: Some(node),
             names: BTreeMap::new(),
             gateway: GatewaySettings::default(),
+            https: None,
             functions: BTreeMap::from([(
                 name(),
                 FunctionRoute {

@@ -7,6 +7,7 @@ use api::{NodeId, Revision};
 use super::{Change, too_many};
 use crate::{
     backup::{Item, KeptFunction, SavedBackup, StickBackups, is_there},
+    https::HttpsChange,
     kv::{self, Keys},
     namespaces::MAX_LESSONS,
     outcome::Refusal,
@@ -40,6 +41,9 @@ impl Change<'_> {
             Item::Lights(settings) => self.set_lights(settings),
             Item::Sleep(after_s) => self.set_sleep(Some(after_s)),
             Item::Sticks(sticks) => self.set_stick_backups(Some(sticks)),
+            Item::PortalName(name) => self.set_portal_name(Some(name)),
+            Item::TimeZone(zone) => self.set_time_zone(Some(zone)),
+            Item::Certificate(given) => self.change_https(HttpsChange::Given(Some(given))),
             Item::Namespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }

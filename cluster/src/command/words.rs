@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::Action;
-use crate::{autopilot::ControllerPreference, state::NodePhase, updates::UpdateChange};
+use crate::{autopilot::ControllerPreference, https::HttpsChange, state::NodePhase, updates::UpdateChange};
 
 impl fmt::Display for Action {
     /// One line for logs and errors; never contains secrets.
@@ -126,6 +126,17 @@ impl fmt::Display for Action {
             Self::SetStickBackups { sticks: Some(_) } => f.write_str("back up to USB sticks"),
             Self::SetStickBackups { sticks: None } => f.write_str("no longer back up to USB sticks"),
             Self::NoteBackup { .. } => f.write_str("note what came of a backup"),
+            Self::SetPortalName { .. } => f.write_str("set the name of the portal"),
+            Self::SetTimeZone { .. } => f.write_str("set the time zone"),
+            Self::SetShowCode { code: Some(_) } => f.write_str("make a link for the projector"),
+            Self::SetShowCode { code: None } => f.write_str("end the link for the projector"),
+            Self::ChangeHttps { change } => f.write_str(match change {
+                HttpsChange::Authority(_) => "store the authority for HTTPS",
+                HttpsChange::Given(Some(_)) => "store a certificate for HTTPS",
+                HttpsChange::Given(None) => "remove the certificate for HTTPS",
+                HttpsChange::Only(true) => "serve only HTTPS",
+                HttpsChange::Only(false) => "serve HTTP beside HTTPS",
+            }),
         }
     }
 }

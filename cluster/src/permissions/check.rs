@@ -262,6 +262,7 @@ fn needed<'a>(state: &'a State, action: &'a Action) -> (Permission, Option<BTree
         Action::StartLesson { .. }
         | Action::JoinLesson { .. }
         | Action::PauseLesson { .. }
+        | Action::SetShowCode { .. }
         | Action::EndLesson { .. } => (Permission::Teach, None),
         Action::Found { .. }
         | Action::AdmitNode { .. }
@@ -294,6 +295,9 @@ fn needed<'a>(state: &'a State, action: &'a Action) -> (Permission, Option<BTree
         | Action::CheckpointTotals { .. }
         | Action::Restore { .. }
         | Action::SetStickBackups { .. }
+        | Action::SetPortalName { .. }
+        | Action::SetTimeZone { .. }
+        | Action::ChangeHttps { .. }
         | Action::NoteBackup { .. } => (Permission::ChangeNodes, None),
     }
 }

@@ -87,7 +87,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 45] = [
+const NEW: [&str; 53] = [
     // `versions::controllers_before`
     "command-change-namespace",
     "command-change-source",
@@ -95,6 +95,9 @@ const NEW: [&str; 45] = [
     "command-deploy-source",
     "command-drain-node",
     "command-end-lesson",
+    "command-https-authority",
+    "command-https-given",
+    "command-https-only",
     "command-join-lesson",
     "command-join-lesson-session",
     "command-note-backup",
@@ -109,11 +112,15 @@ const NEW: [&str; 45] = [
     "command-remove-user",
     "command-rescale",
     "command-restore",
+    "command-restore-settings",
     "command-retry-calls",
     "command-save-user",
     "command-set-gateway",
+    "command-set-portal-name",
+    "command-set-show-code",
     "command-set-sleep",
     "command-set-stick-backups",
+    "command-set-time-zone",
     "command-settle-calls",
     "command-start-lesson",
     "command-take-card-password",
@@ -129,6 +136,7 @@ const NEW: [&str; 45] = [
     "state-power",
     "state-queue",
     "state-queue-2",
+    "state-settings",
     "state-sleep",
     "state-sleep-2",
     "state-source",

@@ -5,6 +5,7 @@
 
 mod backups;
 mod people;
+mod settings;
 mod states;
 mod updates;
 

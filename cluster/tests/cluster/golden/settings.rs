@@ -1,0 +1,118 @@
+//! The portal's name, the time zone, the projector's link, and HTTPS.
+
+use api::{Revision, Timestamp, versioned::Versioned as _};
+use cluster::{
+    Action, Command, State,
+    backup::items,
+    https::{HttpsChange, SealedChain},
+    routes::routes,
+};
+
+use super::{matches_golden, sealed};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+fn chain(key: &str) -> SealedChain {
+    SealedChain {
+        chain: "-----BEGIN CERTIFICATE-----\nMA==\n-----END CERTIFICATE-----\n".to_owned(),
+        key: sealed(key),
+    }
+}
+
+fn https(change: HttpsChange) -> Action {
+    Action::ChangeHttps { change }
+}
+
+fn actions() -> [(&'static str, Action); 6] {
+    let name = Some("Class 4b".to_owned());
+    let zone = Some("Europe/Berlin".to_owned());
+    let code = Some("silver-otter".to_owned());
+    [
+        ("set-portal-name", Action::SetPortalName { name }),
+        ("set-time-zone", Action::SetTimeZone { zone }),
+        ("set-show-code", Action::SetShowCode { code }),
+        ("https-authority", https(HttpsChange::Authority(chain("b25l")))),
+        ("https-given", https(HttpsChange::Given(Some(chain("dHdv"))))),
+        ("https-only", https(HttpsChange::Only(true))),
+    ]
+}
+
+fn after(actions: impl IntoIterator<Item = Action>) -> State {
+    let mut state = State::default();
+    for action in actions {
+        let outcome = state.apply(Command::by_user("ada", AT, action));
+        outcome.into_result().unwrap();
+    }
+    state
+}
+
+fn with_all() -> State {
+    after(actions().map(|(_, action)| action))
+}
+
+fn restore(state: &State) -> Action {
+    Action::Restore {
+        revision: Revision(42),
+        items: items(state),
+    }
+}
+
+#[test]
+fn settings_are_written_as_they_always_were() {
+    let state = with_all();
+    for (kind, action) in actions()
+        .into_iter()
+        .chain([("restore-settings", restore(&state))])
+    {
+        matches_golden(&format!("command-{kind}"), &Command::by_user("ada", AT, action));
+    }
+    matches_golden("state-settings", &state);
+}
+
+#[test]
+fn earlier_versions_refuse_a_state_with_any_of_these_settings() {
+    for (kind, action) in actions() {
+        assert_eq!(after([action]).version(), 5, "{kind}");
+    }
+}
+
+#[test]
+fn a_backup_brings_name_zone_and_certificate_but_nothing_that_opens_or_locks_a_door() {
+    let state = after([restore(&with_all())]);
+    assert_eq!(state.shown_name(), "Class 4b");
+    assert_eq!(state.time_zone(), Some("Europe/Berlin"));
+    assert_eq!(state.https().given, Some(chain("dHdv")));
+    assert_eq!((state.show_code(), state.https().only), (None, false));
+}
+
+#[test]
+fn the_first_authority_for_https_stays_and_nodes_hear_of_every_change() {
+    let [one, two] = ["b25l", "dHdv"].map(|key| https(HttpsChange::Authority(chain(key))));
+    let state = after([one.clone(), two]);
+    assert_eq!(state.https().authority, Some(chain("b25l")));
+    assert_eq!(routes(&state).https, Some(1));
+    let routes = routes(&after([one, https(HttpsChange::Only(true))]));
+    assert_eq!((routes.https, routes.revision.number), (Some(2), 2));
+}
+
+#[test]
+fn the_code_of_the_projector_is_in_no_event_and_no_log() {
+    assert!(with_all().activity().all(|event| !event.text.contains("otter")));
+    assert!(
+        actions()
+            .iter()
+            .all(|(_, action)| !action.to_string().contains("otter"))
+    );
+}
+
+#[test]
+fn the_portal_has_the_name_on_the_cards_until_it_gets_one() {
+    let founded = |name: &str| {
+        after([Action::Found {
+            name: name.to_owned(),
+        }])
+    };
+    assert_eq!(founded("class-4b").shown_name(), "class-4b");
+    assert_eq!(founded("bramble").shown_name(), "Bramble");
+    assert_eq!(State::default().shown_name(), "Bramble");
+}
