@@ -3,7 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use api::Timestamp;
-use cluster::{Moment, lights};
+use cluster::{Moment, State, lights};
+use jiff::{Zoned, tz::TimeZone};
 use tokio::time::Instant;
 
 /// The clocks of this process.
@@ -25,9 +26,9 @@ impl Clock {
         Moment::new(self.start.elapsed())
     }
 
-    /// Time for the lights: with the minute of the day in this controller's time zone.
-    pub(crate) fn lights(&self) -> lights::Now {
-        let local = jiff::Zoned::now();
+    /// Time for the lights: with the minute of the day in the bramble's time zone.
+    pub(crate) fn lights(&self, state: &State) -> lights::Now {
+        let local = self.local(state);
         lights::Now {
             wall: self.wall(),
             minute_of_day: u16::from(local.hour().unsigned_abs()) * 60
@@ -35,15 +36,20 @@ impl Clock {
         }
     }
 
-    /// Name of this controller's time zone; UTC where it has none.
-    pub(crate) fn zone(&self) -> String {
-        let zone = jiff::tz::TimeZone::system();
-        zone.iana_name().unwrap_or("UTC").to_owned()
+    /// Name of the bramble's time zone: the one that a user set, else this controller's.
+    pub(crate) fn zone(&self, state: &State) -> String {
+        state.time_zone().map_or_else(|| self.own_zone(), str::to_owned)
     }
 
-    /// The day in this controller's time zone: `2026-11-21`.
-    pub(crate) fn day(&self) -> String {
-        jiff::Zoned::now().date().to_string()
+    /// Name of this controller's time zone; UTC where it has none.
+    pub(crate) fn own_zone(&self) -> String {
+        TimeZone::system().iana_name().unwrap_or("UTC").to_owned()
+    }
+
+    /// Date and time in the bramble's time zone.
+    pub(crate) fn local(&self, state: &State) -> Zoned {
+        let set = state.time_zone().and_then(|name| TimeZone::get(name).ok());
+        jiff::Timestamp::now().to_zoned(set.unwrap_or_else(TimeZone::system))
     }
 
     /// Wall-clock time, for display; on a Pi without network it may be wrong.

@@ -10,7 +10,7 @@
 //! - `sync_server`: holds agents' sync requests, and the leader's memory
 //! - `reconciler`: the leader's loop
 //! - [`auth`], `http`: authentication, and the management API; `change`: what users change
-//! - `live`: live data for open pages
+//! - `live`: live data for open pages; `show`: the projector
 //! - `waiting_nodes`: admission of nodes; `members`: choice of controllers; `founding`: setup of a new bramble; `card_password`:
 //!   a forgotten admin password
 //! - `standstill`: what is so while nobody can lead
@@ -22,6 +22,7 @@
 //! - `backup`: backups, and what becomes of them in another bramble
 //! - `recovery`: going on from one controller's copy, and controllers that return late
 //! - `lessons`: what teachers and pupils do
+//! - `settings`, `https`: the portal's name and the time zone; certificates for browsers
 //! - `updates`: new versions of this program for all nodes
 //! - `connection`, `outbound`: connections and requests to hosts elsewhere
 //!
@@ -40,6 +41,7 @@ mod code_rate_limiter;
 mod connection;
 mod founding;
 mod http;
+mod https;
 mod images;
 mod kv;
 mod lessons;
@@ -54,6 +56,8 @@ mod reconciler;
 mod recovery;
 mod registry;
 mod secrets;
+mod settings;
+mod show;
 mod source;
 mod standstill;
 mod sync_server;
@@ -67,6 +71,7 @@ use ::http::{Request, StatusCode};
 use api::{
     Generation, NodeId,
     backup::BACKUP_PATH,
+    https::CERTIFICATES_PATH,
     secrets::{KEY_PATH, SECRETS_PATH},
     source::SOURCE_PATH,
     store::Catalogue,
@@ -92,9 +97,11 @@ pub use vault::VaultError;
 pub use card_password::CARD_PASSWORD_PATH;
 pub use code_rate_limiter::Visitor;
 pub use founding::Founding;
+pub use https::HTTPS_PORT;
 pub use kv::{KV_ANSWER, KV_PREFIX};
 pub use metrics::PORT as METRICS_PORT;
 pub use recovery::RECOVER_PATH;
+pub use show::Plugs;
 
 use builds::{http::BuildTurns, upload::UploadRoom};
 use clock::Clock;
@@ -327,6 +334,11 @@ impl Controller {
         }
     }
 
+    /// The name that the portal shows.
+    pub fn name(&self) -> String {
+        self.state().shown_name().to_owned()
+    }
+
     /// Authentication of users.
     pub fn auth(&self) -> &Auth {
         &self.auth
@@ -447,6 +459,9 @@ impl Controller {
         if path == CARD_PASSWORD_PATH {
             return card_password::answer(self, from, request.into_body()).await;
         }
+        if path == CERTIFICATES_PATH {
+            return https::answer(self, request.into_body()).await;
+        }
         if path == SOURCE_PATH {
             return source::answer(self, from, request.into_body()).await;
         }
@@ -472,7 +487,7 @@ impl Controller {
         match self.raft.handle(from, call, body).await {
             Ok(answer) => {
                 if self.raft.leadership().borrow().leader == Some(from) {
-                    self.sync_server.standstill.heard_leader(self.clock.now());
+                    self.sync_server.standstill.follows(from, self.clock.now());
                 }
                 Response::new(Body::from(answer))
             }

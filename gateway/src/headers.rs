@@ -32,11 +32,12 @@ const LIMITER: &str = "faas-middleware";
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 /// What else a proxy says of the request that it got.
 const FORWARDED: [HeaderName; 3] = [
     HeaderName::from_static("x-forwarded-port"),
     HeaderName::from_static("x-forwarded-prefix"),
-    HeaderName::from_static("x-forwarded-proto"),
+    FORWARDED_PROTO,
 ];
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
@@ -142,6 +143,19 @@ impl Signature {
 pub fn remove_forwarded(headers: &mut HeaderMap) {
     for name in [FORWARDED_FOR, FORWARDED_HOST].iter().chain(&FORWARDED) {
         headers.remove(name);
+    }
+}
+
+/// Marks, among its extensions, a request that came to this node over HTTPS.
+#[derive(Clone, Copy, Debug)]
+pub struct OverHttps;
+
+impl OverHttps {
+    /// Says so in the request's headers, unless a trusted proxy has said how its own client came.
+    pub fn tell(self, headers: &mut HeaderMap) {
+        headers
+            .entry(FORWARDED_PROTO)
+            .or_insert(HeaderValue::from_static("https"));
     }
 }
 

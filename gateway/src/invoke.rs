@@ -67,6 +67,9 @@ impl Gateway {
             call_id,
             &gateway.user_agent,
         );
+        if let Some(https) = parts.extensions.remove::<headers::OverHttps>() {
+            https.tell(&mut parts.headers);
+        }
         let uri = std::mem::take(&mut parts.uri);
         let mut answer = if service_worker {
             answers::no_service_worker()

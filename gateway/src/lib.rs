@@ -46,7 +46,7 @@ pub use answers::{RUNS_BY_ITSELF, text_response};
 pub use body::Body;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
-pub use headers::{is_cron_connector, remove_forwarded, remove_hop_by_hop};
+pub use headers::{OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use holding::Hold;
 pub use path::HOP_PREFIX;
 pub use request_body::{RequestBody, Source as RequestSource};

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use agent::SavedMembers;
-use api::{NodeId, join::BrambleId};
+use api::{NodeId, https::Certificates, join::BrambleId};
 use transport::Authority;
 
 use crate::home::{
@@ -40,6 +40,8 @@ const FILES: &[Row] = &[
     ("removed", removed, Then::Same),
     // The leader sends the list again.
     ("nodes", members, Then::Without),
+    // The leader sends a new certificate.
+    ("https", certificates, Then::Without),
     // Another bramble is founded: nobody is part of this one yet.
     ("founding.pem", authority, Then::Without),
 ];
@@ -61,6 +63,10 @@ fn removed(home: &NodeDirectory) -> Option<String> {
 
 fn members(home: &NodeDirectory) -> Option<String> {
     Some(format!("{:?}", home.known().ok()??))
+}
+
+fn certificates(home: &NodeDirectory) -> Option<String> {
+    serde_json::to_string(&home.certificates()?).ok()
 }
 
 fn authority(home: &NodeDirectory) -> Option<String> {
@@ -88,6 +94,14 @@ fn no_flipped_bit_and_no_missing_end_makes_a_node_another_one() {
         epoch: 1,
     };
     home.keep_known(&known).unwrap();
+    let certificates = Certificates {
+        revision: 7,
+        only: true,
+        names: ["bramble.local".to_owned()].into(),
+        own: transport::https::new_authority("garden").unwrap(),
+        given: None,
+    };
+    home.keep_certificates(&certificates).unwrap();
     home.note_removed("garden").unwrap();
     home.begin_founding(&Authority::create().unwrap()).unwrap();
     let listed: BTreeSet<String> = FILES.iter().map(|(file, ..)| (*file).to_owned()).collect();

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use agent::Members;
 use controller::CARD_PASSWORD_PATH;
-use gateway::Body;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use tokio::time::sleep;
@@ -40,16 +39,12 @@ pub(crate) async fn send(password: String, client: Client, members: Members, run
 
 /// The answer of a controller, if it gives any.
 async fn ask(password: &str, peer: Peer, client: &Client, running: &Running) -> Option<(StatusCode, String)> {
-    let request = Request::post(CARD_PASSWORD_PATH).body(password.to_owned()).ok()?;
-    let answer = if peer.id == client.id() {
-        let controller = running.controller()?;
-        let answer = controller.node_request(peer.id, request.map(axum::body::Body::from));
-        answer.await.map(Body::other)
-    } else {
-        let answer = client.request(peer, request.map(transport::Body::from));
-        answer.await.ok()?.map(Body::from)
-    };
-    let (head, body) = answer.into_parts();
+    let request = Request::post(CARD_PASSWORD_PATH)
+        .body(password.to_owned().into())
+        .ok()?;
+    let (head, body) = crate::ask::controller(peer, request, client, running)
+        .await?
+        .into_parts();
     let words = body.collect().await.ok()?.to_bytes();
     Some((head.status, String::from_utf8_lossy(&words).into_owned()))
 }

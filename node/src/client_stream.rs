@@ -14,7 +14,6 @@ use std::{
 
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf, Take},
-    net::TcpStream,
     sync::OwnedSemaphorePermit,
     time::{Instant, Sleep, sleep},
 };
@@ -29,8 +28,8 @@ const SHORT: usize = 16 << 10;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A client's connection.
-pub(crate) struct ClientStream {
-    stream: Take<TcpStream>,
+pub(crate) struct ClientStream<S> {
+    stream: Take<S>,
     connection: Arc<Connection>,
     connections: Connections,
     /// Its place among those that wait for a turn.
@@ -46,8 +45,8 @@ struct Turn {
     waits: Option<Pin<Box<Sleep>>>,
 }
 
-impl ClientStream {
-    pub(crate) fn new(stream: TcpStream, connection: Arc<Connection>, connections: Connections) -> Self {
+impl<S: AsyncRead> ClientStream<S> {
+    pub(crate) fn new(stream: S, connection: Arc<Connection>, connections: Connections) -> Self {
         Self {
             stream: stream.take(0),
             connection,
@@ -84,7 +83,7 @@ impl Turn {
     }
 }
 
-impl AsyncRead for ClientStream {
+impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -122,7 +121,7 @@ impl AsyncRead for ClientStream {
     }
 }
 
-impl AsyncWrite for ClientStream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ClientStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -160,12 +159,17 @@ impl AsyncWrite for ClientStream {
 mod tests {
     use std::future::poll_fn;
 
-    use tokio::{io::AsyncWriteExt as _, net::TcpListener, sync::Semaphore, time::timeout};
+    use tokio::{
+        io::AsyncWriteExt as _,
+        net::{TcpListener, TcpStream},
+        sync::Semaphore,
+        time::timeout,
+    };
 
     use super::*;
 
     /// A client, and its connection as the node reads it.
-    async fn connected(connections: &Connections) -> (TcpStream, ClientStream) {
+    async fn connected(connections: &Connections) -> (TcpStream, ClientStream<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
@@ -174,7 +178,7 @@ mod tests {
     }
 
     /// Whether so many bytes come.
-    async fn comes(stream: &mut ClientStream, bytes: usize) -> bool {
+    async fn comes(stream: &mut ClientStream<TcpStream>, bytes: usize) -> bool {
         let mut read = vec![0; bytes];
         let read = timeout(Duration::from_secs(1), stream.read_exact(&mut read));
         read.await.is_ok_and(|read| read.is_ok())

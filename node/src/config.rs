@@ -1,12 +1,13 @@
 //! What a node is given.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 use agent::{EngineConfig, updates::Program};
 use api::{
     settings::{Peer, Settings},
     store::Catalogue,
 };
+use controller::Plugs;
 use hardware::light::LightConfig;
 use serde::{Deserialize, Serialize};
 use transport::Network;
@@ -38,6 +39,8 @@ pub struct NodeConfig {
     pub fast_start: bool,
     /// The board that a virtual Pi imitates.
     pub virtual_board: Option<VirtualBoard>,
+    /// The plugs of all virtual Pis of a demo.
+    pub plugs: Option<Arc<dyn Plugs>>,
     /// The node's lights, in place of those of the settings.
     pub lights: Vec<LightConfig>,
     /// The file for the message on this Pi's screen.

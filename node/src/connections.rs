@@ -24,7 +24,7 @@ use hyper::{
     header::{CONNECTION, HeaderValue},
 };
 use tokio::{
-    net::TcpStream,
+    io::AsyncRead,
     sync::{Notify, Semaphore},
 };
 
@@ -226,7 +226,7 @@ impl Place {
     }
 
     /// Reads from `stream` within the limits for all connections.
-    pub(crate) fn limit(&self, stream: TcpStream) -> ClientStream {
+    pub(crate) fn limit<S: AsyncRead>(&self, stream: S) -> ClientStream<S> {
         ClientStream::new(stream, Arc::clone(&self.connection), self.connections.clone())
     }
 

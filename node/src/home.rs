@@ -10,6 +10,7 @@
 //! DIR/raft…/                                      its controller's files: see `store`
 //! DIR/totals                                      from a planned stop to the next start: how often functions were invoked
 //! DIR/nodes                                       the members of the bramble, as this node last heard
+//! DIR/https                                       once HTTPS was used: its certificate for browsers, and whether HTTP is served
 //! DIR/removed                                     once it was removed: the name of that bramble
 //! DIR/leaving                                     while it deletes all of the above but its key
 //! ```
@@ -30,6 +31,7 @@ use agent::SavedMembers;
 use anyhow::{Context, Result};
 use api::{
     NodeId, checksum,
+    https::Certificates,
     settings::DEFAULT_NAME,
     text::replace,
     versioned::{decode, encode_checked},
@@ -122,6 +124,10 @@ impl NodeDirectory {
 
     fn nodes_file(&self) -> PathBuf {
         self.0.join("nodes")
+    }
+
+    fn https_file(&self) -> PathBuf {
+        self.0.join("https")
     }
 
     fn removed_file(&self) -> PathBuf {
@@ -233,6 +239,17 @@ impl NodeDirectory {
         write(&self.nodes_file(), &text)
     }
 
+    /// What this node last served HTTPS with; `None` if it never did, or the file is damaged: the leader sends it again.
+    pub(crate) fn certificates(&self) -> Option<Certificates> {
+        decode(&fs::read(self.https_file()).ok()?).ok()
+    }
+
+    /// Saves that.
+    pub(crate) fn keep_certificates(&self, certificates: &Certificates) -> Result<()> {
+        let text = String::from_utf8(encode_checked(certificates)).expect("JSON is text");
+        write(&self.https_file(), &text)
+    }
+
     /// Saves that this node was removed from the bramble of this name.
     pub(crate) fn note_removed(&self, bramble: &str) -> Result<()> {
         write(&self.removed_file(), bramble)
@@ -256,6 +273,7 @@ impl NodeDirectory {
             self.founding_file(),
             identity_copy::of_membership(&identity),
             self.membership_file(),
+            self.https_file(),
             self.nodes_file(),
             identity.join("certificate.pem"),
             identity.join("authority.pem"),

@@ -1,37 +1,25 @@
-//! What people and functions ask a node: plain HTTP/1.1.
+//! What people and functions ask a node: HTTP/1.1, plain or with TLS.
 //!
 //! Invocations go straight to the gateway; everything else goes to a controller, also what functions keep. Not here: the listeners
 //! (`listener`).
 
-use std::{
-    convert::Infallible,
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
 use axum::Router;
 use bytes::Bytes;
-use hyper::{
-    Request, Response, StatusCode,
-    body::Incoming,
-    header::{self, HeaderValue},
-    service::service_fn,
-};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::{net::TcpListener, time::sleep};
-use tokio_util::sync::CancellationToken;
+use hyper::{Request, Response, StatusCode, body::Incoming};
 use tower::ServiceExt;
 
 use crate::{
     connections::Coming,
+    https::{Https, plain},
     kv::{KeyValueRequests, is_for_store},
     outside::{self, Way},
     pass_on::{self, PassOn},
     running::Running,
 };
-use controller::{RECOVER_PATH, Visitor, is_browser};
-use gateway::{Body, DrainedBody, Gateway, text_response};
+use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
+use gateway::{Body, DrainedBody, Gateway, OverHttps, text_response};
 
 /// The answer to a recovery where it can begin from nothing.
 const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
@@ -50,29 +38,52 @@ pub(crate) struct RequestRouter {
     running: Running,
     pass_on: PassOn,
     kv: KeyValueRequests,
-    /// Whether only public functions are served.
-    only_public: bool,
+    https: Https,
+    door: Door,
+}
+
+/// The kind of listener at which requests come in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Door {
+    /// Plain HTTP.
+    Plain,
+    /// HTTPS.
+    Encrypted,
+    /// Plain HTTP for everybody outside: only functions that say that they are public.
+    Public,
 }
 
 impl RequestRouter {
     /// Requests other than invocations go to the leading controller, which alone knows the nodes' state; to this node's
     /// own where there is no leader, or to another one where this node has none.
-    pub(crate) fn new(gateway: Gateway, running: Running, pass_on: PassOn, kv: KeyValueRequests) -> Self {
+    pub(crate) fn new(
+        gateway: Gateway,
+        running: Running,
+        pass_on: PassOn,
+        kv: KeyValueRequests,
+        https: Https,
+    ) -> Self {
         Self {
             gateway,
             running,
             pass_on,
             kv,
-            only_public: false,
+            https,
+            door: Door::Plain,
         }
     }
 
-    /// The same for everybody outside: only functions that say that they are public.
-    pub(crate) fn only_public(&self) -> Self {
-        Self {
-            only_public: true,
-            ..self.clone()
-        }
+    /// The same at another kind of listener.
+    pub(crate) fn at(&self, door: Door) -> Self {
+        Self { door, ..self.clone() }
+    }
+
+    pub(crate) fn door(&self) -> Door {
+        self.door
+    }
+
+    pub(crate) fn https(&self) -> &Https {
+        &self.https
     }
 
     pub(crate) fn gateway(&self) -> &Gateway {
@@ -92,10 +103,20 @@ impl RequestRouter {
     /// Answers a request of `client`. `coming` ends when all of it has been read, if it is no invocation.
     pub(crate) async fn answer(
         self,
-        request: Request<Incoming>,
+        mut request: Request<Incoming>,
         client: SocketAddr,
         coming: Option<Coming>,
     ) -> Response<Body> {
+        if self.door == Door::Encrypted {
+            request.extensions_mut().insert(OverHttps);
+        } else if self.door == Door::Plain
+            && let Some(port) = self.https.only_port()
+            && let Some(answer) =
+                plain::send_away(&request, client.ip(), port, &self.gateway.routes().gateway)
+        {
+            drop(request.map(DrainedBody::from));
+            return answer;
+        }
         match request.uri().path().starts_with(INVOCATIONS) {
             true => self.invoke(request, client).await,
             // Apart, so that invocations do not take its memory.
@@ -104,7 +125,7 @@ impl RequestRouter {
     }
 
     async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
-        match self.only_public && !self.gateway.is_public(request.uri().path()) {
+        match self.door == Door::Public && !self.gateway.is_public(request.uri().path()) {
             true => nothing_here(request.map(DrainedBody::from)),
             false => self.gateway.invoke(request, client).await,
         }
@@ -125,7 +146,7 @@ impl RequestRouter {
             }
         }
         let mut request = request.map(|body| DrainedBody::from(body).with_guard(coming));
-        if self.only_public {
+        if self.door == Door::Public {
             return nothing_here(request);
         }
         if is_for_store(request.uri().path()) {
@@ -136,6 +157,14 @@ impl RequestRouter {
         // Only nodes may set this header, for the visitors whose requests they pass on.
         request.headers_mut().remove(pass_on::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));
+        match self
+            .https
+            .port()
+            .filter(|_| request.uri().path() == "/api/v1/https")
+        {
+            Some(port) => request.headers_mut().insert(HTTPS_PORT, port.into()),
+            None => request.headers_mut().remove(HTTPS_PORT),
+        };
         let own = self.running.router();
         // The bramble is recovered where there is a copy, whoever led it.
         let recovers = request.uri().path() == RECOVER_PATH;
@@ -143,7 +172,7 @@ impl RequestRouter {
         let answer = match own {
             Some((router, leads)) if leads || recovers => answer_here(router, request).await,
             _ if !is_led && !recovers && self.pass_on.is_lost() => {
-                self.pass_on.answer_alone(request.headers()).await
+                self.pass_on.answer_alone(request.into_parts().0).await
             }
             Some((router, _)) if !is_led => answer_here(router, request).await,
             own => match (self.pass_on.send(request, visitor, own.is_none()).await, own) {
@@ -151,7 +180,7 @@ impl RequestRouter {
                 // It waits for the next leader, and knows no less than others that follow.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,
                 (Err(_), None) if recovers => text_response(StatusCode::SERVICE_UNAVAILABLE, NO_COPY),
-                (Err(request), None) => self.pass_on.answer_alone(request.headers()).await,
+                (Err(request), None) => self.pass_on.answer_alone(request.into_parts().0).await,
             },
         };
         way.back(answer).await
@@ -175,89 +204,4 @@ where
 fn nothing_here(request: Request<DrainedBody>) -> Response<Body> {
     drop(request);
     text_response(StatusCode::NOT_FOUND, "there is nothing here\n")
-}
-
-/// Shows visitors the state of this node while it is part of no bramble, until `stop`.
-pub(crate) async fn show(listener: TcpListener, shown: Arc<Mutex<String>>, stop: CancellationToken) {
-    loop {
-        let stream = tokio::select! {
-            () = stop.cancelled() => return,
-            accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => stream,
-                Err(_) => {
-                    sleep(Duration::from_millis(50)).await;
-                    continue;
-                }
-            },
-        };
-        let (shown, stop) = (Arc::clone(&shown), stop.clone());
-        tokio::spawn(async move {
-            let service = service_fn(move |request: Request<Incoming>| {
-                let words = shown.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                let answer = not_yet(words, is_browser(request.headers()));
-                std::future::ready(Ok::<_, Infallible>(answer))
-            });
-            let connection = hyper::server::conn::http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(HEADER_PATIENCE)
-                .keep_alive(false)
-                .serve_connection(TokioIo::new(stream), service);
-            tokio::select! {
-                _ = connection => {}
-                () = stop.cancelled() => {}
-            }
-        });
-    }
-}
-
-/// Answers with the reason why there is no portal here yet: to people as a page that reloads itself, to programs as text.
-pub(crate) fn not_yet(words: String, to_people: bool) -> Response<Body> {
-    let (text, kind) = match to_people {
-        true => {
-            let words = words
-                .replace('&', "&amp;")
-                .replace('<', "&lt;")
-                .replace('\n', "<br>");
-            let page = format!(
-                "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content='width=device-width'>\
-                 <meta http-equiv=refresh content=3><title>Bramble</title><body><h1>Bramble</h1><p>{words}</p></body></html>"
-            );
-            (page, "text/html; charset=utf-8")
-        }
-        false => (words, "text/plain; charset=utf-8"),
-    };
-    let mut response = Response::new(Body::from(Bytes::from(text)));
-    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    let kind = HeaderValue::from_static(kind);
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
-    response
-        .headers_mut()
-        .insert(header::RETRY_AFTER, HeaderValue::from_static("3"));
-    response
-}
-
-#[cfg(test)]
-mod tests {
-    use http_body_util::BodyExt as _;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn people_get_a_page_that_reloads_itself_and_shows_the_reason_as_text() {
-        let reason = "no leader\n<b> & co";
-        let page = not_yet(reason.to_owned(), true);
-        assert_eq!(
-            (page.status(), &page.headers()["retry-after"]),
-            (StatusCode::SERVICE_UNAVAILABLE, &"3".parse().unwrap())
-        );
-        let page = page.into_body().collect().await.unwrap().to_bytes();
-        let page = String::from_utf8_lossy(&page);
-        assert!(
-            page.contains("http-equiv=refresh") && page.contains("no leader<br>&lt;b> &amp; co"),
-            "{page}"
-        );
-
-        let to_programs = not_yet(reason.to_owned(), false).into_body().collect().await;
-        assert_eq!(to_programs.unwrap().to_bytes(), reason);
-    }
 }

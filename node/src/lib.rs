@@ -20,6 +20,7 @@
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod alone;
+mod ask;
 mod candidate;
 pub mod card;
 #[cfg(test)]
@@ -31,11 +32,13 @@ mod connections;
 mod discovery;
 mod home;
 mod http;
+mod https;
 mod identity_copy;
 mod join_handler;
 mod kv;
 mod lights;
 mod listener;
+mod meanwhile;
 mod meetings;
 mod member;
 mod member_keeper;
@@ -48,6 +51,7 @@ mod power;
 mod presence;
 mod raft_peers;
 mod running;
+mod search;
 mod service;
 mod store;
 pub mod traces;
@@ -55,5 +59,6 @@ mod trouble;
 
 pub use cluster::autopilot::fitting as fitting_controllers;
 pub use config::{NodeConfig, VirtualBoard};
+pub use controller::Plugs;
 pub use node::{End, clear, run};
 pub use transport::Network;

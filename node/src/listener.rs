@@ -1,4 +1,5 @@
-//! The listeners for people and functions: on the node's addresses, inside its container network, and for public functions alone.
+//! The listeners for people and functions: on the node's addresses, plain and with TLS, inside its container network, and for public
+//! functions alone.
 
 use std::{
     convert::Infallible,
@@ -11,6 +12,7 @@ use anyhow::Result;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::watch,
     task::JoinSet,
@@ -21,7 +23,7 @@ use tracing::{debug, info, warn};
 
 use crate::{
     connections::{Connections, Place},
-    http::{HEADER_PATIENCE, RequestRouter},
+    http::{Door, HEADER_PATIENCE, RequestRouter},
     node::bind,
 };
 
@@ -34,7 +36,7 @@ const MAX_HEADERS: usize = 1024;
 /// How long requests are still taken when the node stops: the answers tell clients to use other connections.
 const LEAVING: Duration = Duration::from_millis(250);
 
-/// Time until a port for public functions is tried again that another program had.
+/// Time until a port for HTTPS or public functions is tried again that another program had.
 const PORT_RETRY: Duration = Duration::from_secs(10);
 
 /// The port on which functions reach the gateway from inside their network (docs/openfaas.md).
@@ -68,9 +70,17 @@ async fn accept(
     loop {
         match listener.accept().await {
             Ok((stream, client)) => {
-                if let Some(place) = connections.admit(client.ip()) {
-                    serving.spawn(serve_connection(stream, client, place, front.clone()));
-                }
+                let Some(place) = connections.admit(client.ip()) else {
+                    continue;
+                };
+                _ = stream.set_nodelay(true);
+                // Apart, so that plain connections do not take the memory of TLS.
+                match front.door() {
+                    Door::Encrypted => serving.spawn(serve_encrypted(stream, client, place, front.clone())),
+                    Door::Plain | Door::Public => {
+                        serving.spawn(serve_plain(stream, client, place, front.clone()))
+                    }
+                };
             }
             Err(error) => {
                 // Out of file descriptors, or the client is gone: the next connection may work.
@@ -82,8 +92,21 @@ async fn accept(
     }
 }
 
-async fn serve_connection(stream: TcpStream, client: SocketAddr, place: Place, front: RequestRouter) {
-    _ = stream.set_nodelay(true);
+async fn serve_encrypted(stream: TcpStream, client: SocketAddr, place: Place, front: RequestRouter) {
+    let handshake = async {
+        stream.readable().await.ok()?;
+        front.https().accept(stream).await
+    };
+    let stream = tokio::select! {
+        made = timeout(HEADER_PATIENCE, handshake) => made.ok().flatten(),
+        () = place.ends() => None,
+    };
+    if let Some(stream) = stream {
+        serve_requests(stream, client, place, front).await;
+    }
+}
+
+async fn serve_plain(stream: TcpStream, client: SocketAddr, place: Place, front: RequestRouter) {
     // A client that asks for nothing takes no buffers.
     tokio::select! {
         asks = timeout(HEADER_PATIENCE, stream.readable()) => if asks.is_err() {
@@ -91,6 +114,13 @@ async fn serve_connection(stream: TcpStream, client: SocketAddr, place: Place, f
         },
         () = place.ends() => return,
     }
+    serve_requests(stream, client, place, front).await;
+}
+
+async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, front: RequestRouter)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
     let requests = place.requests();
     let service = service_fn(move |request: Request<Incoming>| {
         let is_invocation = front.is_invocation(request.uri().path());
@@ -148,13 +178,38 @@ pub(crate) async fn serve_inside(
     Ok(())
 }
 
+/// Serves HTTPS on `port` at `address`; `None` is all addresses. The node does without it as long as it cannot have that port.
+pub(crate) async fn serve_https(
+    address: Option<IpAddr>,
+    port: u16,
+    front: RequestRouter,
+    stop: CancellationToken,
+) -> Result<()> {
+    let mut is_told = false;
+    while !stop.is_cancelled() {
+        match bind(address.map(|address| SocketAddr::new(address, port)), port).await {
+            Ok(listener) => {
+                front.https().listens_on(port);
+                return serve(listener, front.at(Door::Encrypted), stop).await;
+            }
+            // Told once, since logs are written to the card.
+            Err(error) if !std::mem::replace(&mut is_told, true) => {
+                warn!(port, cause = %error.root_cause(), "no HTTPS here: free the port, or set https_port in bramble.toml");
+            }
+            Err(_) => {}
+        }
+        stop.run_until_cancelled(sleep(PORT_RETRY)).await;
+    }
+    Ok(())
+}
+
 /// Serves public functions at the port that the bramble has for them, if it has one, at `address`; `None` is all addresses.
 pub(crate) async fn serve_public(
     address: Option<IpAddr>,
     front: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let front = front.only_public();
+    let front = front.at(Door::Public);
     let mut changes = front.gateway().changes();
     let wanted = || front.gateway().routes().gateway.public_port;
     // The port that another program was found to have: told once, since logs are written to the card.

@@ -27,7 +27,9 @@ use crate::{
     candidate, card_password,
     discovery::DiscoveryConfig,
     home::Membership,
-    http, join_handler,
+    http,
+    https::{self, Https, keeper::Keeper},
+    join_handler,
     kv::KeyValueRequests,
     listener,
     meetings::Meetings,
@@ -130,20 +132,39 @@ impl Node {
             .with_heartbeat(self.heartbeat.clone())
             .with_updates(self.updates.clone());
         keeper.trouble = agent.trouble();
+        keeper.plugs.clone_from(&self.config.plugs);
         if let Some(password) = self.config.settings.admin_password.clone() {
             let send = card_password::send(password, client.clone(), members.clone(), running.clone());
             tokio::spawn(stop.clone().run_until_cancelled_owned(send));
+        }
+        let portal = self.config.settings.portal.as_ref().unwrap_or(&membership.name);
+        let https = Https::default();
+        let https_port = https::port(self.config.settings.https_port, &self.config.http);
+        if https_port.is_some() {
+            let certificates = Keeper {
+                https: https.clone(),
+                home: self.home.clone(),
+                client: client.clone(),
+                members: members.clone(),
+                running: running.clone(),
+                portal: portal.clone(),
+                address: self.address.clone(),
+                listens_at: self.http_addresses().into_iter().flatten().collect(),
+            };
+            tokio::spawn(stop.clone().run_until_cancelled_owned(certificates.start()));
         }
         let front = http::RequestRouter::new(
             gateway.clone(),
             running.clone(),
             pass_on::PassOn::new(
+                &membership.name,
                 client.clone(),
                 members.clone(),
                 agent.trouble().subscribe(),
                 agent.leader_notice(),
             ),
             KeyValueRequests::new(client, members.clone(), running.clone(), agent.callers()),
+            https,
         );
 
         let mut parts = JoinSet::new();
@@ -184,6 +205,9 @@ impl Node {
         parts.spawn(keeper.run(stop.clone()));
         for address in self.http_addresses() {
             parts.spawn(listener::serve_public(address, front.clone(), stop.clone()));
+            if let Some(port) = https_port {
+                parts.spawn(listener::serve_https(address, port, front.clone(), stop.clone()));
+            }
         }
         parts.spawn(listener::serve_inside(
             agent.bridge_gateway(),
@@ -199,12 +223,7 @@ impl Node {
             },
             bramble,
             key_tag: self.secret.as_ref().map(|secret| secret.tag()),
-            name: self
-                .config
-                .settings
-                .portal
-                .clone()
-                .unwrap_or_else(|| membership.name.clone()),
+            name: portal.clone(),
             http_port: self.http_port,
             said,
             running,

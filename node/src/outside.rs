@@ -1,4 +1,4 @@
-//! Requests for the management API and the portal that come through a reverse proxy.
+//! Requests for the management API and the portal that come through a reverse proxy, or over HTTPS.
 //!
 //! What a trusted proxy says of a request counts, and nobody else's word does. A proxy may serve the bramble below a path. Its pages
 //! and answers are written as if there was none: here it is taken from requests, and put into answers.
@@ -7,12 +7,14 @@ use std::net::IpAddr;
 
 use api::gateway::{GatewaySettings, OWN_PATHS};
 use bytes::Bytes;
-use gateway::{Body, remove_forwarded};
+use controller::SESSION_COOKIE;
+use gateway::{Body, OverHttps, remove_forwarded};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::{
     HeaderMap, Request, Response, StatusCode, Uri,
     header::{
-        ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderName, HeaderValue, LOCATION, SET_COOKIE,
+        ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderName, HeaderValue, LOCATION,
+        SET_COOKIE,
     },
 };
 
@@ -21,6 +23,10 @@ const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 /// The base path, for whoever writes whole addresses.
 const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+
+/// Before the name of the session's cookie over HTTPS. It needs a name of its own: a browser lets no page over HTTP replace a cookie
+/// that is `Secure`, so nobody could sign in there afterwards.
+const SECURE: &str = "__Secure-";
 
 /// Longest page or module: those of the portal stay far below.
 const MAX_PAGE_BYTES: usize = 4 << 20;
@@ -33,12 +39,40 @@ pub(crate) fn without_base_path(uri: &Uri, settings: &GatewaySettings) -> Option
         .ok()
 }
 
+/// Whether a proxy says that its client came over HTTPS.
+pub(crate) fn says_https(headers: &HeaderMap) -> bool {
+    headers.get(FORWARDED_PROTO).is_some_and(|kind| kind == "https")
+}
+
+/// Lets only the session count that began over HTTPS, by the name that controllers know.
+fn take_secure_session(headers: &mut HeaderMap) {
+    let all = headers
+        .get_all(COOKIE)
+        .iter()
+        .filter_map(|value| value.to_str().ok());
+    let cookies = all.flat_map(|value| value.split(';')).map(str::trim);
+    let others = cookies.filter(|cookie| !cookie.starts_with(SESSION_COOKIE));
+    let renamed = others.map(|cookie| {
+        let session = cookie
+            .strip_prefix(SECURE)
+            .filter(|rest| rest.starts_with(SESSION_COOKIE));
+        session.unwrap_or(cookie)
+    });
+    let cookies = renamed.collect::<Vec<_>>().join("; ");
+    match HeaderValue::try_from(cookies) {
+        Ok(cookies) if !cookies.is_empty() => headers.insert(COOKIE, cookies),
+        _ => headers.remove(COOKIE),
+    };
+}
+
 /// What its answer has to know of a request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Way {
     /// The path before all others; empty without one.
     base: String,
     is_https: bool,
+    /// Whether that is this node's own HTTPS, and no proxy's.
+    is_own_https: bool,
 }
 
 impl Way {
@@ -48,6 +82,7 @@ impl Way {
         client: IpAddr,
         settings: &GatewaySettings,
     ) -> (Self, IpAddr) {
+        let own_https = request.extensions().get::<OverHttps>().copied();
         let headers = request.headers_mut();
         let mut way = Self::default();
         let mut visitor = client;
@@ -55,13 +90,18 @@ impl Way {
             let said = headers.get_all(FORWARDED_FOR).iter();
             let said: Vec<_> = said.filter_map(|value| value.to_str().ok()).collect();
             visitor = settings.visitor(client, &said.join(","));
-            way.is_https = headers.get(FORWARDED_PROTO).is_some_and(|kind| kind == "https");
+            way.is_https = says_https(headers);
             // Where the browser is: a page of another origin is told by it.
             if let Some(host) = headers.get(FORWARDED_HOST).cloned() {
                 headers.insert(HOST, host);
             }
         } else {
             remove_forwarded(headers);
+        }
+        if let Some(https) = own_https.filter(|_| !headers.contains_key(FORWARDED_PROTO)) {
+            https.tell(headers);
+            take_secure_session(headers);
+            (way.is_https, way.is_own_https) = (true, true);
         }
         headers.remove(FORWARDED_PREFIX);
         if let Some(base) = &settings.base_path
@@ -116,6 +156,7 @@ impl Way {
     fn cookie(&self, cookie: &str) -> String {
         let parts = cookie.split("; ").map(|part| match part {
             "Path=/" if !self.base.is_empty() => format!("Path={}", self.base),
+            part if self.is_own_https && part.starts_with(SESSION_COOKIE) => format!("{SECURE}{part}"),
             part => part.to_owned(),
         });
         let secure = self.is_https.then(|| "Secure".to_owned());
@@ -211,6 +252,7 @@ mod tests {
         let way = || Way {
             base: "/bramble".to_owned(),
             is_https: true,
+            is_own_https: false,
         };
         let mut answer = Response::new(Body::empty());
         let headers = answer.headers_mut();

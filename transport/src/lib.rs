@@ -15,6 +15,8 @@
 //!
 //! A node without a certificate gets one by the [`join`] protocol, on the same port.
 //!
+//! [`https`] is the TLS with browsers and other clients.
+//!
 //! Not here: the decision on admission (the `cluster` crate), the content of messages (the `api` crate), HTTP for
 //! users (`gateway`).
 
@@ -26,6 +28,7 @@ mod body;
 mod client;
 mod exchange;
 mod guarded;
+pub mod https;
 mod identity;
 pub mod join;
 mod liveness;

@@ -70,7 +70,7 @@ impl Interfaces {
     }
 
     /// The addresses at which others may reach this machine.
-    pub(super) fn addresses(&self) -> BTreeSet<IpAddr> {
+    pub fn addresses(&self) -> BTreeSet<IpAddr> {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         let counting = interfaces.iter().filter(|interface| self.counts(interface));
         counting.map(Interface::ip).collect()

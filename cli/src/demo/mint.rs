@@ -26,6 +26,8 @@ struct Addresses {
     node_port: SocketAddr,
     /// Absent in the folder of a demo of an earlier version.
     metrics: Option<SocketAddr>,
+    /// The same.
+    https: Option<SocketAddr>,
 }
 
 /// The admin's password: that of `BRAMBLE_ADMIN_PASSWORD`, else that of this folder's bramble, else a random one.
@@ -87,11 +89,13 @@ pub(super) fn nodes(
         let (http, http_held) = Reserved::address(kept.map(|kept| kept.http))?;
         let (node_port, node_port_held) = Reserved::address(kept.map(|kept| kept.node_port))?;
         let (metrics, metrics_held) = Reserved::address(kept.and_then(|kept| kept.metrics))?;
-        reserved.extend([http_held, node_port_held, metrics_held]);
+        let (https, https_held) = Reserved::address(kept.and_then(|kept| kept.https))?;
+        reserved.extend([http_held, node_port_held, metrics_held, https_held]);
         let addresses = Addresses {
             http,
             node_port,
             metrics: Some(metrics),
+            https: Some(https),
         };
         let text = toml::to_string(&addresses).context("failed to write addresses as TOML")?;
         fs::write(folder.file("addresses.toml"), text).context("failed to save a node's addresses")?;
@@ -118,6 +122,7 @@ pub(super) fn nodes(
             http: addresses.http,
             node_port: addresses.node_port,
             metrics: addresses.metrics,
+            https: addresses.https,
             settings: layout.file(api::settings::FILE_NAME),
             board: VirtualBoard {
                 short: board.short.to_owned(),

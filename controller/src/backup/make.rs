@@ -20,7 +20,7 @@ use super::{
     file::{PassphraseKey, Sealer},
     stick,
 };
-use crate::{Controller, VaultError, queue};
+use crate::{Controller, VaultError, https::GIVEN_PURPOSE, queue};
 
 /// Pieces that wait for whoever takes the backup.
 const WAITING: usize = 4;
@@ -30,7 +30,7 @@ impl Controller {
     pub(super) async fn back_up(&self, key: &PassphraseKey) -> Result<(String, Body), VaultError> {
         let state = self.state();
         let items = backup::items(&state);
-        let name = format!("{}-{}", state.name(), self.clock.day());
+        let name = format!("{}-{}", state.name(), self.clock.local(&state).date());
         let (mut sealer, head) = Sealer::begin(key, name.clone(), fingerprint(&items).await)?;
         let about = Record::About(About {
             bramble: state.name().to_owned(),
@@ -82,6 +82,7 @@ impl Controller {
                     key: SecretBytes(key.to_vec()),
                 }
             }
+            Item::Certificate(given) => Record::Certificate(self.open_chain(state, GIVEN_PURPOSE, &given)?),
             item => Record::Item(item),
         })
     }

@@ -16,7 +16,7 @@ pub(crate) mod stick;
 
 use std::collections::BTreeSet;
 
-use api::{Revision, Timestamp, secrets::SecretBytes, versioned::Versioned};
+use api::{Revision, Timestamp, https::KeyedChain, secrets::SecretBytes, versioned::Versioned};
 use cluster::{backup::Item, kv::Value, queue::QueuedCall, secrets::SecretName};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,8 @@ enum Record {
     Secret { name: SecretName, value: SecretBytes },
     /// The key for backups to USB sticks.
     Sticks { salt: String, key: SecretBytes },
+    /// The certificate for HTTPS that a user gave.
+    Certificate(KeyedChain),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },
 }

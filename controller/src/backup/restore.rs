@@ -27,7 +27,7 @@ use super::{
     file::{BadBackup, Content, Head, PassphraseKey},
     stick,
 };
-use crate::{Controller, VaultError, http::ApiError};
+use crate::{Controller, VaultError, http::ApiError, https::GIVEN_PURPOSE};
 
 /// Longest file: the requests of a full queue, and a full state beside them.
 const MAX_BYTES: u64 = 512 << 20;
@@ -301,6 +301,7 @@ impl Controller {
                 key: self.vault.seal_for(state, stick::KEY_PURPOSE, &key.0)?,
                 last: None,
             }),
+            Record::Certificate(given) => Item::Certificate(self.seal_chain(state, GIVEN_PURPOSE, given)?),
             Record::About(_) | Record::Call { .. } => return Ok(None),
         }))
     }

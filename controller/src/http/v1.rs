@@ -51,7 +51,7 @@ pub(crate) async fn function(
     let state = controller.seen_state();
     let found = FunctionName::new(&name, &namespace).ok().and_then(|full| {
         let function = views::function(&state, &controller.sync_server.memory(), &full)?;
-        let (now, zone) = (controller.clock.wall(), controller.clock.zone());
+        let (now, zone) = (controller.clock.wall(), controller.clock.zone(&state));
         let silence = controller.queue.silence.get();
         let trigger = triggers::trigger(&state, &full, now, &zone, silence);
         Some(v1::Function { trigger, ..function })

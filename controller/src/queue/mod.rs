@@ -37,6 +37,7 @@ use mqtt::Silence;
 
 pub(crate) use backup::places;
 pub(crate) use files::node_request;
+pub(crate) use mqtt::show as show_mqtt;
 
 /// Path prefix of requests between controllers for the files; the file's name follows.
 pub(crate) const FILES_PREFIX: &str = "/v1/queue/";

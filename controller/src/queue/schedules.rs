@@ -25,7 +25,10 @@ pub(super) async fn run(controller: &Controller) {
             continue;
         }
         let now = controller.clock.wall();
-        let due = triggers::due(&controller.state(), now, &controller.clock.zone());
+        let due = {
+            let state = controller.state();
+            triggers::due(&state, now, &controller.clock.zone(&state))
+        };
         // One after the other, so that none is queued twice.
         for function in due {
             let headers = event_headers("cron-connector", schedule::CRON);

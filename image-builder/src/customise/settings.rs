@@ -97,6 +97,9 @@ impl Settings {
         text += &list("interfaces", &texts(&node.interfaces));
         text += &list("peers", &node.peers.iter().map(place_of).collect::<Vec<_>>());
         text += &list("light", &texts(&node.lights));
+        if let Some(port) = node.https_port {
+            text += &format!("https_port = {port}\n");
+        }
 
         text += "\n[card]\n";
         if !networks.is_empty() {

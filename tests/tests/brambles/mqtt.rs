@@ -166,6 +166,8 @@ fn a_function_runs_for_each_message_of_its_topics() {
     demo.wait("the subscription", || {
         trigger(&client, "water")["problem"].is_null().then_some(())
     });
+    let told = client.get("/api/v1/mqtt");
+    assert!(told.json()["is_connected"] == true && !told.text().contains("s3cret"));
     broker.publish("garden/3/dry", "for the log", &[]);
     let unit = ["-D", "publish", "user-property", "unit", "percent"];
     let kind = ["-D", "publish", "content-type", "text/plain"];

@@ -57,6 +57,27 @@ fn lights_are_dimmed_rest_at_night_and_show_where_a_board_is() {
     assert_eq!(lights(), json!({"brightness": 20}));
     assert_eq!(operator.does("lights --quiet nights").code, 2);
 
+    assert_eq!(operator.succeeds("name Robots"), "The portal is called Robots.\n");
+    assert_eq!(
+        operator.succeeds("name --reset"),
+        "The portal is called Bramble.\n"
+    );
+    assert!(
+        operator
+            .succeeds("time-zone asia/tokyo")
+            .starts_with("The time zone is Asia/Tokyo;")
+    );
+    assert!(
+        operator
+            .succeeds("https --no-certificate")
+            .contains("beside HTTP")
+    );
+    assert!(
+        operator
+            .succeeds("https --authority")
+            .starts_with("-----BEGIN CERTIFICATE")
+    );
+
     let name = demo.node_names().pop().unwrap();
     let says = |what: &str| {
         demo.wait(&format!("the light of {name} to say {what}"), || {

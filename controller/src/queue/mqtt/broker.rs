@@ -55,6 +55,15 @@ impl Broker {
         })
     }
 
+    /// Its address, without user and password.
+    pub(super) fn place(&self) -> String {
+        let scheme = if self.trust.is_some() { "mqtts" } else { "mqtt" };
+        match self.host.contains(':') {
+            true => format!("{scheme}://[{}]:{}", self.host, self.port),
+            false => format!("{scheme}://{}:{}", self.host, self.port),
+        }
+    }
+
     /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not know that.
     pub(super) async fn connect(&self, client: &str) -> Result<Connection, String> {
         let (host, port) = (&self.host, self.port);

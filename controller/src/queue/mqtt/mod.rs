@@ -16,7 +16,8 @@ use std::{
     time::Duration,
 };
 
-use api::{ids::DEFAULT_NAMESPACE, text::hex};
+use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex};
+use axum::{Json, extract::State};
 use cluster::{secrets::SecretName, topics};
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
@@ -110,20 +111,49 @@ fn subscription(controller: &Controller) -> Result<Option<Subscription>, String>
     if wanted.is_empty() {
         return Ok(None);
     }
+    let subscription = |broker| Subscription {
+        broker,
+        topics: wanted,
+    };
+    Ok(broker(controller, &state)?.map(subscription))
+}
+
+/// The broker that the secrets name, if they name one.
+fn broker(controller: &Controller, state: &cluster::State) -> Result<Option<Broker>, String> {
     let secret = |name| {
         let value = controller
             .vault
-            .open(&state, &SecretName::new(DEFAULT_NAMESPACE, name));
+            .open(state, &SecretName::new(DEFAULT_NAMESPACE, name));
         value.map_err(|error| error.to_string())
     };
     let Some(address) = secret(topics::BROKER)? else {
         return Ok(None);
     };
     let certificate = secret(topics::CERTIFICATE)?.map(|certificate| certificate.to_vec());
-    Ok(Some(Subscription {
-        broker: Broker::read(&String::from_utf8_lossy(&address), certificate)?,
-        topics: wanted,
-    }))
+    Broker::read(&String::from_utf8_lossy(&address), certificate).map(Some)
+}
+
+/// GET `/api/v1/mqtt`: the broker, and whether its messages arrive.
+pub(crate) async fn show(State(controller): State<Controller>) -> Json<Mqtt> {
+    let state = controller.state();
+    Json(match broker(&controller, &state) {
+        Ok(None) => Mqtt::default(),
+        Ok(Some(broker)) => {
+            let is_wanted = controller.is_followed() && !topics::subscriptions(&state).is_empty();
+            let problem = controller.queue.silence.get().filter(|_| is_wanted);
+            Mqtt {
+                is_set: true,
+                broker: Some(broker.place()),
+                is_connected: is_wanted && problem.is_none(),
+                problem,
+            }
+        }
+        Err(problem) => Mqtt {
+            is_set: true,
+            problem: Some(problem),
+            ..Mqtt::default()
+        },
+    })
 }
 
 /// Receives messages until the connection ends; returns the reason. The broker forgets those of `subscribed` that no function

@@ -1,0 +1,167 @@
+//! `bramble name`, `bramble time-zone` and `bramble https`.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use api::{
+    https::{Https, HttpsOnly, NewCertificate},
+    portal::{PortalName, TimeZone},
+};
+use clap::{Args, builder::BoolishValueParser};
+use http::Method;
+
+use super::{connect::Target, failure::Failure, out::Out};
+
+/// Arguments of `name`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble name                 show the name
+  bramble name \"Class 4b\"
+  bramble name --reset
+
+The address of the portal stays as it is.")]
+pub(crate) struct NameArgs {
+    /// The name that the portal shows
+    name: Option<String>,
+
+    /// Go back to the name on the cards
+    #[arg(long, conflicts_with = "name")]
+    reset: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Shows or sets the portal's name.
+pub(crate) async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
+    const PATH: &str = "/api/v1/name";
+    let api = args.target.connect(None).await?;
+    if args.reset || args.name.is_some() {
+        let wanted = PortalName {
+            name: args.name,
+            ..PortalName::default()
+        };
+        api.send_json(Method::PUT, PATH, &wanted).await?;
+    }
+    let PortalName { name, usual } = api.get(PATH).await?;
+    out.line(format!("The portal is called {}.", name.unwrap_or(usual)))
+}
+
+/// Arguments of `time-zone`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble time-zone            show the time zone, and the time there
+  bramble time-zone Europe/Berlin
+  bramble time-zone --reset")]
+pub(crate) struct TimeZoneArgs {
+    /// The time zone of quiet hours, and of schedules that name none
+    zone: Option<String>,
+
+    /// Go back to the time zone on the cards
+    #[arg(long, conflicts_with = "zone")]
+    reset: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Shows or sets the time zone.
+pub(crate) async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failure> {
+    const PATH: &str = "/api/v1/time-zone";
+    let api = args.target.connect(None).await?;
+    if args.reset || args.zone.is_some() {
+        let wanted = TimeZone {
+            zone: args.zone,
+            ..TimeZone::default()
+        };
+        api.send_json(Method::PUT, PATH, &wanted).await?;
+    }
+    let TimeZone { zone, usual, now } = api.get(PATH).await?;
+    out.line(format!(
+        "The time zone is {}; the bramble's clock says {now}.",
+        zone.unwrap_or(usual)
+    ))
+}
+
+/// Arguments of `https`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble https                                      show the settings
+  bramble https --authority > bramble.crt            save the certificate that devices are to trust
+  bramble https --certificate fullchain.pem --key privkey.pem
+  bramble https --only on --gateway https://bramble.local")]
+pub(crate) struct HttpsArgs {
+    /// Print the certificate of the bramble's own authority
+    #[arg(long, conflicts_with_all = ["certificate", "no_certificate", "only"])]
+    authority: bool,
+
+    /// Serve this certificate for its names: PEM, with its chain
+    #[arg(long, value_name = "FILE", requires = "key")]
+    certificate: Option<PathBuf>,
+
+    /// Its private key: PEM, without a passphrase
+    #[arg(long, value_name = "FILE", requires = "certificate")]
+    key: Option<PathBuf>,
+
+    /// Remove the certificate that was given
+    #[arg(long, conflicts_with = "certificate")]
+    no_certificate: bool,
+
+    /// Refuse plain HTTP; can be switched on only over HTTPS
+    #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    only: Option<bool>,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Shows or changes how HTTPS is served.
+pub(crate) async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
+    const PATH: &str = "/api/v1/https";
+    const CERTIFICATE: &str = "/api/v1/https/certificate";
+    let api = args.target.connect(None).await?;
+    if args.authority {
+        return out.raw(&api.get_answer("/api/v1/https/authority").await?.body);
+    }
+    if let Some((chain, key)) = args.certificate.zip(args.key) {
+        let (chain, key) = (read(&chain)?, read(&key)?);
+        api.send_json(Method::PUT, CERTIFICATE, &NewCertificate { chain, key })
+            .await?;
+    }
+    if args.no_certificate {
+        api.send_json(Method::DELETE, CERTIFICATE, &()).await?;
+    }
+    if let Some(only) = args.only {
+        api.send_json(Method::PUT, PATH, &HttpsOnly { only }).await?;
+    }
+    let https: Https = api.get(PATH).await?;
+    out.line(match (https.port, https.only) {
+        (None, _) => {
+            "This node has no port for HTTPS: its log says why, unless https_port in bramble.toml is 0."
+                .to_owned()
+        }
+        (Some(port), true) => format!("Only HTTPS is served, on port {port}."),
+        (Some(port), false) => format!("HTTPS is served on port {port}, beside HTTP."),
+    })?;
+    if let Some(fingerprint) = https.fingerprint {
+        out.line(format!(
+            "The bramble's authority has the SHA-256 fingerprint {fingerprint}."
+        ))?;
+    }
+    match https.certificate {
+        Some(given) => out.line(format!(
+            "The certificate for {} ends on {:.10}.",
+            given.names.join(", "),
+            given.expires
+        )),
+        None => Ok(()),
+    }
+}
+
+fn read(file: &Path) -> Result<String, Failure> {
+    let bytes = fs::read(file)
+        .map_err(|error| Failure::usage(format!("failed to read {}: {error}", file.display())))?;
+    Ok(api::text::marked(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()))
+}

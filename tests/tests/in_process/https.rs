@@ -1,0 +1,313 @@
+//! HTTPS, with a client that checks certificates as browsers do.
+
+use std::{
+    io::{ErrorKind, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    sync::Arc,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use rustls::{
+    ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion,
+    crypto::ring,
+    version::{TLS12, TLS13},
+};
+use rustls_pki_types::{CertificateDer, ServerName, pem::PemObject as _};
+use serde_json::{Value, json};
+use tests::{
+    in_process::Nodes,
+    reserved::Reserved,
+    table::{KEY, PASSWORD},
+};
+
+use super::env;
+
+const NAME: &str = "bramble.local";
+
+/// Somebody who reaches a node by a name, and trusts one certificate.
+#[derive(Clone)]
+struct Visitor {
+    port: u16,
+    name: &'static str,
+    trusts: String,
+    version: &'static SupportedProtocolVersion,
+    headers: String,
+}
+
+impl Visitor {
+    /// The whole answer as text, or why the handshake failed.
+    fn send(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> Result<String, String> {
+        let mut roots = RootCertStore::empty();
+        roots
+            .add(CertificateDer::from_pem_slice(self.trusts.as_bytes()).unwrap())
+            .unwrap();
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_protocol_versions(&[self.version])
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let mut tls =
+            ClientConnection::new(Arc::new(config), ServerName::try_from(self.name).unwrap()).unwrap();
+        let (name, headers, length) = (self.name, &self.headers, body.len());
+        let request = format!(
+            "{method} {path} HTTP/1.0\r\nhost: {name}\r\ncontent-length: {length}\r\n{headers}\r\n{body}"
+        );
+        tls.writer().write_all(request.as_bytes()).unwrap();
+        let socket = nodes.wait("the port", |_| TcpStream::connect(("127.0.0.1", self.port)).ok());
+        socket.set_nonblocking(true).unwrap();
+        socket.set_nodelay(true).unwrap();
+        let (mut stream, mut answer) = (StreamOwned::new(tls, socket), Vec::new());
+        let read = nodes.wait("the answer", |_| match stream.read_to_end(&mut answer) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => None,
+            read => Some(read),
+        });
+        read.map_err(|error| error.to_string())?;
+        Ok(String::from_utf8(answer).unwrap())
+    }
+
+    /// The status of the answer.
+    fn status(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> u16 {
+        self.send(nodes, method, path, body).unwrap()[9..12]
+            .parse()
+            .unwrap()
+    }
+
+    fn called(&self, name: &'static str) -> Self {
+        Self { name, ..self.clone() }
+    }
+
+    fn with(&self, header: &str) -> Self {
+        let headers = format!("{header}\r\n");
+        Self {
+            headers,
+            ..self.clone()
+        }
+    }
+}
+
+/// Nodes without power, each with a port for HTTPS.
+fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
+    let mut nodes = Nodes::set(count, KEY);
+    let ports: Vec<_> = (0..count).map(|_| Reserved::new()).collect();
+    for (node, port) in ports.iter().enumerate() {
+        nodes.rewrite(node, |card| {
+            format!("https_port = {}\n{card}", port.address.port())
+        });
+    }
+    (nodes, ports)
+}
+
+/// Founds the bramble, with the function `env`.
+fn start(nodes: &mut Nodes, count: usize) {
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, count);
+    nodes.change(0, "POST", "/system/functions", &env(1));
+    nodes.wait("it to answer", |nodes| {
+        (0..count).all(|node| nodes.invoke(node, "env")).then_some(())
+    });
+}
+
+/// The admin at this port, on a device that trusts the bramble's authority.
+fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
+    let anybody = nodes.visitor(0);
+    let authority = nodes.answer(&anybody, "GET", "/api/v1/https/authority", &Value::Null);
+    Visitor {
+        port: port.address.port(),
+        name: NAME,
+        trusts: authority.text(),
+        version: &TLS13,
+        headers: format!(
+            "authorization: Basic {}\r\n",
+            STANDARD.encode(format!("admin:{PASSWORD}"))
+        ),
+    }
+}
+
+/// The status of a plain request to `host`.
+fn plain(nodes: &mut Nodes, node: usize, host: &str, path: &str) -> Option<u16> {
+    let sent = nodes.send(&nodes.visitor(node).with("host", host), "GET", path, &Value::Null);
+    nodes.answer_to(sent).map(|answer| answer.status.as_u16())
+}
+
+#[test]
+fn every_node_serves_portal_api_and_functions_by_its_names_and_addresses() {
+    let (mut nodes, ports) = with_ports(2);
+    start(&mut nodes, 2);
+    for (port, version) in ports.iter().zip([&TLS12, &TLS13]) {
+        let admin = Visitor {
+            version,
+            ..admin(&mut nodes, port)
+        };
+        for name in [NAME, "127.0.0.1"] {
+            for path in ["/ui/sign-in", "/system/functions", "/function/env"] {
+                assert_eq!(
+                    admin.called(name).status(&mut nodes, "GET", path, ""),
+                    200,
+                    "{name}{path}"
+                );
+            }
+        }
+        assert_eq!(
+            nodes.received().pop().unwrap().headers["x-forwarded-proto"],
+            "https"
+        );
+        let told = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
+        assert!(told.contains(&format!(r#""port":{}"#, admin.port)), "{told}");
+        let refused = admin
+            .called("bank.example")
+            .send(&mut nodes, "GET", "/healthz", "");
+        assert!(refused.unwrap_err().contains("not valid for name"));
+    }
+
+    let admin = admin(&mut nodes, &ports[1]);
+    let up = nodes.up(0);
+    let second = up.iter().find(|entry| nodes.number(entry) == 1).unwrap();
+    let path = format!("/api/v1/nodes/{}/name", second["name"].as_str().unwrap());
+    nodes.change(0, "PUT", &path, &json!({"name": "window"}));
+    nodes.wait("its new name", |nodes| {
+        admin
+            .called("window.local")
+            .send(nodes, "GET", "/healthz", "")
+            .ok()
+    });
+
+    let form = format!("user=admin&password={}", PASSWORD.replace(' ', "+"));
+    let browser = admin.with("content-type: application/x-www-form-urlencoded");
+    let answer = browser.send(&mut nodes, "POST", "/ui/sign-in", &form).unwrap();
+    let cookie = answer
+        .lines()
+        .find_map(|line| line.strip_prefix("set-cookie: "))
+        .unwrap();
+    assert!(cookie.starts_with("__Secure-bramble_session=") && cookie.ends_with("; Secure"));
+    let session = cookie.split(';').next().unwrap();
+    let mut status = |cookie: &str, path| {
+        admin
+            .with(&format!("cookie: {cookie}"))
+            .status(&mut nodes, "GET", path, "")
+    };
+    assert_eq!(status(session, "/api/v1/session"), 200);
+    assert_eq!(
+        status(&session.replace("__Secure-", ""), "/api/v1/session"),
+        401,
+        "it was sent in the clear"
+    );
+    assert_eq!(status(session, "/function/env"), 200);
+    assert!(!nodes.received().pop().unwrap().headers.contains_key("cookie"));
+}
+
+#[test]
+fn https_only_is_switched_on_from_inside_outlasts_a_power_cut_and_has_a_way_back() {
+    let (mut nodes, ports) = with_ports(2);
+    start(&mut nodes, 2);
+    let refused = nodes.ask(0, "PUT", "/api/v1/https", &json!({"only": true}));
+    assert!(
+        refused.status == 400 && refused.text().contains("locked out"),
+        "{}",
+        refused.text()
+    );
+    let up = nodes.up(0);
+    let follower = nodes.number(up.iter().find(|node| node["leader"] != true).unwrap());
+    let admin = admin(&mut nodes, &ports[follower]);
+    assert_eq!(
+        admin.status(&mut nodes, "PUT", "/api/v1/https", r#"{"only":true}"#),
+        204
+    );
+    for node in 0..2 {
+        nodes.wait("HTTP to be refused", |nodes| {
+            (plain(nodes, node, NAME, "/function/env") == Some(403)).then_some(())
+        });
+        assert_eq!(
+            plain(&mut nodes, node, "gateway:8080", "/function/env"),
+            Some(200)
+        );
+        assert_eq!(plain(&mut nodes, node, NAME, "/healthz"), Some(200));
+    }
+    let browser = nodes
+        .visitor(follower)
+        .with("host", NAME)
+        .with("accept", "text/html");
+    let sent_on = nodes.answer(&browser, "GET", "/ui/store", &Value::Null);
+    assert_eq!(
+        sent_on.header("location"),
+        format!("https://{NAME}:{}/ui/store", admin.port)
+    );
+
+    // The leader stays off: all that the other one knows is on its card.
+    (0..2).for_each(|node| nodes.unplug(node));
+    nodes.power_on(follower);
+    assert!(admin.send(&mut nodes, "GET", "/ui/", "").is_ok());
+    assert_eq!(plain(&mut nodes, follower, NAME, "/ui/"), Some(403));
+
+    let leader = 1 - follower;
+    let port = ports[leader].address.port();
+    nodes.rewrite(leader, |card| {
+        card.replace(&format!("https_port = {port}"), "https_port = 0")
+    });
+    nodes.power_on(leader);
+    nodes.wait("HTTP there", |nodes| {
+        (plain(nodes, leader, NAME, "/function/env") == Some(200)).then_some(())
+    });
+    nodes.change(leader, "PUT", "/api/v1/https", &json!({"only": false}));
+    nodes.wait("HTTP everywhere", |nodes| {
+        (plain(nodes, follower, NAME, "/function/env") == Some(200)).then_some(())
+    });
+}
+
+#[test]
+fn a_given_certificate_is_served_for_its_name_is_never_shown_and_comes_back_with_a_backup() {
+    let (mut nodes, ports) = with_ports(1);
+    start(&mut nodes, 1);
+    let [site, other] =
+        [(); 2].map(|()| rcgen::generate_simple_self_signed(["pi.example.org".to_owned()]).unwrap());
+    let (chain, key) = (site.cert.pem(), site.signing_key.serialize_pem());
+    let path = "/api/v1/https/certificate";
+    let refused = nodes.ask(0, "PUT", path, &json!({"chain": other.cert.pem(), "key": key}));
+    assert!(
+        refused.status == 400 && refused.text().contains("does not belong"),
+        "{}",
+        refused.text()
+    );
+    nodes.change(0, "PUT", path, &json!({"chain": chain, "key": key}));
+    let admin = admin(&mut nodes, &ports[0]);
+    let visitor = Visitor {
+        trusts: chain,
+        ..admin.called("pi.example.org")
+    };
+    let gets_in = |nodes: &mut Nodes| visitor.send(nodes, "GET", "/healthz", "").ok();
+    nodes.wait("the certificate", gets_in);
+    let told = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
+    assert!(told.contains(r#""names":["pi.example.org"]"#), "{told}");
+    let line = key.lines().nth(2).unwrap();
+    assert!(!told.contains(line) && !nodes.log(0).contains(line));
+
+    let passphrase = "green-otter-paper-violet";
+    let backup = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": passphrase}));
+    nodes.change(0, "DELETE", path, &Value::Null);
+    nodes.wait("it to be gone", |nodes| gets_in(nodes).is_none().then_some(()));
+    let restorer = nodes
+        .visitor(0)
+        .signed_in("admin", PASSWORD)
+        .with("x-bramble-passphrase", passphrase);
+    let sent = nodes.send_bytes(&restorer, "POST", "/api/v1/restore?confirmed=true", backup.body);
+    assert_eq!(
+        nodes.answer_to(sent).unwrap().json()["added"],
+        json!(["1 setting"])
+    );
+    nodes.wait("it to be back", gets_in);
+}
+
+#[test]
+fn a_node_goes_on_while_another_program_has_its_port_and_serves_it_afterwards() {
+    let (mut nodes, ports) = with_ports(1);
+    let other = TcpListener::bind(ports[0].address).unwrap();
+    start(&mut nodes, 1);
+    assert_eq!(nodes.log(0).matches("no HTTPS here").count(), 1);
+    assert_eq!(
+        nodes.ask(0, "GET", "/api/v1/https", &Value::Null).json()["port"],
+        Value::Null
+    );
+    drop(other);
+    let admin = admin(&mut nodes, &ports[0]);
+    assert_eq!(admin.status(&mut nodes, "GET", "/function/env", ""), 200);
+}

@@ -1,0 +1,14 @@
+//! The TLS with browsers and other clients: the authority that certifies nodes to them, certificates that users give, and the
+//! server's side of a handshake (docs/https.md).
+//!
+//! It shares no key with the TLS between nodes: no certificate made here passes for a member's, and the other way round.
+
+mod authority;
+mod given;
+mod server;
+#[cfg(test)]
+mod tests;
+
+pub use authority::{can_certify, certify, fingerprint, new_authority};
+pub use given::{GivenError, check, describe};
+pub use server::server_config;

@@ -1,0 +1,123 @@
+//! The authority that certifies nodes to browsers.
+//!
+//! People put it on their devices, so it can vouch only for servers, and only for names and addresses of local networks: whoever
+//! steals its key cannot pose as a bank.
+
+use std::net::IpAddr;
+
+use api::{https::KeyedChain, namespaces::Network, secrets::SecretBytes};
+use rcgen::{
+    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, date_time_ymd,
+};
+use rustls_pki_types::{CertificateDer, DnsName, pem::PemObject as _};
+use sha2::{Digest as _, Sha256};
+
+/// The domains that it may certify, with all below them.
+const DOMAINS: [&str; 2] = ["local", "localhost"];
+
+/// The addresses that it may certify: those that are not used on the Internet.
+const NETWORKS: [&str; 8] = [
+    "10.0.0.0/8",
+    "100.64.0.0/10",
+    "127.0.0.0/8",
+    "169.254.0.0/16",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "::1/128",
+    "fc00::/7",
+];
+
+/// Whether the authority may certify this name or address. A single other one would make a certificate invalid.
+pub fn can_certify(name: &str) -> bool {
+    match name.parse::<IpAddr>() {
+        Ok(address) => {
+            let mut networks = NETWORKS
+                .iter()
+                .filter_map(|network| network.parse::<Network>().ok());
+            networks.any(|network| network.contains(address.into()))
+        }
+        Err(_) => {
+            DnsName::try_from(name).is_ok()
+                && name
+                    .rsplit('.')
+                    .next()
+                    .is_some_and(|last| DOMAINS.contains(&last))
+        }
+    }
+}
+
+/// What all its certificates have in common.
+///
+/// Their dates are fixed, since a Pi without the Internet does not know the year. Apple's limit of 825 days is for certificates that
+/// begin after 1 July 2019; that of 398 days is for public authorities only.
+fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(names)?;
+    params.not_before = date_time_ymd(2019, 6, 1);
+    params.not_after = date_time_ymd(2049, 12, 31);
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, subject);
+    Ok(params)
+}
+
+fn keyed(chain: String, key: &KeyPair) -> KeyedChain {
+    let key = SecretBytes(key.serialize_pem().into_bytes());
+    KeyedChain { chain, key }
+}
+
+/// A new authority, which devices list by the name of this `bramble`.
+///
+/// # Errors
+/// If the system provides no random numbers.
+pub fn new_authority(bramble: &str) -> Result<KeyedChain, rcgen::Error> {
+    let key = KeyPair::generate()?;
+    // Many brambles have the same name, and a common name has at most 64 characters.
+    let mark = api::text::hex(&Sha256::digest(key.public_key_raw())[..4]);
+    let mut params = params(Vec::new(), &format!("Bramble authority {bramble:.32} {mark}"))?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    let domains = DOMAINS.map(|domain| GeneralSubtree::DnsName(domain.to_owned()));
+    let networks = NETWORKS
+        .iter()
+        .filter_map(|network| network.parse::<CidrSubnet>().ok());
+    params.name_constraints = Some(NameConstraints {
+        permitted_subtrees: domains
+            .into_iter()
+            .chain(networks.map(GeneralSubtree::IpAddress))
+            .collect(),
+        excluded_subtrees: Vec::new(),
+    });
+    Ok(keyed(params.self_signed(&key)?.pem(), &key))
+}
+
+/// A new key, certified by `authority` for those of `names` that it [may certify](can_certify). The chain ends with the authority, so
+/// that a browser can show its fingerprint.
+///
+/// # Errors
+/// If the authority is damaged, or the system provides no random numbers.
+pub fn certify<'a>(
+    authority: &KeyedChain,
+    names: impl IntoIterator<Item = &'a String>,
+) -> Result<KeyedChain, rcgen::Error> {
+    let its_key = str::from_utf8(&authority.key.0).map_err(|_| rcgen::Error::CouldNotParseKeyPair)?;
+    let issuer = Issuer::from_ca_cert_pem(&authority.chain, KeyPair::from_pem(its_key)?)?;
+    let names = names.into_iter().filter(|name| can_certify(name)).cloned();
+    let mut params = params(names.collect(), "Bramble node")?;
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.use_authority_key_identifier_extension = true;
+    let key = KeyPair::generate()?;
+    let certificate = params.signed_by(&key, &issuer)?;
+    Ok(keyed(certificate.pem() + &authority.chain, &key))
+}
+
+/// SHA-256 of the authority with which `chain` ends, as browsers show it: `3F:A2:…`.
+pub fn fingerprint(chain: &str) -> Option<String> {
+    let authority = CertificateDer::pem_slice_iter(chain.as_bytes()).last()?.ok()?;
+    let bytes: Vec<_> = Sha256::digest(&authority)
+        .iter()
+        .map(|byte| format!("{byte:02X}"))
+        .collect();
+    Some(bytes.join(":"))
+}

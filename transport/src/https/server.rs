@@ -1,0 +1,65 @@
+//! The server's side of a handshake with a browser or another client.
+
+use std::sync::Arc;
+
+use api::https::KeyedChain;
+use rustls::{
+    Error, ServerConfig,
+    client::verify_server_name,
+    crypto::ring,
+    server::{ClientHello, ParsedCertificate, ResolvesServerCert},
+    sign::CertifiedKey,
+    version::{TLS12, TLS13},
+};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _};
+
+use crate::tls::{HTTP_1_1, NoClock};
+
+/// The settings for TLS 1.2 and 1.3. A `given` certificate is served for its own names and for no others: whatever is wrong with it,
+/// the node's addresses lead to the portal.
+///
+/// # Errors
+/// If a certificate or a key cannot be read, or they do not belong together.
+pub fn server_config(own: &KeyedChain, given: Option<&KeyedChain>) -> Result<Arc<ServerConfig>, Error> {
+    let certificates = ByName {
+        own: certified_key(own)?,
+        given: given.map(certified_key).transpose()?,
+    };
+    let mut config =
+        ServerConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(NoClock))
+            .with_protocol_versions(&[&TLS13, &TLS12])?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(certificates));
+    config.alpn_protocols = vec![HTTP_1_1.to_vec()];
+    Ok(Arc::new(config))
+}
+
+pub(super) fn certified_key(keyed: &KeyedChain) -> Result<Arc<CertifiedKey>, Error> {
+    let unreadable = |_| Error::General("a certificate or its key cannot be read".to_owned());
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(keyed.chain.as_bytes()).collect();
+    let key = PrivateKeyDer::from_pem_slice(&keyed.key.0).map_err(unreadable)?;
+    CertifiedKey::from_der(chain.map_err(unreadable)?, key, &ring::default_provider()).map(Arc::new)
+}
+
+/// Chooses the certificate by the name that a client asks for.
+#[derive(Debug)]
+struct ByName {
+    own: Arc<CertifiedKey>,
+    given: Option<Arc<CertifiedKey>>,
+}
+
+impl ByName {
+    fn given_for(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
+        let given = self.given.as_ref()?;
+        let certificate = ParsedCertificate::try_from(given.end_entity_cert().ok()?).ok()?;
+        verify_server_name(&certificate, &ServerName::try_from(name).ok()?).ok()?;
+        Some(given)
+    }
+}
+
+impl ResolvesServerCert for ByName {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let given = hello.server_name().and_then(|name| self.given_for(name));
+        Some(Arc::clone(given.unwrap_or(&self.own)))
+    }
+}

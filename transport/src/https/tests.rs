@@ -1,0 +1,166 @@
+use std::{sync::Arc, time::Duration};
+
+use api::{
+    Timestamp,
+    https::{KeyedChain, NewCertificate},
+};
+use rcgen::{CertificateParams, Issuer, KeyPair, date_time_ymd};
+use rustls::{
+    RootCertStore,
+    client::{WebPkiServerVerifier, danger::ServerCertVerifier as _},
+    crypto::ring,
+};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _};
+
+use super::*;
+use crate::{Authority, Identity, verify::vouches_for};
+
+/// A day in 2027.
+const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
+
+fn first(chain: &str) -> CertificateDer<'static> {
+    CertificateDer::from_pem_slice(chain.as_bytes()).unwrap()
+}
+
+/// Whether a client that trusts `authority` takes `chain` for `name`, in this `year`.
+fn is_trusted(authority: &KeyedChain, chain: &str, name: &str, year: u64) -> bool {
+    let mut roots = RootCertStore::empty();
+    roots.add(first(&authority.chain)).unwrap();
+    let verifier =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(ring::default_provider()));
+    let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * 31_557_600));
+    let name = ServerName::try_from(name).unwrap();
+    let verifier = verifier.build().unwrap();
+    verifier
+        .verify_server_cert(&first(chain), &[], &name, &[], now)
+        .is_ok()
+}
+
+#[test]
+fn a_node_is_certified_for_its_local_names_and_addresses_whatever_its_clock_says() {
+    let authority = new_authority("class-4b").unwrap();
+    let local = [
+        "class-4b.local",
+        "localhost",
+        "192.168.1.20",
+        "10.42.0.1",
+        "169.254.3.4",
+        "fd00::7",
+        "::1",
+    ];
+    let others = ["bank.example", "notlocal", "8.8.8.8", "2001:db8::1"];
+    let names: Vec<String> = local
+        .iter()
+        .chain(&others)
+        .map(|name| (*name).to_owned())
+        .collect();
+    let own = certify(&authority, &names).unwrap();
+    for name in local {
+        assert!(is_trusted(&authority, &own.chain, name, 2026), "{name}");
+        assert!(is_trusted(&authority, &own.chain, name, 2045), "{name}");
+    }
+    for name in others {
+        assert!(!is_trusted(&authority, &own.chain, name, 2026), "{name}");
+    }
+    assert_eq!(fingerprint(&own.chain), fingerprint(&authority.chain));
+    let der = first(&own.chain);
+    let begins = x509_parser::parse_x509_certificate(&der)
+        .unwrap()
+        .1
+        .validity()
+        .not_before;
+    assert!(
+        begins.timestamp() < 1_561_939_200,
+        "from 1 July 2019 on, Apple allows 825 days"
+    );
+}
+
+#[test]
+fn the_key_of_the_authority_is_of_no_use_for_sites_on_the_internet() {
+    let authority = new_authority("class-4b").unwrap();
+    let key = KeyPair::from_pem(str::from_utf8(&authority.key.0).unwrap()).unwrap();
+    let issuer = Issuer::from_ca_cert_pem(&authority.chain, key).unwrap();
+    for (name, counts) in [
+        ("a.local", true),
+        ("bank.example", false),
+        ("8.8.8.8", false),
+        ("2001:db8::1", false),
+    ] {
+        let params = CertificateParams::new([name.to_owned()]).unwrap();
+        let signed = params.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
+        assert_eq!(
+            is_trusted(&authority, &signed.pem(), name, 2026),
+            counts,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn a_certificate_for_browsers_is_no_members() {
+    let members = Authority::create().unwrap();
+    let node = Identity::issued_by(&members).unwrap().id();
+    let name = format!("{node}.bramble");
+    assert!(!can_certify(&name));
+    let own = certify(&new_authority("class-4b").unwrap(), [&name]).unwrap();
+    assert!(!vouches_for(members.certificate(), &first(&own.chain), node));
+}
+
+/// A certificate for `name` that ends with this `year`.
+fn site(name: &str, year: i32) -> NewCertificate {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.not_after = date_time_ymd(year, 12, 31);
+    NewCertificate {
+        chain: params.self_signed(&key).unwrap().pem(),
+        key: key.serialize_pem(),
+    }
+}
+
+#[test]
+fn of_one_file_with_certificate_and_key_only_the_certificate_is_kept_in_the_clear() {
+    let NewCertificate { chain, key } = site("pi.example.org", 2030);
+    let both = format!("Bag Attributes\n{key}{chain}").replace('\n', "\r\n");
+    let given = NewCertificate {
+        chain: both.clone(),
+        key: both,
+    };
+    for now in [NOW, Timestamp::default()] {
+        assert_eq!(check(&given, now).unwrap().chain, chain);
+    }
+    let about = describe(&chain).unwrap();
+    assert_eq!(about.names, ["pi.example.org"]);
+    assert_eq!(about.expires, "2030-12-31T00:00:00Z");
+}
+
+#[test]
+fn a_certificate_that_cannot_be_served_is_refused_with_the_reason() {
+    let good = site("pi.example.org", 2030);
+    let with = |chain: &str, key: &str| NewCertificate {
+        chain: chain.to_owned(),
+        key: key.to_owned(),
+    };
+    let block = |kind: &str| format!("-----BEGIN {kind}-----\nMAA=\n-----END {kind}-----\n");
+    for (given, error) in [
+        (with(&"x".repeat(40_000), &good.key), GivenError::TooLong),
+        (with(&good.key, &good.chain), GivenError::NoCertificate),
+        (with(&block("CERTIFICATE"), &good.key), GivenError::NoCertificate),
+        (with(&good.chain, &good.chain), GivenError::NoKey),
+        (
+            with(&good.chain, &block("ENCRYPTED PRIVATE KEY")),
+            GivenError::Encrypted,
+        ),
+        (with(&good.chain, &block("PRIVATE KEY")), GivenError::KindOfKey),
+        (
+            with(&good.chain, &site("pi.example.org", 2030).key),
+            GivenError::NotAPair,
+        ),
+        (site("192.168.1.20", 2030), GivenError::NoName),
+        (
+            site("pi.example.org", 2025),
+            GivenError::Expired("2025-12-31".to_owned()),
+        ),
+    ] {
+        assert_eq!(check(&given, NOW), Err(error));
+    }
+}
