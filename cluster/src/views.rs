@@ -264,18 +264,33 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         );
         return sentences;
     }
-    let refusals = refusals(state, memory, name, function);
+    let refusals = unplaceable(state, memory, name, function);
     if !refusals.is_empty() {
         let missing = wanted - placed(state, name, function);
-        let why: Vec<_> = refusals
-            .iter()
-            .map(|refusal| format!("{}: {}", refusal.node, refusal.reason))
-            .collect();
-        sentences.push(format!("{missing} cannot be placed. {}.", why.join("; ")));
+        sentences.push(format!(
+            "{missing} cannot be placed. {}",
+            no_room(state, &refusals)
+        ));
     } else if wanted > 0 && state.nodes().is_empty() {
         sentences.push("None can be placed: the bramble has no node.".to_owned());
     }
     sentences
+}
+
+/// Why no node has room: in one sentence if all lack memory, else node by node.
+fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> String {
+    let lack = |reason: &Reason| match reason {
+        Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),
+        _ => None,
+    };
+    let lacks: Option<Vec<_>> = refusals.values().map(lack).collect();
+    if let Some((free, wanted)) = lacks.into_iter().flatten().max() {
+        return format!(
+            "No Pi has {wanted} of memory free; the most is {free}. Ask for less memory, or run fewer replicas."
+        );
+    }
+    let each = |(node, reason): (&NodeId, &Reason)| format!("{}: {reason}", state.node_name(*node));
+    format!("{}.", refusals.iter().map(each).collect::<Vec<_>>().join("; "))
 }
 
 /// All nodes, by name.

@@ -79,6 +79,18 @@ fn what_cannot_be_placed_is_explained_node_by_node() {
 }
 
 #[test]
+fn where_all_nodes_lack_memory_that_is_said_once() {
+    let world = bramble().node(1, 100).node(2, 90).deployed("env");
+    let world = world.scaled("env", 3).settled();
+    let view = function(&world.state, &heard(&world), &name("env")).unwrap();
+    assert_eq!(
+        view.sentences[1],
+        "1 cannot be placed. No Pi has 64 MiB of memory free; the most is 36 MiB. Ask for less memory, or run fewer replicas."
+    );
+    assert_eq!(view.refusals.len(), 2);
+}
+
+#[test]
 fn nothing_is_refused_where_all_have_a_place() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let view = function(&world.state, &heard(&world), &name("env")).unwrap();
@@ -302,7 +314,7 @@ fn a_function_without_room_has_a_problem_unless_others_are_leaving() {
     let large = |name: &str| format!(r#"{name},"requests":{{"memory":"500Mi"}}"#);
     let world = bramble().nodes(1).deployed(&large("other")).settled();
     let world = world.deployed(&large("env")).planned();
-    assert!(problem_of_env(&world).unwrap().contains("no memory left"));
+    assert!(problem_of_env(&world).unwrap().contains("No Pi has 500 MiB"));
     let world = world.scaled("other", 0).planned();
     assert_eq!(problem_of_env(&world), None);
 }
