@@ -19,7 +19,7 @@ const drafts = shelf("request");
 /** What was sent, in few words. */
 function gist(request) {
   const body = !hasBody(request) ? "" : request.kind === "file" ? request.file.name : request.text ?? "…";
-  return [body ? "" : request.method, suffixOf(request), body.slice(0, GIST)].filter(Boolean).join(" ");
+  return `${body.slice(0, GIST) || request.method} ${suffixOf(request)}`;
 }
 
 /** The time of today's calls, the day of earlier ones. */
@@ -60,6 +60,7 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
     isOwn = false;
     drafts.forget(about());
     delete form.dataset.typed;
+    say(problem, "");
     fields.fill(requestOf(example));
   }
 
@@ -68,6 +69,8 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
     const before = free;
     free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, open, at });
     before();
+    // A picture has no height until it is read.
+    await place.querySelector("img")?.decode().catch(() => {});
     place.scrollIntoView({ block: "nearest" });
   }
 

@@ -53,6 +53,7 @@ export function requestForm(changed) {
   let picked = null;
 
   const read = () => ({ ...Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value])), file });
+  const named = () => ({ name: file.name, size: bytes(file.size) });
   const content = () => picked ?? (typeof file?.data === "string" ? unpack(file.data) : null);
 
   function arrange() {
@@ -63,8 +64,7 @@ export function requestForm(changed) {
     $("attached").hidden = !isFile;
     say($("body-label"), isFile ? t("run.file_to_send") : text && !hasBody(request) ? t("run.text_not_sent", { method }) : t("run.text"));
     set(fields.text, "placeholder", t("run.no_text"));
-    const named = file && { name: file.name, size: bytes(file.size) };
-    say($("file-name"), !file ? "" : picked || file.data !== null ? t("run.file", named) : t("run.file_not_kept", named));
+    say($("file-name"), file && t("run.file", named()));
     say($("request-line"), `${method} ${base}${suffixOf(request)}`);
   }
 
@@ -103,7 +103,7 @@ export function requestForm(changed) {
       if (!hasBody(request)) return options;
       const isFile = request.kind === "file";
       const body = isFile ? content() : request.text;
-      if (body === null) throw new Error(t("run.no_file"));
+      if (body === null) throw new Error(file ? t("run.file_not_kept", named()) : t("run.no_file"));
       const type = request.type.trim() || (isFile && file.type);
       if (type) options.headers.push(["content-type", type]);
       return { ...options, body };
