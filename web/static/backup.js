@@ -2,22 +2,25 @@
 
 import { $, h, notify, say } from "./dom.js";
 import { Refusal, get, send } from "./api.js";
+import { translate } from "./api/status.js";
 import { attempt, sends } from "./form.js";
+import { loads } from "./setting.js";
+import { LANGUAGE, t } from "./texts.js";
 
 const SETTINGS = "/api/v1/backup/settings";
 
 /** The passphrase of a form that asks for it twice. */
 function chosen({ passphrase, again }) {
-  if (passphrase.value !== again.value) throw new Refusal(0, "The two passphrases differ. Type the same one twice.");
+  if (passphrase.value !== again.value) throw new Refusal(0, t("backup.differ"));
   return passphrase.value;
 }
 
 async function look() {
   const { usb, last, images = [] } = await get(SETTINGS);
-  const latest = last ? `The last backup is of ${new Date(last.at).toLocaleString()}, on the stick in ${last.node}.` : "No stick has one yet.";
-  say($("sticks"), usb ? `Switched on. ${latest}` : "Switched off.");
+  const on = last ? t("backup.on_last", { time: new Date(last.at).toLocaleString(LANGUAGE), name: last.node }) : t("backup.on_none");
+  say($("sticks"), usb ? on : t("backup.off"));
   $("no-sticks").hidden = !usb;
-  say($("not-kept"), images.length ? `It only names these images, so keep what they were made of: ${images.join(", ")}.` : "");
+  say($("not-kept"), images.length ? t("backup.not_kept", { images: images.join(", ") }) : "");
 }
 
 sends($("back-up"), async (fields) => {
@@ -27,13 +30,13 @@ sends($("back-up"), async (fields) => {
   try {
     file = await answer.blob();
   } catch {
-    throw new Refusal(0, "The backup broke off on its way. Try again.");
+    throw new Refusal(0, t("backup.broke_off"));
   }
   const address = URL.createObjectURL(file);
   h("a", { href: address, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(address), 60_000);
   $("back-up").reset();
-  notify(`${name} is among your downloads.`);
+  notify(t("backup.downloaded", { name }));
 });
 
 sends($("stick-backups"), async (fields) => {
@@ -52,14 +55,14 @@ let told = false;
 const press = $("restore").querySelector("button");
 function tell(now) {
   told = now;
-  say(press, now ? "Add it" : "Restore");
+  say(press, now ? t("backup.add") : t("backup.restore"));
 }
 $("restore").addEventListener("change", () => tell(false));
 
 sends($("restore"), async ({ file, passphrase }) => {
   const path = `/api/v1/restore?confirmed=${told}`;
   tell(false);
-  say($("restored"), "Restoring …");
+  say($("restored"), t("backup.restoring"));
   let done;
   try {
     const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
@@ -70,13 +73,14 @@ sends($("restore"), async ({ file, passphrase }) => {
     throw error;
   }
   const { bramble, added, kept, images } = done;
+  const listed = (things) => things.map((thing) => translate(thing)).join(", ");
   say($("restored"), [
-    added.length ? `Restored from ${bramble}: ${added.join(", ")}.` : "Everything in this backup was here already.",
-    kept.length && `This was here, and stays as it is: ${kept.join(", ")}.`,
-    images.length && `Functions need these images, which no backup holds: ${images.join(", ")}. Upload or build them again if no registry has them.`,
+    added.length ? t("backup.restored", { name: bramble, things: listed(added) }) : t("backup.nothing_new"),
+    kept.length && t("backup.kept", { things: listed(kept) }),
+    images.length && t("backup.images", { images: images.join(", ") }),
   ].filter(Boolean).join(" "));
   $("restore").reset();
   await look();
 });
 
-attempt(look);
+loads($("backup"), look);

@@ -1,44 +1,30 @@
-// How all lights shine: read when somebody opens the panel, changed with one press.
+// How all lights shine.
 
-import { $, notify, say } from "./dom.js";
+import { $, say } from "./dom.js";
 import { get, send } from "./api.js";
+import { loads, saves } from "./setting.js";
+import { t } from "./texts.js";
 
-const NIGHT = ["22:00", "07:00"];
+const PATH = "/api/v1/lights";
+const NIGHT = "22:00-07:00";
 
-const words = () => say($("brightness-words"), Number($("brightness").value) === 0 ? "off" : `${$("brightness").value} %`);
+function show() {
+  const percent = Number($("brightness").value);
+  say($("brightness-words"), percent === 0 ? t("settings.dark") : `${percent} %`);
+  $("quiet-hours").hidden = !$("quiet").checked;
+}
 
-function fill({ brightness, quiet }) {
+async function look() {
+  const { brightness, quiet } = await get(PATH);
   $("brightness").value = brightness;
-  words();
+  [$("quiet-from").value, $("quiet-until").value] = (quiet ?? NIGHT).split("-");
   $("quiet").checked = Boolean(quiet);
-  [$("quiet-from").value, $("quiet-until").value] = quiet ? quiet.split("-") : NIGHT;
-  $("quiet-hours").hidden = !quiet;
+  show();
 }
 
-/** Does it, and says what stands in the way. */
-async function attempt(what) {
-  say($("lights-problem"), "");
-  try {
-    await what();
-  } catch (refusal) {
-    say($("lights-problem"), refusal.message);
-  }
-}
-
-/** Lets people change it on this page. */
-export function watchLights() {
-  $("lights").addEventListener("toggle", () => {
-    if ($("lights").open) attempt(async () => fill(await get("/api/v1/lights")));
-  });
-  $("brightness").addEventListener("input", words);
-  $("quiet").addEventListener("change", () => { $("quiet-hours").hidden = !$("quiet").checked; });
-  $("lights-form").addEventListener("submit", (event) => {
-    event.preventDefault();
-    attempt(async () => {
-      const settings = { brightness: Number($("brightness").value) };
-      if ($("quiet").checked) settings.quiet = `${$("quiet-from").value}-${$("quiet-until").value}`;
-      await send("PUT", "/api/v1/lights", settings);
-      notify("Saved for all lights.");
-    });
-  });
-}
+$("lights-form").addEventListener("input", show);
+saves($("lights-form"), () => send("PUT", PATH, {
+  brightness: Number($("brightness").value),
+  quiet: $("quiet").checked ? `${$("quiet-from").value}-${$("quiet-until").value}` : undefined,
+}));
+loads($("lights"), look);

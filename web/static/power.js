@@ -4,11 +4,12 @@ import { $, say } from "./dom.js";
 import { send } from "./api.js";
 import { attempt } from "./form.js";
 import { sure } from "./sure.js";
+import { t } from "./texts.js";
 
 /** What is asked before, and said after it. */
 const ORDERS = {
-  shutdown: ["Shut all Pis down?", "All Pis shut down, the leader last. Each is safe to unplug when its own light has stopped blinking."],
-  reboot: ["Restart all Pis?", "All Pis restart, the leader last. This page works again in a minute or two."],
+  shutdown: [t("settings.shutdown_sure"), t("settings.shutdown_told")],
+  reboot: [t("settings.reboot_sure"), t("settings.reboot_told")],
 };
 
 for (const [action, [question, told]] of Object.entries(ORDERS)) {
@@ -16,4 +17,5 @@ for (const [action, [question, told]] of Object.entries(ORDERS)) {
     await send("POST", "/api/v1/power", { action });
     say($("power-told"), told);
   }));
+  $(`power-${action}`).disabled = false;
 }

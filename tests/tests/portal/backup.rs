@@ -3,7 +3,7 @@
 use serde_json::json;
 use tests::demo::Demo;
 
-use crate::visit::Visit;
+use crate::{settings::wait_until_loaded, visit::Visit};
 
 #[test]
 fn with_a_long_passphrase_a_backup_is_saved_and_restored_and_usb_sticks_get_theirs() {
@@ -11,6 +11,7 @@ fn with_a_long_passphrase_a_backup_is_saved_and_restored_and_usb_sticks_get_thei
     let browser = &visit.browser;
     visit.open("/ui/settings");
     visit.sign_in();
+    wait_until_loaded(browser);
     let choose = |form: &str, passphrase: &str| {
         browser.fill(&format!("{form} [name=passphrase]"), passphrase);
         browser.fill(&format!("{form} [name=again]"), passphrase);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
 
-use crate::visit::Visit;
+use crate::{settings::wait_until_loaded, visit::Visit};
 
 /// Moves a control as a person does: to this value, heard by the page.
 fn put(browser: &Browser, selector: &str, value: &str) {
@@ -21,7 +21,8 @@ fn all_lights_are_dimmed_and_rest_at_night() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     browser.screen(Screen::phone(true));
-    browser.click("#lights summary");
+    visit.open("/ui/settings");
+    wait_until_loaded(browser);
     browser.wait(
         "how they shine",
         "document.querySelector('#brightness-words').textContent === '50 %'",
@@ -44,7 +45,7 @@ fn all_lights_are_dimmed_and_rest_at_night() {
 
     // Who looks again sees it, and ends it.
     browser.reload();
-    browser.click("#lights summary");
+    wait_until_loaded(browser);
     browser.wait(
         "the hours",
         "document.querySelector('#quiet-until').value === '06:45'",

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tests::demo::Demo;
 
-use crate::visit::Visit;
+use crate::{settings::wait_until_loaded, visit::Visit};
 
 #[test]
 fn the_versions_of_all_pis_are_shown_and_a_wrong_file_is_refused_in_words() {
@@ -11,6 +11,7 @@ fn the_versions_of_all_pis_are_shown_and_a_wrong_file_is_refused_in_words() {
     let browser = &visit.browser;
     visit.open("/ui/settings");
     visit.sign_in();
+    wait_until_loaded(browser);
     browser.wait(
         "the version",
         "/\\d+\\.\\d+\\.\\d+/.test(document.querySelector('#update-versions').textContent)",

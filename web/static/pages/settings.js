@@ -1,6 +1,13 @@
-// Settings of the whole bramble, for admins: switching it off, its backups and its updates.
+// Settings of the whole bramble. Each part is disabled until it knows how things are.
 
 import "../shell.js";
 import "../power.js";
+import "../general.js";
+import "../lights.js";
+import "../mqtt.js";
+import "../https.js";
 import "../backup.js";
 import "../updates.js";
+import { changesPassword } from "../password.js";
+
+changesPassword();
