@@ -40,7 +40,7 @@ const LOOK_LIMIT: Duration = Duration::from_secs(30);
 const REOPEN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// Reported by a node whose replicas reach more than their namespaces allow.
-const OPEN: &str = "Functions here reach the whole network, also those that should not: this node can only prevent that with Docker";
+const OPEN: &str = "Functions here reach the whole network, also those that should not: this Pi can only prevent that with Docker";
 
 /// Results that wait to be processed.
 const RESULTS: usize = 256;

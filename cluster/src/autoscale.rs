@@ -166,7 +166,7 @@ impl History {
             let allowed = recommended.min(draft.state.most_replicas(function));
             let fitting = fitting(draft, function, allowed);
             let reason = if fitting < allowed {
-                format!("{reason}; no more than {fitting} fit on the nodes")
+                format!("{reason}; no more than {fitting} fit on the Pis")
             } else if allowed < recommended {
                 format!("{reason}; the quota of its namespace leaves it no more than {allowed}")
             } else {

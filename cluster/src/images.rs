@@ -326,7 +326,7 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, String> {
         .peekable();
     if docker.peek().is_none() {
         return Err(
-            "no node runs Docker, which builds and keeps images: install Docker on a node, or use the built-in functions"
+            "no Pi runs Docker, which builds and keeps images: install Docker on a Pi, or use the built-in functions"
                 .to_owned(),
         );
     }

@@ -116,7 +116,7 @@ impl Controller {
             ));
         }
         if id == self.id {
-            return Err(ApiError::conflict("this is the only node of the bramble"));
+            return Err(ApiError::conflict("this is the only Pi of the bramble"));
         }
         let deadline = Instant::now() + LEAVE_PATIENCE;
         loop {

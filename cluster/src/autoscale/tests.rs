@@ -133,7 +133,7 @@ fn no_more_replicas_are_wanted_than_fit_and_the_event_says_so() {
     let mut env = Scaled::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
     assert_eq!(env.under(1000, 0.0, 10).replicas(), 7, "one place is left");
     let event = env.last_event();
-    assert!(event.contains("; no more than 7 fit on the nodes."), "{event}");
+    assert!(event.contains("; no more than 7 fit on the Pis."), "{event}");
 }
 
 #[test]

@@ -28,9 +28,9 @@ pub(super) fn why(
             Phase::Starting if because.is_empty() => why.push(format!("Replica {id} is starting on {node}.")),
             Phase::Starting => why.push(format!("Replica {id} is starting on {node}: {because}.")),
             Phase::Draining => why.push(format!(
-                "Replica {id} on {node} finishes its invocations and then stops."
+                "Replica {id} on {node} finishes its calls and then stops."
             )),
-            Phase::Frozen => why.push(format!("Replica {id} sleeps on {node}: an invocation wakes it.")),
+            Phase::Frozen => why.push(format!("Replica {id} sleeps on {node}: a call wakes it.")),
             Phase::Stopped => why.push(format!("Replica {id} is stopped on {node}.")),
             // Failing ones are covered by the sentences above.
             Phase::Ready | Phase::Failing => {}
@@ -79,7 +79,7 @@ pub(super) fn why(
     if failed > 0 {
         let all: u64 = ended.values().sum();
         why.push(format!(
-            "{failed} of the last {all} invocations failed with a status of 500 or above; the logs may say why."
+            "{failed} of the last {all} calls failed with a status of 500 or above; the logs may say why."
         ));
     }
     why

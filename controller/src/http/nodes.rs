@@ -230,7 +230,7 @@ pub(crate) async fn rename(
     let wanted: v1::NewName = read(&body)?;
     if !is_host_name(&wanted.name) {
         return Err(ApiError::bad_request(
-            "a node's name has lower case letters, digits and hyphens, at most 63",
+            "use lower case letters, digits and hyphens, at most 63, such as window-left",
         )
         .into());
     }

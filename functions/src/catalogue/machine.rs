@@ -21,8 +21,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::process(
             "nodeinfo",
             [
-                "Node information",
-                "Tells about the node it runs on: name, processor, memory, time since start.",
+                "Pi information",
+                "Tells about the Pi it runs on: name, processor, memory, time since start.",
             ],
             icon!("nodeinfo"),
             "functions run nodeinfo",

@@ -91,7 +91,7 @@ pub(super) fn functions() -> Vec<Function> {
             "wordcount",
             [
                 "Word count",
-                "Counts lines, words and characters, and names the words that are there most.",
+                "Counts lines, words and characters, and lists the most frequent words.",
             ],
             icon!("wordcount"),
             post("The more the merrier, said the Pi.\n").query("top=2").says(REPORT),
