@@ -70,7 +70,7 @@ fn name_zone_sleep_and_broker_are_set_on_every_screen_and_not_before_they_are_lo
     );
     browser.cdp("Network.setBlockedURLs", json!({"urls": ["*/api/v1/time-zone"]}));
     browser.reload();
-    says(browser, "#time-zone .problem", "No answer");
+    says(browser, "#time-zone .problem", "does not answer");
     assert_eq!(
         browser.value("document.querySelector('#time-zone select').matches(':disabled')"),
         true
