@@ -54,6 +54,8 @@ struct Inner {
     noticed: watch::Sender<Option<Noticed>>,
     /// When the leader last sent something to this controller, or this one led.
     leader_heard: Mutex<Moment>,
+    /// The last other node that led, and when it last sent something.
+    followed: Mutex<Option<(NodeId, Moment)>>,
     /// When each node answered last while this controller asked around.
     answered: Mutex<BTreeMap<NodeId, Moment>>,
 }
@@ -64,6 +66,7 @@ impl StandstillMonitor {
         Self(Arc::new(Inner {
             noticed: watch::Sender::default(),
             leader_heard: Mutex::new(now),
+            followed: Mutex::default(),
             answered: Mutex::default(),
         }))
     }
@@ -92,6 +95,17 @@ impl StandstillMonitor {
     /// Notes that somebody leads: the leader sent something, or is this controller.
     pub(crate) fn heard_leader(&self, now: Moment) {
         *self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = now;
+    }
+
+    /// Notes that another node, which leads, sent something.
+    pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
+        self.heard_leader(now);
+        *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner) = Some((leader, now));
+    }
+
+    /// The last other node that led, and when this controller last heard it do so.
+    pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
+        *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn record_answer(&self, node: NodeId, now: Moment) {

@@ -78,8 +78,15 @@ impl SyncServer {
     /// The nodes that are up in `state`, and silent; none for a controller that follows another.
     pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
         let (leads, now) = (self.leadership.borrow().is_me, self.clock.now());
+        // A new leader gives every node a fresh timeout, but knows since when the one before it has been silent.
+        let before = self.standstill.followed();
+        let before = before.filter(|(node, _)| leads && self.memory().vitals(*node).is_none());
+        let silence = |node| match before {
+            Some((leader, heard)) if leader == node => now.since(heard),
+            _ => self.silence(node, now),
+        };
         match leads || self.standstill.is_on() {
-            true => unheard(state, |node| self.silence(node, now)),
+            true => unheard(state, silence),
             false => BTreeSet::new(),
         }
     }
@@ -144,7 +151,8 @@ impl SyncServer {
 
     /// Adds what only the leader knows.
     fn add_leaders_knowledge(&self, orders: &mut Orders, state: &State, to: NodeId) {
-        self.memory().complete(orders, state, to, self.clock.lights());
+        self.memory()
+            .complete(orders, state, to, self.clock.lights(state));
     }
 
     fn not_leader(&self) -> SyncAnswer {

@@ -1,6 +1,7 @@
-//! `make screenshot`: the portal's pictures in `docs/pictures/`, of a demo with some work to do.
+//! `make screenshot`: every page of the portal in `docs/pictures/`, of a demo with some work to do; and what each page weighs.
 
 #![expect(clippy::print_stdout, reason = "says where the pictures are")]
+
 use std::{
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
@@ -12,6 +13,7 @@ use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
     demo::Demo,
+    portal::{PAGES, furnish},
 };
 
 /// What runs, and in how many replicas.
@@ -35,7 +37,7 @@ const TALL: Screen = Screen {
 
 fn main() {
     let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/pictures");
-    std::fs::create_dir_all(&pictures).expect("docs/ can be written");
+    std::fs::create_dir_all(pictures.join("pages")).expect("docs/ can be written");
     let demo = Demo::builder().nodes(4).engine("auto").start();
     for (name, _) in FUNCTIONS {
         demo.deploy(json!({
@@ -63,10 +65,7 @@ fn main() {
         draw(&demo, &pictures);
         done.store(true, Ordering::Relaxed);
     });
-    println!(
-        "{}: portal.png, portal-dark.png, portal-phone.png",
-        pictures.display()
-    );
+    println!("The pictures are in {}.", pictures.display());
 }
 
 fn draw(demo: &Demo, pictures: &Path) {
@@ -95,4 +94,21 @@ fn draw(demo: &Demo, pictures: &Path) {
     browser.wait("all replicas", drawn);
     thread::sleep(Duration::from_secs(1));
     browser.picture(&pictures.join("portal-phone.png"));
+
+    furnish(demo);
+    browser.screen(Screen::LAPTOP);
+    println!("| page | bytes of a first visit | requests |");
+    for page in PAGES {
+        browser.open("about:blank");
+        browser.cdp("Network.clearBrowserCache", json!({}));
+        browser.requests();
+        browser.open(&format!("{}{}", demo.portal, page.path));
+        browser.wait(page.path, page.whole);
+        // Pictures and details come a moment later.
+        thread::sleep(Duration::from_secs(1));
+        browser.picture(&pictures.join(format!("pages/{}.png", page.name)));
+        let sent = browser.requests();
+        let bytes: u64 = sent.iter().map(|request| request.bytes).sum();
+        println!("| {} | {bytes} | {} |", page.name, sent.len());
+    }
 }

@@ -19,6 +19,7 @@ mod policy;
 mod qr;
 mod rights;
 mod session;
+mod show;
 mod texts;
 
 use axum::{
@@ -43,6 +44,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/activity", get(pages::activity))
         .route("/ui/lessons", get(pages::lessons))
         .route("/ui/join", get(join::page))
+        .route("/ui/show", get(show::page))
         .route("/ui/people", get(pages::people))
         .route("/ui/settings", get(pages::settings))
         .route("/docs", get(pages::docs))

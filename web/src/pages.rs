@@ -126,7 +126,7 @@ impl Visit {
         Frame {
             module: "door",
             standstill: self.controller.standstill(),
-            ..Frame::at_the_door(self.nonce.clone(), language, "Bramble".to_owned())
+            ..Frame::at_the_door(self.nonce.clone(), language, self.controller.name())
         }
     }
 

@@ -10,6 +10,7 @@
 
 mod error;
 mod events;
+mod fit;
 mod gateway;
 mod guard;
 mod namespaces;
@@ -39,7 +40,9 @@ use http::StatusCode;
 pub(crate) use error::{ApiError, V1Error};
 pub(crate) use nodes::read;
 
-use crate::{Controller, backup, builds, images, kv, lessons, metrics, queue, recovery, updates};
+use crate::{
+    Controller, backup, builds, https, images, kv, lessons, metrics, queue, recovery, settings, updates,
+};
 use route::{
     Access::{OrEmpty, OrSigned, Public, SignedIn},
     Route, delete, get, post, put,
@@ -107,6 +110,17 @@ pub(crate) fn routes() -> Vec<Route> {
         put("/api/v1/controllers", ChangeNodes, nodes::set_controller_count),
         get("/api/v1/gateway", ViewNodes, gateway::show),
         put("/api/v1/gateway", ChangeNodes, gateway::change),
+        get("/api/v1/name", ViewNodes, settings::name),
+        put("/api/v1/name", ChangeNodes, settings::set_name),
+        get("/api/v1/time-zone", ViewNodes, settings::time_zone),
+        put("/api/v1/time-zone", ChangeNodes, settings::set_time_zone),
+        get("/api/v1/mqtt", ChangeNodes, queue::show_mqtt),
+        get("/api/v1/https", ViewNodes, https::show),
+        put("/api/v1/https", ChangeNodes, https::change),
+        // Devices fetch it before anybody signs in; every handshake shows it anyway.
+        get("/api/v1/https/authority", Public, https::authority),
+        put("/api/v1/https/certificate", ChangeNodes, https::give),
+        delete("/api/v1/https/certificate", ChangeNodes, https::remove),
         get("/api/v1/updates", ViewNodes, updates::http::show),
         post("/api/v1/updates", ChangeNodes, updates::http::start),
         delete("/api/v1/updates", ChangeNodes, updates::http::stop),
@@ -144,11 +158,20 @@ pub(crate) fn routes() -> Vec<Route> {
         delete("/api/v1/functions/{namespace}/{name}/kv", ChangeFunctions, kv::http::clear),
         get("/api/v1/functions/{namespace}/{name}/kv/{*key}", ViewFunctions, kv::http::show),
         delete("/api/v1/functions/{namespace}/{name}/kv/{*key}", ChangeFunctions, kv::http::delete),
+        post("/api/v1/fit", ChangeFunctions, fit::fit),
+        post("/api/v1/stack", ChangeFunctions, fit::stack).max_body(fit::MAX_STACK_BYTES),
+        get("/api/v1/secrets", ViewFunctions, openfaas::secrets::in_use),
         get("/api/v1/sleep", ViewFunctions, sleep::show),
         put("/api/v1/sleep", ChangeFunctions, sleep::change),
         // These show functions too: every role that may see nodes may see functions.
         get("/api/v1/activity", ViewNodes, v1::activity),
         get("/api/v1/events", ViewNodes, events::events),
+        get("/api/v1/show", ViewNodes, events::show),
+        get("/api/v1/show/{code}", Public, events::show_to_guest),
+        get("/api/v1/show-link", Teach, crate::show::link::show),
+        post("/api/v1/show-link", Teach, crate::show::link::make),
+        delete("/api/v1/show-link", Teach, crate::show::link::withdraw),
+        put("/api/v1/plugs", ChangeNodes, crate::show::plugs::set),
 
         get("/api/v1/namespaces", ViewFunctions, namespaces::list),
         get("/api/v1/namespaces/{name}", ViewFunctions, namespaces::show),

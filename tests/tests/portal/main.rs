@@ -5,9 +5,12 @@
 
 mod about;
 mod backup;
+mod before;
 mod beginnings;
 mod browser;
 mod code;
+mod first_minute;
+mod german;
 mod graphs;
 mod images;
 mod lessons;
@@ -15,10 +18,14 @@ mod lights;
 mod live;
 mod load;
 mod manage;
+mod mending;
 mod newcomer;
 mod pages;
 mod people;
+mod run;
 mod safety;
+mod settings;
+mod show;
 mod spec;
 mod standstill;
 mod updates;

@@ -7,15 +7,16 @@ use tests::browser::Screen;
 use crate::visit::Visit;
 
 /// The first page may cost this much on the wire, with all that it needs.
-const FIRST_PAGE_BYTES: u64 = 100_000;
+const FIRST_PAGE_BYTES: u64 = 60_000;
 
 /// From opening the portal to watching replicas, signing in among it.
 const MOST_CLICKS: u32 = 6;
 
-fn path_of_a_newcomer(screen: Screen) {
+fn path_of_a_newcomer(screen: Screen, language: &str) {
     let visit = Visit::from_the_network();
     let browser = &visit.browser;
     browser.screen(screen);
+    browser.speak(language);
     browser.requests();
 
     let began = Instant::now();
@@ -23,15 +24,14 @@ fn path_of_a_newcomer(screen: Screen) {
     visit.sign_in();
     browser.wait(
         "the word for newcomers",
-        "document.body.innerText.includes('No functions yet')",
+        "document.querySelector('#newcomer').checkVisibility()",
     );
     let sent = browser.requests();
+    // The sign-in page's files count, too.
     let weight: u64 = sent.iter().map(|request| request.bytes).sum();
 
     browser.click("#newcomer a.primary");
     browser.click("[data-name=figlet] button.primary");
-    browser.wait("the example", "document.querySelector('#body')?.value !== ''");
-    visit.invoke();
     browser.wait("the answer", "!!document.querySelector('#answer pre')");
     let node = browser.text("#answer .node");
     let answer = browser.text("#answer pre");
@@ -44,7 +44,7 @@ fn path_of_a_newcomer(screen: Screen) {
 
     let clicks = browser.clicks();
     println!(
-        "newcomer ({}): {clicks} clicks, {:.1} s; first page {weight} bytes in {} requests",
+        "newcomer ({}, {language}): {clicks} clicks, {:.1} s; first page {weight} bytes in {} requests",
         screen.name,
         took.as_secs_f32(),
         sent.len()
@@ -79,12 +79,43 @@ fn path_of_a_newcomer(screen: Screen) {
 
 #[test]
 fn a_newcomer_deploys_invokes_and_watches_within_a_minute_at_a_projector() {
-    path_of_a_newcomer(Screen::projector(false));
+    path_of_a_newcomer(Screen::projector(false), "en");
 }
 
 #[test]
 fn a_newcomer_deploys_invokes_and_watches_within_a_minute_on_a_phone() {
-    path_of_a_newcomer(Screen::phone(true));
+    path_of_a_newcomer(Screen::phone(true), "de");
+}
+
+#[test]
+fn a_newcomer_gets_the_first_answer_by_keyboard_alone() {
+    let visit = Visit::start();
+    let browser = &visit.browser;
+    browser.screen(Screen::TABLET);
+    let go_to = |selector: &str| {
+        let seen = format!("document.querySelector('{selector}')?.checkVisibility()");
+        browser.wait(selector, &seen);
+        let is_there = format!("document.activeElement.matches('{selector}')");
+        let reached = (0..40).any(|_| {
+            browser.press("\t");
+            browser.value(&is_there) == true
+        });
+        assert!(reached, "the tabulator leads to {selector}");
+        assert_ne!(
+            browser.value("getComputedStyle(document.activeElement).outlineStyle"),
+            "none"
+        );
+        browser.press("\n");
+    };
+    visit.open("/ui/");
+    browser.wait("the cursor", "document.activeElement.name === 'password'");
+    browser.press(&format!("{}\n", visit.demo.password));
+    go_to("#newcomer a.primary");
+    go_to("#cards > li:first-child button.primary");
+    browser.wait("the answer", "!!document.querySelector('#answer .node')");
+    go_to("#menu summary");
+    go_to("#menu a[href$=settings]");
+    browser.wait("the settings", "location.pathname === '/ui/settings'");
 }
 
 #[test]
@@ -101,7 +132,12 @@ fn a_second_visit_asks_for_no_file_again() {
         .requests()
         .into_iter()
         .filter(|request| request.bytes > 0 && request.url.contains("/ui/static/"))
-        .filter(|request| !request.url.contains("functions.js") && !request.url.contains("search.js"))
+        // Only the list of functions needs these.
+        .filter(|request| {
+            !["functions.js", "search.js", "emblem.js", "api/status.js"]
+                .iter()
+                .any(|file| request.url.ends_with(file))
+        })
         .collect();
     assert!(files.is_empty(), "{files:#?}");
 }

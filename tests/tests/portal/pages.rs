@@ -1,78 +1,14 @@
-//! Every page, on every screen, in both colours.
+//! Every page, on every screen, in both colours and languages.
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
-use tests::browser::Screen;
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    portal::{PAGES, furnish},
+};
 
 use crate::visit::Visit;
-
-/// A page, and what is there when it is whole.
-const PAGES: [(&str, &str); 18] = [
-    (
-        "/ui/",
-        "document.querySelectorAll('.board').length === 4 && !!document.querySelector('.legend .dot')",
-    ),
-    (
-        "/ui/#managed",
-        "document.querySelectorAll('.manage:not([hidden])').length === 4 && [...document.querySelectorAll('.manage')].every((it) => it.open = true)",
-    ),
-    (
-        "/ui/functions",
-        "document.querySelectorAll('#list > li').length === 3",
-    ),
-    (
-        "/ui/functions?search=sleep",
-        "document.querySelectorAll('#list > li').length === 1",
-    ),
-    (
-        "/ui/store",
-        "document.querySelectorAll('#cards > li').length >= 20",
-    ),
-    ("/ui/deploy", "!!document.querySelector('#spec .primary')"),
-    (
-        "/ui/deploy?store=figlet",
-        "document.querySelector('[name=image]')?.value === 'bramble/figlet:latest'",
-    ),
-    (
-        "/ui/new",
-        "document.querySelector('#send')?.checkVisibility() && !!document.querySelector('.cm-line span')",
-    ),
-    ("/ui/images", "document.querySelectorAll('#list > li').length > 0"),
-    (
-        "/ui/activity",
-        "document.querySelectorAll('#events > li').length > 2",
-    ),
-    (
-        "/ui/lessons",
-        "document.querySelector('#code')?.textContent.includes('-') && document.querySelector('#function').length > 5",
-    ),
-    ("/ui/join?code=silver-otter", "!!document.querySelector('#join')"),
-    (
-        "/ui/people",
-        "!!document.querySelector('#users > li') && !!document.querySelector('#namespaces > li')",
-    ),
-    (
-        "/docs#get_api_v1_nodes",
-        "document.querySelectorAll('#calls details').length > 60",
-    ),
-    (
-        "/ui/functions/openfaas-fn/env",
-        "document.querySelectorAll('#where .dot.ready').length === 3",
-    ),
-    (
-        "/ui/functions/openfaas-fn/broken#replicas",
-        "document.querySelectorAll('#why > li').length > 0",
-    ),
-    (
-        "/ui/functions/openfaas-fn/env#settings",
-        "document.querySelector('[name=image]')?.value === 'bramble/env:latest'",
-    ),
-    (
-        "/ui/functions/openfaas-fn/none",
-        "!document.querySelector('#gone').hidden",
-    ),
-];
 
 /// Fields, buttons and links that a screen reader could not name.
 const NAMELESS: &str = "
@@ -96,56 +32,64 @@ const PALE: &str = r"
     }
     return found;";
 
+/// What is wrong with the page as it is shown.
+fn faults(browser: &Browser) -> Vec<Value> {
+    let lists = [NAMELESS, PALE].map(|script| browser.run(script, Vec::new()));
+    let mut faults: Vec<Value> = lists
+        .iter()
+        .flat_map(|list| list.as_array().unwrap().clone())
+        .collect();
+    if browser.value("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true {
+        faults.push(json!("it has to be scrolled sideways"));
+    }
+    if browser.value("document.querySelector('header')?.offsetHeight > 80") == true {
+        faults.push(json!("the menu takes more than a line"));
+    }
+    faults
+}
+
 #[test]
-fn every_page_is_whole_on_every_screen_in_both_colours() {
+fn every_page_is_whole_and_without_barriers_on_every_screen_in_both_colours_and_languages() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
-    visit.deploy("env", "env");
-    visit.demo.scale("env", 3);
-    visit.deploy("sleep", "sleep");
-    visit.demo.scale("sleep", 0);
-    let broken = json!({"service": "broken", "image": "bramble/env:latest", "constraints": ["node=nowhere"]});
-    assert_eq!(
-        visit.demo.client().post_json("/system/functions", &broken).status,
-        202
-    );
-    let lesson = json!({"title": "Class 7b"});
-    assert_eq!(
-        visit.demo.client().post_json("/api/v1/lessons", &lesson).status,
-        201
-    );
-    visit.demo.wait_for_ready("env", 3);
-    visit.demo.wait_for_ready("sleep", 0);
+    furnish(&visit.demo);
+    let dark_laptop = Screen {
+        dark: true,
+        ..Screen::LAPTOP
+    };
+    let screens = [Screen::ALL.as_slice(), &[Screen::TABLET, dark_laptop]].concat();
 
     let mut links = BTreeSet::new();
-    for screen in Screen::ALL {
-        browser.screen(screen);
-        for (page, whole) in PAGES {
-            let here = format!("{page} ({})", screen.name);
-            visit.open("/ui/static/none/none");
-            visit.no_complaints("a page that is not there", &["404 ("]);
-            visit.open(page);
-            browser.wait(&here, whole);
-            let fits = browser.value("document.documentElement.scrollWidth <= innerWidth");
-            assert_eq!(fits, true, "{here} needs no scrolling sideways");
-            let nameless = browser.run(NAMELESS, Vec::new());
-            assert_eq!(nameless, json!([]), "{here}: everything has a name");
-            let pale = browser.run(PALE, Vec::new());
-            assert_eq!(pale, json!([]), "{here}: all text can be read");
-            visit.no_complaints(&here, &[]);
-            let found = browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href)");
-            links.extend(
-                found
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .map(|link| link.as_str().unwrap().to_owned()),
-            );
+    let mut found = Vec::new();
+    // axe takes long: it sees each size, colour and language, but not each of their combinations.
+    for (language, by_axe) in [
+        ("en", vec![Screen::phone(false), dark_laptop]),
+        ("de", vec![Screen::TABLET]),
+    ] {
+        browser.speak(language);
+        for page in PAGES {
+            browser.open("about:blank");
+            visit.open(page.path);
+            browser.wait(page.path, page.whole);
+            assert_eq!(browser.value("document.documentElement.lang"), language);
+            for screen in &screens {
+                browser.screen(*screen);
+                let mut faults = faults(browser);
+                if by_axe.contains(screen) {
+                    faults.extend(browser.barriers().into_iter().map(Value::from));
+                }
+                let here = format!("{} ({language}, {})", page.path, screen.name);
+                found.extend(faults.iter().map(|fault| format!("{here}: {fault}")));
+                let dark = "parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128";
+                assert_eq!(browser.value(dark), screen.dark, "{here}");
+            }
+            visit.no_complaints(page.path, &[]);
+            let own =
+                browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href.split('#')[0])");
+            links.extend(serde_json::from_value::<Vec<String>>(own).unwrap());
         }
-        let dark =
-            browser.value("parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128");
-        assert_eq!(dark, screen.dark, "{}", screen.name);
     }
+    assert!(found.is_empty(), "{found:#?}");
 
     assert!(links.len() > 10, "{links:?}");
     for link in links {
@@ -153,16 +97,41 @@ fn every_page_is_whole_on_every_screen_in_both_colours() {
         let status = browser.run(script, vec![json!(link)]);
         assert_eq!(status, 200, "{link} leads somewhere");
     }
+    visit.open("/ui/nowhere");
+    assert_eq!(browser.text("h1"), "Hier ist nichts");
+    assert_eq!(browser.barriers(), [""; 0]);
 }
 
+/// The lowest contrast of all colours that functions can have, as letters on them and as letters on a card.
+const PALEST_FUNCTION: &str = r"
+    const light = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
+        .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0.05);
+    const { src } = document.querySelector('script[type=module]');
+    return import(new URL('../format.js', src)).then(({ paint }) => {
+        const ratios = Array.from({ length: 400 }, (_, number) => {
+            const dot = paint(Object.assign(document.createElement('span'), { className: 'dot' }), { name: `function-${number}` });
+            const { color, backgroundColor } = getComputedStyle(document.body.appendChild(dot));
+            const grounds = [color, getComputedStyle(document.body).backgroundColor].map(light);
+            return grounds.map((ground) => Math.max(ground, light(backgroundColor)) / Math.min(ground, light(backgroundColor)));
+        });
+        return Math.min(...ratios.flat());
+    });";
+
 #[test]
-fn the_chosen_colours_stay_and_searching_finds() {
-    let visit = Visit::signed_in();
+fn the_chosen_colours_stay_can_be_read_and_searching_finds() {
+    let visit = Visit::start();
     let browser = &visit.browser;
+    // For the test's own import.
+    browser.cdp("Page.setBypassCSP", json!({"enabled": true}));
+    visit.open("/ui/");
+    visit.sign_in();
     browser.screen(Screen::projector(false));
     let is_dark = "getComputedStyle(document.documentElement).colorScheme === 'dark'";
     assert_eq!(browser.value(is_dark), false);
+    let palest = || browser.run(PALEST_FUNCTION, Vec::new()).as_f64().unwrap();
+    assert!(palest() >= 4.5, "{}", palest());
     browser.click("#theme");
+    assert!(palest() >= 4.5, "{}", palest());
     assert_eq!(browser.value(is_dark), true, "one press: dark");
     visit.open("/ui/store");
     assert_eq!(browser.value(is_dark), true, "on the next page too");

@@ -82,14 +82,16 @@ fn words_of_others_are_never_run() {
 
     // What it answers is shown as text, and its preview runs nothing.
     visit.open("/ui/functions/openfaas-fn/evil");
-    browser.choose("#method", "POST");
     browser.fill("#body", EVIL);
     visit.invoke();
     browser.wait(
         "the answer as text",
         "document.querySelector('#answer pre')?.textContent.includes('onerror')",
     );
-    browser.click("#answer .chips button:nth-child(2)");
+    browser.wait(
+        "its preview",
+        "document.querySelector('#answer iframe').checkVisibility()",
+    );
     thread::sleep(std::time::Duration::from_millis(500));
     assert_eq!(browser.value("window.caught ?? null"), json!(null));
     assert_eq!(

@@ -28,7 +28,6 @@ fn with_two_of_four_pis_unplugged_pages_tell_the_truth_and_mend_themselves() {
         "the function",
         "document.querySelectorAll('#where .dot').length > 0",
     );
-    browser.choose("#method", "POST");
     browser.fill("#body", "typed before");
     let off = |button: &str| format!("document.querySelector('{button}').inert");
     assert_eq!(browser.value(&off("#more")), json!(false));
