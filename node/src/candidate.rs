@@ -28,7 +28,7 @@ use transport::{
     Authority, Identity, NodeKey,
     join::{
         Admission, Admitted, Answer, Attempt, Decision as Decided, HostSelf, Introduction, JoinAttempt,
-        JoinHost, JoinRequest, JoinSecret, request_join, serve_candidate,
+        JoinHost, JoinRequest, JoinSecret, Refusal, request_join, serve_candidate,
     },
 };
 
@@ -72,7 +72,7 @@ enum CandidateEvent {
     /// This node waits at that one, with this fingerprint.
     Waits(NodeId, String),
     /// That node refused it, for this reason.
-    Refused(NodeId, String),
+    Refused(NodeId, Refusal),
     Identify(Duration),
 }
 
@@ -235,7 +235,7 @@ impl Candidate<'_> {
                     }
                     CandidateEvent::Refused(by, reason) => {
                         self.light.stage(Stage::Waiting);
-                        self.search.refused(by, &reason);
+                        self.search.refused(by, reason);
                     }
                     CandidateEvent::Identify(long) => self.light.identify(long.min(LONGEST_IDENTIFY)),
                     CandidateEvent::Admitted(admitted) => {
@@ -410,7 +410,7 @@ async fn try_join(
             Ok(Answer::NotYet(_)) => bootstrap::Answer::NotYet,
             Ok(Answer::Elsewhere(controllers)) => bootstrap::Answer::Elsewhere(controllers),
             Ok(Answer::Refused(refusal)) => {
-                _ = tell.send(CandidateEvent::Refused(node, refusal.to_string()));
+                _ = tell.send(CandidateEvent::Refused(node, refusal));
                 bootstrap::Answer::Refused
             }
             // Repeated after an answer that decided nothing.

@@ -10,6 +10,7 @@ use api::{NodeId, join::Announcement};
 use cluster::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
 use tokio::time::Instant;
 use tracing::info;
+use transport::join::Refusal;
 use web::meanwhile::{FoundPi, Joining, Step};
 
 const LOOKING: &str = "This Pi is looking for its bramble.";
@@ -109,8 +110,12 @@ impl Search {
         self.known().answer = Some((at, Step::Waiting { fingerprint }));
     }
 
-    pub(crate) fn refused(&self, by: NodeId, reason: &str) {
+    pub(crate) fn refused(&self, by: NodeId, reason: Refusal) {
         self.tell(format!("This Pi was not admitted: {reason}."));
+        // So is every bramble in its first seconds: for the page, the search goes on.
+        if reason == Refusal::Busy {
+            return;
+        }
         let mut reason = format!("{reason}.");
         if let Some(first) = reason.get_mut(..1) {
             first.make_ascii_uppercase();
@@ -198,5 +203,10 @@ mod tests {
         assert!(matches!(step(), Step::Waiting { .. }) && search.shown().1.ends_with("7avd-3z0g"));
         search.unreachable(pi(2).node);
         assert_eq!(step(), looking(5, 20), "nobody could admit it any more");
+
+        search.refused(pi(2).node, Refusal::Busy);
+        assert_eq!(step(), looking(5, 20));
+        search.refused(pi(2).node, Refusal::ByPerson);
+        assert!(matches!(step(), Step::Refused { reason } if reason.starts_with("This node was refused")));
     }
 }

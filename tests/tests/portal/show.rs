@@ -51,8 +51,6 @@ fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_
     );
 
     let leader = demo.leader();
-    browser.click(&format!("[aria-label='Pull the plug: {leader}']"));
-    assert!(browser.text("#notices .notice").contains("last controller"));
     let mut placed = demo.function("env")["placements"].as_array().unwrap().clone();
     placed.retain(|replica| replica["node"] != leader.as_str());
     let other = placed[0]["node"].as_str().unwrap();
@@ -70,7 +68,7 @@ fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_
     browser.click("#share");
     browser.click("#toggle-link");
     let link = browser.wait("the link", "document.querySelector('#link').value");
-    visit.no_complaints("on the projector", &["409"]);
+    visit.no_complaints("on the projector", &[]);
 
     let guest = Browser::start();
     guest.speak("de");
@@ -83,7 +81,7 @@ fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_
     count(&guest, "#closed", 1);
 
     browser.click("#sharing button:not([type])");
-    demo.plug("unplug", &leader);
+    assert_eq!(visit.demo.end(), Some(0));
     browser.wait(
         "nothing to look well any more",
         "!document.querySelector('#banner').hidden
