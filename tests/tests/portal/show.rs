@@ -50,6 +50,8 @@ fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_
         "document.querySelector('#counters').textContent.includes('1 call')",
     );
 
+    let moves = json!({"features": [{"name": "prefers-reduced-motion", "value": "no-preference"}]});
+    browser.cdp("Emulation.setEmulatedMedia", moves);
     let leader = demo.leader();
     let mut placed = demo.function("env")["placements"].as_array().unwrap().clone();
     placed.retain(|replica| replica["node"] != leader.as_str());
@@ -68,7 +70,8 @@ fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_
     browser.click("#share");
     browser.click("#toggle-link");
     let link = browser.wait("the link", "document.querySelector('#link').value");
-    visit.no_complaints("on the projector", &[]);
+    // The page may have been served by the Pi that was unplugged.
+    visit.no_complaints("on the projector", &["net::ERR_"]);
 
     let guest = Browser::start();
     guest.speak("de");
