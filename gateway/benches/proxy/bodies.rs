@@ -1,0 +1,74 @@
+//! Big bodies over the hop, and small requests beside them.
+
+use std::{
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    thread,
+};
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::{
+    median, setting,
+    ways::{Way, Ways},
+    wrk::measure,
+};
+
+/// Bytes of a big body.
+pub(crate) const BIG: usize = 100_000_000;
+
+/// Sends `file` up, or without one gets a big body down; returns MB a second.
+fn transfer(way: &Way, file: Option<&Path>) -> Result<f64> {
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--fail", "--noproxy", "*", "--output", "/dev/null"]);
+    curl.args(["--header", "Expect:", "--write-out", "%{time_total}"]);
+    match file {
+        Some(file) => curl.arg("--upload-file").arg(file).arg(way.url() + "up"),
+        None => curl.arg(way.url() + "big"),
+    };
+    let output = curl.output().context("`curl` is missing: apt-get install curl")?;
+    ensure!(output.status.success(), "{}: curl {}", way.name, output.status);
+    Ok(BIG as f64 / 1e6 / String::from_utf8(output.stdout)?.parse::<f64>()?)
+}
+
+/// The 99th percentile of small requests, in ms, while one big body after the other goes the same way.
+fn beside(way: &Way, file: Option<&Path>) -> Result<f64> {
+    let is_done = AtomicBool::new(false);
+    thread::scope(|scope| {
+        scope.spawn(|| while !is_done.load(Relaxed) && transfer(way, file).is_ok() {});
+        let figures = measure(way, 1);
+        is_done.store(true, Relaxed);
+        Ok(figures?.p99_ms)
+    })
+}
+
+pub(crate) fn run(all: &Ways) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    file.as_file().set_len(BIG as u64)?;
+    let ways = [&all.nginx_tls, &all.hop];
+    println!("\nBodies of 100 MB");
+    println!(
+        "{:<6}{:<13}{:>8}{:>10}{:>20}{:>11}",
+        "", "way", "MB/s", "of nginx", "small ones, p99 ms", "memory kB"
+    );
+    for (direction, file) in [("up", Some(file.path())), ("down", None)] {
+        let mut runs = ways.map(|_| Vec::new());
+        for _ in 0..3 * setting("BENCH_ROUNDS", 3) {
+            for (way, runs) in ways.iter().zip(&mut runs) {
+                runs.push(transfer(way, file)?);
+            }
+        }
+        let speeds = runs.map(median);
+        for (way, speed) in ways.iter().zip(speeds) {
+            println!(
+                "{direction:<6}{:<13}{speed:>8.0}{:>8.0} %{:>20.2}{:>11}",
+                way.name,
+                100.0 * speed / speeds[0],
+                beside(way, file)?,
+                way.memory(),
+            );
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! nginx as a plain reverse proxy.
+
+use std::{
+    net::{SocketAddr, TcpListener, TcpStream},
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::process::Process;
+
+/// Which side of it has TLS.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Tls<'a> {
+    None,
+    /// With the key and certificate in this folder.
+    FromClients(&'a Path),
+    ToUpstream,
+}
+
+/// Starts one in the new folder `directory`.
+pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Result<(Process, SocketAddr)> {
+    std::fs::create_dir(directory)?;
+    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let (listen, scheme) = match tls {
+        Tls::None => (format!("{address}"), "http"),
+        Tls::ToUpstream => (format!("{address}"), "https"),
+        Tls::FromClients(home) => {
+            let home = home.display();
+            let files = format!("ssl_certificate {home}/certificate.pem; ssl_certificate_key {home}/key.pem");
+            (format!("{address} ssl; {files}"), "http")
+        }
+    };
+    // Bodies stream, as they do through a gateway, and in pieces of the same size.
+    let config = format!(
+        "worker_processes 2; daemon off; pid {dir}/pid; error_log {dir}/error.log; worker_rlimit_nofile 4096;
+         events {{ worker_connections 4096; }}
+         http {{
+           access_log off; client_body_temp_path {dir}/a; proxy_temp_path {dir}/b; fastcgi_temp_path {dir}/c;
+           uwsgi_temp_path {dir}/d; scgi_temp_path {dir}/e; keepalive_requests 1000000;
+           client_max_body_size 0; proxy_request_buffering off; proxy_max_temp_file_size 0;
+           client_body_buffer_size 64k; proxy_buffers 4 64k;
+           ssl_protocols TLSv1.3; proxy_ssl_protocols TLSv1.3; ssl_conf_command Ciphersuites TLS_AES_128_GCM_SHA256;
+           upstream function {{ server {upstream}; keepalive 256; keepalive_requests 1000000; }}
+           server {{
+             listen {listen};
+             location / {{ proxy_pass {scheme}://function; proxy_http_version 1.1; proxy_set_header Connection \"\"; }}
+           }}
+         }}",
+        dir = directory.display(),
+    );
+    let path = directory.join("nginx.conf");
+    std::fs::write(&path, config)?;
+    let started = Command::new("nginx")
+        .arg("-c")
+        .arg(&path)
+        .arg("-p")
+        .arg(directory)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
+    let process = Process(started.context("`nginx` is missing: apt-get install nginx-light")?);
+    for _ in 0..100 {
+        if TcpStream::connect(address).is_ok() {
+            return Ok((process, address));
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    bail!(
+        "nginx does not listen: {}",
+        std::fs::read_to_string(directory.join("error.log"))?
+    )
+}

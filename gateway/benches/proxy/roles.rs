@@ -1,0 +1,155 @@
+//! What this program is in the benchmark's other processes: a function, or a node's gateway.
+
+use std::{
+    collections::BTreeMap, convert::Infallible, io::Write as _, net::SocketAddr, path::Path, sync::Arc,
+    time::Duration,
+};
+
+use anyhow::Result;
+use api::{
+    Generation, NodeId, ReplicaId,
+    sync::{FunctionRoute, Routes},
+};
+use bytes::Bytes;
+use gateway::{Gateway, GatewayConfig};
+use http::{Request, Response};
+use http_body_util::{BodyExt as _, Full};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use transport::{Client, Identity, PeerId};
+
+use crate::bodies::BIG;
+
+/// Nodes of a large bramble.
+const NODES: u32 = 96;
+
+/// Runs a role on as many threads as a node has.
+pub(crate) fn run(role: impl Future<Output = Result<()>> + Send + 'static) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
+    runtime.block_on(runtime.spawn(role))?
+}
+
+/// The function: reads what it is sent, and answers with a greeting; at `/big` with many bytes.
+pub(crate) async fn upstream() -> Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    announce(&[listener.local_addr()?])?;
+    let big = Bytes::from(vec![0; BIG]);
+    loop {
+        let (socket, _) = listener.accept().await?;
+        socket.set_nodelay(true)?;
+        let big = big.clone();
+        let answer = service_fn(move |mut request: Request<Incoming>| {
+            let body = match request.uri().path() {
+                "/big" => big.clone(),
+                _ => Bytes::from_static(b"hello\n"),
+            };
+            async move {
+                while let Some(Ok(_)) = request.body_mut().frame().await {}
+                let response = Response::builder().header("content-type", "text/plain");
+                response.body(Full::new(body))
+            }
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), answer));
+    }
+}
+
+/// Routes to one replica of `hello` on the node `at`, and to three of each of so many `others` on other nodes.
+fn routes(at: NodeId, others: u32) -> Result<Routes> {
+    let mut routes = Routes {
+        revision: Generation { epoch: 1, number: 1 },
+        ..Routes::default()
+    };
+    let route = |ready| FunctionRoute {
+        ready,
+        ..FunctionRoute::default()
+    };
+    for number in 0..others {
+        let node = |replica: u32| NodeId::from_number((replica % NODES).into());
+        let replicas = 3 * number + 2..3 * number + 5;
+        let ready = replicas.map(|replica| (ReplicaId(replica.into()), node(replica)));
+        let name = format!("other-{number}").parse()?;
+        routes.functions.insert(name, route(ready.collect()));
+        routes.nodes.insert(node(number), "127.0.0.1:1".parse()?);
+    }
+    let ready = BTreeMap::from([(ReplicaId(1), at)]);
+    routes.functions.insert("hello".parse()?, route(ready));
+    Ok(routes)
+}
+
+/// A node. The `replica` is its own at `address`, or that of another one at `id@address`.
+pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> Result<()> {
+    let identity = Arc::new(Identity::load(Path::new(&identity))?);
+    let config = GatewayConfig {
+        node: identity.id(),
+        name: "pi".to_owned(),
+        version: "bench".to_owned(),
+        ..GatewayConfig::default()
+    };
+    let gateway = Gateway::new(config, Client::new(identity.clone()));
+    if let Some((node, address)) = replica.split_once('@') {
+        let mut routes = routes(node.parse()?, others)?;
+        routes.nodes.insert(node.parse()?, address.parse()?);
+        gateway.set_routes(routes);
+    } else {
+        gateway.set_local(&BTreeMap::from([(ReplicaId(1), Some(replica.parse()?))]));
+        gateway.set_routes(routes(identity.id(), others)?);
+    }
+    // A node always has a timer that ends soon. Without one, that of each request would have to wake another thread.
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
+
+    let public = TcpListener::bind("127.0.0.1:0").await?;
+    let nodes = TcpListener::bind("127.0.0.1:0").await?;
+    announce(&[public.local_addr()?, nodes.local_addr()?])?;
+    let hops = service_fn({
+        let gateway = gateway.clone();
+        move |request: Request<Incoming>| {
+            let gateway = gateway.clone();
+            async move {
+                let peer = request
+                    .extensions()
+                    .get::<PeerId>()
+                    .map_or_else(NodeId::default, |peer| peer.0);
+                Ok::<_, Infallible>(gateway.invoke_hop(peer, request).await)
+            }
+        }
+    });
+    tokio::spawn(transport::serve(
+        nodes,
+        identity,
+        |_| true,
+        hops,
+        CancellationToken::new(),
+    ));
+    loop {
+        let (socket, client) = public.accept().await?;
+        socket.set_nodelay(true)?;
+        let gateway = gateway.clone();
+        let service = service_fn(move |request| {
+            let gateway = gateway.clone();
+            async move { Ok::<_, Infallible>(gateway.invoke(request, client).await) }
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(Duration::from_secs(30))
+            .max_headers(1024)
+            .serve_connection(TokioIo::new(socket), service)
+            .with_upgrades();
+        tokio::spawn(connection);
+    }
+}
+
+/// Tells the parent process the listening addresses.
+fn announce(addresses: &[SocketAddr]) -> Result<()> {
+    let line: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    println!("{}", line.join(" "));
+    Ok(std::io::stdout().flush()?)
+}

@@ -1,0 +1,93 @@
+//! The ways to the function that are compared.
+
+use std::net::SocketAddr;
+
+use anyhow::Result;
+use tempfile::TempDir;
+use transport::{Authority, Identity};
+
+use crate::{
+    nginx::{self, Tls},
+    process::{self, Process},
+};
+
+/// One way.
+pub(crate) struct Way {
+    pub(crate) name: &'static str,
+    pub(crate) address: SocketAddr,
+    /// The function's own `/` on this way.
+    pub(crate) path: &'static str,
+    /// The processes whose CPU time and memory count.
+    pids: Vec<u32>,
+}
+
+impl Way {
+    fn new(name: &'static str, address: SocketAddr, path: &'static str, through: &[&Process]) -> Self {
+        Self {
+            name,
+            address,
+            path,
+            pids: through.iter().map(|process| process.0.id()).collect(),
+        }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://{}{}", self.address, self.path)
+    }
+
+    pub(crate) fn ticks(&self) -> u64 {
+        self.pids.iter().copied().map(process::ticks).sum()
+    }
+
+    /// In kB.
+    pub(crate) fn memory(&self) -> u64 {
+        self.pids.iter().copied().map(process::memory).sum()
+    }
+}
+
+/// All of them, with their processes.
+pub(crate) struct Ways {
+    pub(crate) direct: Way,
+    pub(crate) nginx: Way,
+    pub(crate) nginx_tls: Way,
+    pub(crate) local: Way,
+    /// The same in a bramble of 96 nodes with 1000 functions.
+    pub(crate) large: Way,
+    pub(crate) hop: Way,
+    _processes: Vec<Process>,
+    _directory: TempDir,
+}
+
+impl Ways {
+    pub(crate) fn start() -> Result<Self> {
+        const HELLO: &str = "/function/hello/";
+        let directory = tempfile::tempdir()?;
+        let folder = |name: &str| directory.path().join(name);
+        let authority = Authority::create()?;
+        let far_identity = Identity::issued_by(&authority)?;
+        far_identity.save(&folder("far"))?;
+        Identity::issued_by(&authority)?.save(&folder("near"))?;
+        let gateway = |home: &str, replica: &str, others: &str| {
+            Process::start(&["gateway", &folder(home).display().to_string(), replica, others])
+        };
+
+        let (function, at) = Process::start(&["upstream"])?;
+        let upstream = at[0];
+        let (far, far_at) = gateway("far", &upstream.to_string(), "0")?;
+        let (large, large_at) = gateway("far", &upstream.to_string(), "1000")?;
+        let (near, near_at) = gateway("near", &format!("{}@{}", far_identity.id(), far_at[1]), "0")?;
+        let (plain, plain_at) = nginx::start(&folder("plain"), upstream, Tls::None)?;
+        let (back, back_at) = nginx::start(&folder("back"), upstream, Tls::FromClients(&folder("far")))?;
+        let (front, front_at) = nginx::start(&folder("front"), back_at, Tls::ToUpstream)?;
+        Ok(Self {
+            direct: Way::new("function", upstream, "/", &[]),
+            nginx: Way::new("nginx", plain_at, "/", &[&plain]),
+            nginx_tls: Way::new("nginx, TLS", front_at, "/", &[&front, &back]),
+            local: Way::new("local", far_at[0], HELLO, &[&far]),
+            large: Way::new("local, large", large_at[0], HELLO, &[&large]),
+            hop: Way::new("hop", near_at[0], HELLO, &[&near, &far]),
+            _processes: vec![function, far, large, near, plain, back, front],
+            _directory: directory,
+        })
+    }
+}
