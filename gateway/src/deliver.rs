@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{Response, StatusCode, uri::PathAndQuery};
+use http::{Response, StatusCode};
+use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 use tracing::debug;
@@ -12,7 +13,9 @@ use crate::{
     counters::LocalCall,
     gateway::Inner,
     headers::{self, NODE, REFUSED},
-    local::{Local, LocalError, connect, protocol},
+    http1::MAX_HEADERS,
+    local::{Local, LocalError, connect},
+    path,
     request::{AttemptError, Outgoing},
     table::Target,
 };
@@ -33,7 +36,7 @@ impl Inner {
         &self,
         target: &Target,
         local: Option<&Arc<Local>>,
-        path: PathAndQuery,
+        path: &str,
         outgoing: &Outgoing,
     ) -> Result<Response<Body>, AttemptError> {
         let mut here = LocalCall::begin(target.load.clone());
@@ -62,14 +65,10 @@ impl Inner {
                 return Err(AttemptError::Busy);
             }
         }
-        let request = outgoing
-            .to_replica(path.clone(), &local.host)
-            .ok_or(AttemptError::Broken)?;
         let sent = if outgoing.upgrade.is_some() {
-            Box::pin(upgrade(local, request)).await
+            Box::pin(upgrade(local, outgoing, path)).await
         } else {
-            let again = || outgoing.to_replica(path, &local.host);
-            let sent = local.send(request, again).await;
+            let sent = local.send(outgoing, path).await;
             sent.map(|answer| answer.map(Body::from))
         };
         let answer = sent.map_err(|error| {
@@ -79,7 +78,7 @@ impl Inner {
             );
             match error {
                 LocalError::Refused { .. } => AttemptError::Refused,
-                LocalError::Stale(_) | LocalError::Broken(_) => AttemptError::Broken,
+                LocalError::Broken(_) => AttemptError::Broken,
             }
         })?;
         if is_limited && headers::is_busy(&answer) && outgoing.source.is_short() {
@@ -96,33 +95,29 @@ impl Inner {
     fn mark(&self, answer: &mut Response<Body>) {
         let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
         let headers = answer.headers_mut();
-        let protocol = headers::upgrade_of(headers).filter(|_| is_tunnel);
+        let protocol = is_tunnel.then(|| headers::upgrade_of(headers)).flatten();
         headers::remove_hop_by_hop(headers);
         if let Some(protocol) = protocol {
             headers::put_upgrade(headers, protocol);
         }
-        headers.remove(REFUSED);
+        headers::remove_all(headers, |name| name == REFUSED.as_str());
         headers.insert(NODE, self.node_name());
     }
 }
 
 /// A request that may upgrade the connection, on a connection of its own.
-async fn upgrade(
-    local: &Local,
-    request: http::Request<crate::request_body::RequestBody>,
-) -> Result<Response<Body>, LocalError> {
-    let stream = connect(local.address)
-        .await
-        .map_err(|source| LocalError::Refused {
-            address: local.address,
-            source,
-        })?;
-    let (mut sender, connection) = protocol()
+async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Response<Body>, LocalError> {
+    let broken = |error: hyper::Error| LocalError::Broken(error.into());
+    let request = outgoing.to_replica(path::to_replica(path), &local.host);
+    let request = request.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
+    let stream = connect(local.address).await?;
+    let (mut sender, connection) = http1::Builder::new()
+        .max_headers(MAX_HEADERS)
         .handshake(TokioIo::new(stream))
         .await
-        .map_err(LocalError::Broken)?;
+        .map_err(broken)?;
     // Ends with the connection, or once it is handed over.
     tokio::spawn(connection.with_upgrades());
-    let answer = sender.send_request(request).await.map_err(LocalError::Broken)?;
+    let answer = sender.send_request(request).await.map_err(broken)?;
     Ok(answer.map(Body::from))
 }

@@ -1,13 +1,10 @@
 //! Adds and removes headers of requests and responses. Pure.
 
-use std::net::SocketAddr;
+use std::{fmt::Write as _, net::SocketAddr};
 
 use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
-    header::{
-        CONNECTION, CONTENT_TYPE, HOST, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRAILER,
-        TRANSFER_ENCODING, UPGRADE, USER_AGENT,
-    },
+    header::{CONNECTION, CONTENT_TYPE, HOST, UPGRADE, USER_AGENT},
     uri::Authority,
 };
 
@@ -33,30 +30,35 @@ const LIMITER: &str = "faas-middleware";
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-/// What else a proxy says of the request that it got.
-const FORWARDED: [HeaderName; 3] = [
-    HeaderName::from_static("x-forwarded-port"),
-    HeaderName::from_static("x-forwarded-prefix"),
-    FORWARDED_PROTO,
-];
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
 
-/// Headers that concern one connection, not the request or response.
-const HOP_BY_HOP: [HeaderName; 9] = [
-    CONNECTION,
-    PROXY_CONNECTION,
-    KEEP_ALIVE,
-    PROXY_AUTHENTICATE,
-    PROXY_AUTHORIZATION,
-    TE,
-    TRAILER,
-    TRANSFER_ENCODING,
-    UPGRADE,
-];
+/// Removes the headers whose names are `unwanted`. There are mostly none, and one look at each name costs less than a search for each.
+pub(crate) fn remove_all(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    while let Some(name) = headers.keys().find(|name| unwanted(name.as_str())).cloned() {
+        headers.remove(name);
+    }
+}
+
+/// Whether a header concerns one connection, not the request or response.
+fn is_hop_by_hop(name: &str) -> bool {
+    matches!(
+        name,
+        "connection"
+            | "keep-alive"
+            | "proxy-authenticate"
+            | "proxy-authorization"
+            | "proxy-connection"
+            | "te"
+            | "trailer"
+            | "transfer-encoding"
+            | "upgrade"
+    )
+}
 
 /// Removes headers that concern the connection only, including those listed in `Connection`.
 pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    if !headers.keys().any(|name| is_hop_by_hop(name.as_str())) {
+        return;
+    }
     let ordinary = |token: &str| {
         token.is_empty() || token.eq_ignore_ascii_case("close") || token.eq_ignore_ascii_case("keep-alive")
     };
@@ -69,9 +71,10 @@ pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
         .filter(|token| !ordinary(token))
         .filter_map(|token| token.parse().ok())
         .collect();
-    for name in HOP_BY_HOP.iter().chain(&named) {
+    for name in &named {
         headers.remove(name);
     }
+    remove_all(headers, is_hop_by_hop);
 }
 
 /// Whether OpenFaaS's cron connector sends this request. The leader runs the same functions at the same times.
@@ -141,9 +144,10 @@ impl Signature {
 
 /// Removes what a client says of the request that it got from somebody else: only trusted proxies may.
 pub fn remove_forwarded(headers: &mut HeaderMap) {
-    for name in [FORWARDED_FOR, FORWARDED_HOST].iter().chain(&FORWARDED) {
-        headers.remove(name);
-    }
+    remove_all(headers, |name| {
+        let what = name.strip_prefix("x-forwarded-");
+        matches!(what, Some("for" | "host" | "port" | "prefix" | "proto"))
+    });
 }
 
 /// Marks, among its extensions, a request that came to this node over HTTPS.
@@ -177,7 +181,7 @@ pub(crate) fn prepare(
         remove_forwarded(headers);
     }
     let host = headers.remove(HOST);
-    if !headers.contains_key(FORWARDED_HOST) {
+    if !(is_proxy && headers.contains_key(FORWARDED_HOST)) {
         let host = host.or_else(|| HeaderValue::from_str(authority?.as_str()).ok());
         if let Some(host) = host {
             headers.insert(FORWARDED_HOST, host);
@@ -185,7 +189,7 @@ pub(crate) fn prepare(
     }
     // With the port, and unchanged if it is already there: unusual, but it is what functions written for OpenFaaS
     // get, and one that parses the text as `ip:port` would fail without the port.
-    if !headers.contains_key(FORWARDED_FOR) {
+    if !(is_proxy && headers.contains_key(FORWARDED_FOR)) {
         headers.insert(FORWARDED_FOR, text(client));
     }
     if !headers.contains_key(USER_AGENT) {
@@ -204,7 +208,8 @@ pub(crate) fn prepare(
             id
         }
     };
-    let mut start_time = text(now_ns);
+    let mut start_time =
+        HeaderValue::from_str(itoa::Buffer::new().format(now_ns)).expect("digits are a header's value");
     never_twice(&mut start_time);
     headers.append(START_TIME, start_time.clone());
     Signature {
@@ -222,8 +227,10 @@ fn never_twice(value: &mut HeaderValue) {
 
 /// The header value with the text of `value`.
 pub(crate) fn text(value: impl std::fmt::Display) -> HeaderValue {
-    let bytes = bytes::Bytes::from(value.to_string());
-    HeaderValue::from_maybe_shared(bytes).expect("numbers and addresses are a header's value")
+    // Room for any address, so that it never grows.
+    let mut text = String::with_capacity(64);
+    let _infallible = write!(text, "{value}");
+    HeaderValue::from_str(&text).expect("numbers and addresses are a header's value")
 }
 
 #[cfg(test)]

@@ -44,7 +44,6 @@ impl Gateway {
             headers::remove_hop_by_hop(&mut parts.headers);
         }
         let mut outgoing = Outgoing::new(parts, Source::new(body), upgrade);
-        let path = path::to_replica(called.rest);
         let mut refused = None;
         // Two attempts, since the first replica may have died just now.
         for _ in 0..2 {
@@ -56,7 +55,7 @@ impl Gateway {
             };
             match self
                 .0
-                .deliver(&target, local.as_ref(), path.clone(), &outgoing)
+                .deliver(&target, local.as_ref(), called.rest, &outgoing)
                 .await
             {
                 Ok(answer) if answer.status() == StatusCode::SWITCHING_PROTOCOLS => {

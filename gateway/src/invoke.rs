@@ -256,8 +256,7 @@ impl Inner {
             let answer = pin!(async {
                 match &target.place {
                     ReplicaLocation::Here(local) => {
-                        self.deliver(target, local.as_ref(), path::to_replica(rest), outgoing)
-                            .await
+                        self.deliver(target, local.as_ref(), rest, outgoing).await
                     }
                     ReplicaLocation::There(peer) => self.hand_on(*peer, target, &entry, rest, outgoing).await,
                 }

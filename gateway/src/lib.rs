@@ -29,6 +29,7 @@ mod gateway;
 mod headers;
 mod holding;
 mod hop;
+mod http1;
 mod invoke;
 mod last_error;
 mod line;

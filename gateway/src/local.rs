@@ -1,36 +1,33 @@
-//! An HTTP/1.1 client for one replica on this node: a small pool of connections that are driven by the calls
-//! themselves.
-//!
-//! A connection has no task of its own. The call that uses it drives it: first the future that waits for the
-//! response, then the response's body. That saves two task switches per call; besides, an unread response stops its
-//! replica (back-pressure), and a dropped one cuts it off, without further code.
+//! One replica on this node, and a small pool of connections to it.
 
 use std::{
     collections::VecDeque,
-    future::poll_fn,
     io,
     net::SocketAddr,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::{
         Arc, Mutex, Weak,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Poll, Waker},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response};
+use http::{HeaderValue, Response};
 use http_body::{Body, Frame, SizeHint};
-use hyper::{body::Incoming, client::conn::http1};
-use hyper_util::rt::TokioIo;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep, timeout},
 };
 use transport::BoxError;
 
-use crate::{headers, request_body::RequestBody};
+use crate::{
+    headers,
+    http1::{self, Connection},
+    request::Outgoing,
+    request_body::RequestBody,
+};
 
 /// Idle time after which a connection is closed: well below the 30 s after which watchdogs close it.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
@@ -39,7 +36,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(10);
 /// (gunicorn) or 5 s (Node.js), and if one closes just then, it is unknown whether it accepted the call.
 const TRUSTED: Duration = Duration::from_secs(1);
 
-/// Idle connections that are always kept per replica; each costs this node some 12 kB and its replica as much.
+/// Idle connections that are always kept per replica; each costs this node some 5 kB, and its replica 12.
 const IDLE_FEW: usize = 64;
 
 /// Idle time for which more are kept. Calls that begin together tend to end together: if surplus connections were
@@ -64,12 +61,9 @@ pub(crate) enum LocalError {
         #[source]
         source: io::Error,
     },
-    /// A reused connection ended without a byte of a response.
-    #[error("the replica closed a connection that it had kept open")]
-    Stale(#[source] hyper::Error),
-    /// The replica's response was invalid or incomplete.
+    /// The response was invalid, incomplete or missing.
     #[error("the replica broke off")]
-    Broken(#[source] hyper::Error),
+    Broken(#[source] BoxError),
 }
 
 /// One replica on this node, and the idle connections to it.
@@ -79,43 +73,17 @@ pub(crate) struct Local {
     /// The Host header for the replica.
     pub(crate) host: HeaderValue,
     /// Idle connections; the last one was used last.
-    idle: Mutex<VecDeque<Link>>,
+    idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
 }
 
-/// One connection. The driver is gone once the connection has ended; it is large, and boxed because a link moves
-/// often.
-struct Link {
-    sender: http1::SendRequest<RequestBody>,
-    driver: Option<Box<http1::Connection<TokioIo<TcpStream>, RequestBody>>>,
-    last_used: Instant,
-    reused: bool,
-}
+/// One connection; boxed, because it moves often.
+type Link = Box<Connection<TcpStream, RequestBody>>;
 
-impl std::fmt::Debug for Link {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Link")
-            .field("last_used", &self.last_used)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Link {
-    /// Drives the connection: writes pending data, reads what has arrived.
-    fn drive(&mut self, context: &mut Context<'_>) {
-        if let Some(driver) = &mut self.driver
-            && Pin::new(driver).poll(context).is_ready()
-        {
-            // This tells a waiting call that the connection has ended.
-            self.driver = None;
-        }
-    }
-
-    /// Whether the connection can accept a call right now.
-    fn is_free(&mut self) -> bool {
-        self.drive(&mut Context::from_waker(Waker::noop()));
-        self.driver.is_some() && self.sender.is_ready()
-    }
+#[derive(Debug)]
+struct Idle {
+    link: Link,
+    since: Instant,
 }
 
 impl Local {
@@ -128,113 +96,59 @@ impl Local {
         }
     }
 
-    /// Sends `request` to the replica. `again` makes a copy of the request, for the case that the replica closed the
-    /// connection just then; `None` if the request cannot or must not be repeated.
+    /// Sends a request for `path` to the replica; once more if it has closed an idle connection just then, and that does no harm.
     pub(crate) async fn send(
         self: &Arc<Self>,
-        request: Request<RequestBody>,
-        again: impl FnOnce() -> Option<Request<RequestBody>>,
+        outgoing: &Outgoing,
+        path: &str,
     ) -> Result<Response<LocalBody>, LocalError> {
-        let idempotent = request.method().is_idempotent();
-        let link = match self.take_idle(idempotent) {
-            Some(link) => link,
-            None => Box::pin(self.connect()).await?,
-        };
-        let request = match self.exchange(link, request).await {
-            Ok(answer) => return Ok(answer),
-            Err(Failed {
-                untouched: Some(request),
-                ..
-            }) => *request,
-            Err(Failed {
-                stale: true, error, ..
-            }) => {
-                let repeated = if idempotent { again() } else { None };
-                repeated.ok_or(LocalError::Stale(error))?
+        let head = outgoing.head(path, &self.host);
+        let is_idempotent = head.method.is_idempotent();
+        let mut idle = self.take_idle(is_idempotent);
+        loop {
+            let is_reused = idle.is_some();
+            let mut link = match idle.take() {
+                Some(link) => link,
+                None => Box::pin(self.connect()).await?,
+            };
+            let body = outgoing.source.reader();
+            let body = body.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
+            match link.exchange(&head, body).await {
+                Ok(answer) => {
+                    return Ok(answer.map(|()| LocalBody {
+                        link: Some(link),
+                        home: self.clone(),
+                    }));
+                }
+                Err(http1::Error::Untouched) if is_reused => {}
+                Err(http1::Error::Unanswered) if is_reused && is_idempotent => {}
+                Err(error) => return Err(LocalError::Broken(error.into())),
             }
-            Err(Failed { error, .. }) => return Err(LocalError::Broken(error)),
-        };
-        let link = Box::pin(self.connect()).await?;
-        Box::pin(self.exchange(link, request))
-            .await
-            .map_err(|failed| LocalError::Broken(failed.error))
+        }
     }
 
     /// Takes the idle connection that was used last, so that the others expire.
-    fn take_idle(&self, idempotent: bool) -> Option<Link> {
-        let limit = if idempotent { IDLE_LIMIT } else { TRUSTED };
-        let mut idle = self.idle.lock().expect("no panic while held");
-        while let Some(mut link) = idle.pop_back() {
-            if link.last_used.elapsed() > limit {
-                // The others have been idle even longer, but may do for another call.
-                idle.push_back(link);
-                return None;
-            }
-            if link.is_free() {
+    fn take_idle(&self, is_idempotent: bool) -> Option<Link> {
+        let limit = if is_idempotent { IDLE_LIMIT } else { TRUSTED };
+        let now = Instant::now();
+        loop {
+            let mut idle = self.idle.lock().expect("no panic while held");
+            // Those before it have been idle even longer, but may do for another call.
+            let Idle { mut link, .. } = idle.pop_back_if(|last| now - last.since <= limit)?;
+            drop(idle);
+            if link.is_quiet() {
                 return Some(link);
             }
         }
-        None
     }
 
     async fn connect(&self) -> Result<Link, LocalError> {
-        let refused = |source| LocalError::Refused {
-            address: self.address,
-            source,
-        };
-        let stream = connect(self.address).await.map_err(refused)?;
-        let (sender, driver) = protocol()
-            .handshake(TokioIo::new(stream))
-            .await
-            .map_err(LocalError::Broken)?;
-        Ok(Link {
-            sender,
-            driver: Some(Box::new(driver)),
-            last_used: Instant::now(),
-            reused: false,
-        })
-    }
-
-    async fn exchange(
-        self: &Arc<Self>,
-        mut link: Link,
-        request: Request<RequestBody>,
-    ) -> Result<Response<LocalBody>, Failed> {
-        let answer = {
-            let mut answer = pin!(link.sender.try_send_request(request));
-            let driver = &mut link.driver;
-            poll_fn(|context| {
-                if let Some(running) = driver
-                    && Pin::new(running).poll(context).is_ready()
-                {
-                    *driver = None;
-                }
-                answer.as_mut().poll(context)
-            })
-            .await
-        };
-        match answer {
-            Ok(answer) => Ok(answer.map(|incoming| LocalBody {
-                incoming,
-                link: Some(link),
-                home: self.clone(),
-            })),
-            Err(mut refused) => {
-                let untouched = refused.take_message().map(Box::new);
-                let error = refused.into_error();
-                Err(Failed {
-                    untouched,
-                    stale: link.reused && !error.is_parse() && !error.is_user(),
-                    error,
-                })
-            }
-        }
+        Ok(Box::new(Connection::new(connect(self.address).await?)))
     }
 
     /// Keeps a connection for the next call.
-    fn put_idle(self: &Arc<Self>, mut link: Link) {
-        link.last_used = Instant::now();
-        link.reused = true;
+    fn put_idle(self: &Arc<Self>, link: Link) {
+        let since = Instant::now();
         {
             let mut idle = self.idle.lock().expect("no panic while held");
             if idle.len() >= IDLE_MOST {
@@ -242,7 +156,7 @@ impl Local {
                 // call open a connection of its own.
                 idle.pop_front();
             }
-            idle.push_back(link);
+            idle.push_back(Idle { link, since });
         }
         if !self.sweeping.swap(true, Ordering::AcqRel) {
             tokio::spawn(sweep(Arc::downgrade(self)));
@@ -250,22 +164,14 @@ impl Local {
     }
 }
 
-/// Maximum number of headers in a response. hyper's default is 100.
-const MAX_HEADERS: usize = 1024;
-
-/// The HTTP settings for replicas.
-pub(crate) fn protocol() -> http1::Builder {
-    let mut builder = http1::Builder::new();
-    builder.max_headers(MAX_HEADERS);
-    builder
-}
-
 /// A TCP connection to a replica.
-pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+pub(crate) async fn connect(address: SocketAddr) -> Result<TcpStream, LocalError> {
+    let refused = |source| LocalError::Refused { address, source };
     let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
         .await
-        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    stream.set_nodelay(true)?;
+        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        .map_err(refused)?;
+    stream.set_nodelay(true).map_err(refused)?;
     Ok(stream)
 }
 
@@ -277,10 +183,10 @@ async fn sweep(local: Weak<Local>) {
         let mut idle = local.idle.lock().expect("no panic while held");
         let many = idle.len().saturating_sub(IDLE_FEW);
         let mut number = 0;
-        idle.retain_mut(|link| {
+        idle.retain_mut(|Idle { link, since }| {
             number += 1;
             let limit = if number <= many { IDLE_MANY } else { IDLE_LIMIT };
-            link.last_used.elapsed() < limit && link.is_free()
+            since.elapsed() < limit && link.is_quiet()
         });
         if idle.is_empty() {
             // Frees the memory of the last peak as well.
@@ -291,21 +197,18 @@ async fn sweep(local: Weak<Local>) {
     }
 }
 
-/// A request without a response.
-struct Failed {
-    error: hyper::Error,
-    /// The request, if no byte of it was sent.
-    untouched: Option<Box<Request<RequestBody>>>,
-    /// Whether a reused connection ended before any response.
-    stale: bool,
-}
-
 /// The body of a replica's response; drives its connection.
 #[derive(Debug)]
 pub(crate) struct LocalBody {
-    incoming: Incoming,
+    /// `None` only while it is dropped.
     link: Option<Link>,
     home: Arc<Local>,
+}
+
+impl LocalBody {
+    fn remaining(&self) -> Option<u64> {
+        self.link.as_ref()?.remaining()
+    }
 }
 
 impl Body for LocalBody {
@@ -316,25 +219,19 @@ impl Body for LocalBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let this = &mut *self;
-        // Return data that has arrived first; only then read more.
-        if let Poll::Ready(frame) = Pin::new(&mut this.incoming).poll_frame(context) {
-            return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
-        }
-        if let Some(link) = &mut this.link {
-            link.drive(context);
-        }
-        Pin::new(&mut this.incoming)
-            .poll_frame(context)
-            .map_err(Into::into)
+        let Some(link) = &mut self.link else {
+            return Poll::Ready(None);
+        };
+        let piece = ready!(link.poll_data(context))?;
+        Poll::Ready(piece.map(Frame::data).map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.incoming.is_end_stream()
+        self.remaining() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.incoming.size_hint()
+        self.remaining().map(SizeHint::with_exact).unwrap_or_default()
     }
 }
 
@@ -342,7 +239,7 @@ impl Drop for LocalBody {
     /// Keeps a connection whose response was read to its end, and cuts any other.
     fn drop(&mut self) {
         if let Some(mut link) = self.link.take()
-            && link.is_free()
+            && link.finish()
         {
             self.home.put_idle(link);
         }

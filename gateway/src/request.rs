@@ -5,6 +5,7 @@ use hyper::upgrade::OnUpgrade;
 
 use crate::{
     headers::put_upgrade,
+    http1::RequestHead,
     request_body::{RequestBody, Source},
 };
 
@@ -55,7 +56,17 @@ impl Outgoing {
         self.method.is_safe() && matches!(self.source, Source::Empty) && self.upgrade.is_none()
     }
 
-    /// The request for a replica on this node; `None` if its body cannot be sent again.
+    /// The head of the request for `path` of a replica on this node.
+    pub(crate) fn head<'a>(&'a self, path: &'a str, host: &'a HeaderValue) -> RequestHead<'a> {
+        RequestHead {
+            method: &self.method,
+            path,
+            host,
+            headers: &self.headers,
+        }
+    }
+
+    /// The request for an upgrade by a replica on this node; `None` if its body cannot be sent again.
     pub(crate) fn to_replica(&self, path: PathAndQuery, host: &HeaderValue) -> Option<Request<RequestBody>> {
         let mut request = self.attempt(path.into(), self.source.reader()?);
         request.headers_mut().insert(HOST, host.clone());

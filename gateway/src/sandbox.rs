@@ -12,11 +12,11 @@
 //! headers that change or clear what the browser stores for the origin.
 
 use http::{
-    HeaderMap, HeaderName, HeaderValue,
-    header::{
-        ALT_SVC, CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, Entry, SET_COOKIE, STRICT_TRANSPORT_SECURITY,
-    },
+    HeaderMap, HeaderValue,
+    header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, Entry, SET_COOKIE},
 };
+
+use crate::headers::remove_all;
 
 /// Everything that a sandbox can allow without giving access to the portal. Above all not `allow-same-origin`.
 const SANDBOX: HeaderValue = HeaderValue::from_static(
@@ -33,18 +33,18 @@ const SESSION: &str = "bramble_session";
 /// Prefixes by which a browser binds a cookie to its origin; the name proper follows.
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
 
-/// Headers that affect the whole origin.
-const FOR_THE_ORIGIN: [HeaderName; 4] = [
-    ALT_SVC,
-    STRICT_TRANSPORT_SECURITY,
-    HeaderName::from_static("clear-site-data"),
-    HeaderName::from_static("service-worker-allowed"),
-];
+/// Whether a header affects the whole origin.
+fn is_for_the_origin(name: &str) -> bool {
+    matches!(
+        name,
+        "alt-svc" | "strict-transport-security" | "clear-site-data" | "service-worker-allowed"
+    )
+}
 
 /// Whether a browser requests a script as a service worker, which would sit between the portal and its users.
 /// Functions must not provide one.
 pub(crate) fn wants_service_worker(request: &HeaderMap) -> bool {
-    request.contains_key("service-worker")
+    request.keys().any(|name| name.as_str() == "service-worker")
 }
 
 /// Restricts what a browser may do with a function's response.
@@ -52,9 +52,7 @@ pub(crate) fn confine(answer: &mut HeaderMap) {
     if !is_inert(answer) {
         answer.append(CONTENT_SECURITY_POLICY, SANDBOX);
     }
-    for name in &FOR_THE_ORIGIN {
-        answer.remove(name);
-    }
+    remove_all(answer, is_for_the_origin);
     if let Entry::Occupied(cookies) = answer.entry(SET_COOKIE)
         && cookies.iter().any(|cookie| sets_reserved(cookie.as_bytes()))
     {

@@ -1,0 +1,80 @@
+//! Finds the pieces and the end of a response's body in what has arrived. Pure.
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use httparse::Status;
+
+use super::Error;
+
+/// Longest line with the size of a chunk, or with a trailer.
+const LONGEST_LINE: usize = 16 << 10;
+
+/// What is to come of a body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Framing {
+    /// So many bytes.
+    Length(u64),
+    /// All until the connection ends.
+    UntilClosed,
+    /// The size of a chunk.
+    ChunkSize,
+    /// So many bytes of a chunk, and the end of their line.
+    Chunk(u64),
+    /// Trailers, which nobody gets, and an empty line.
+    Trailers,
+}
+
+/// What is next.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Data(Bytes),
+    End,
+    /// More has to arrive.
+    More,
+}
+
+impl Framing {
+    /// Takes what is next out of `arrived`.
+    pub(super) fn step(&mut self, arrived: &mut BytesMut) -> Result<Step, Error> {
+        self.skip_to_data(arrived)?;
+        let piece = match self {
+            Self::Length(0) => return Ok(Step::End),
+            Self::ChunkSize | Self::Chunk(0) | Self::Trailers => return Ok(Step::More),
+            _ if arrived.is_empty() => return Ok(Step::More),
+            Self::UntilClosed => arrived.split(),
+            Self::Length(left) | Self::Chunk(left) => {
+                let bytes = usize::try_from(*left).map_or(arrived.len(), |left| left.min(arrived.len()));
+                *left -= bytes as u64;
+                arrived.split_to(bytes)
+            }
+        };
+        // So that the last piece is known as such, and is sent together with the end. A fault is found again at the next step.
+        _ = self.skip_to_data(arrived);
+        Ok(Step::Data(piece.freeze()))
+    }
+
+    /// Passes over the lines between chunks, as far as they have arrived.
+    fn skip_to_data(&mut self, arrived: &mut BytesMut) -> Result<(), Error> {
+        while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers) {
+            let mut line = arrived.iter().take(LONGEST_LINE);
+            let Some(end) = line.position(|byte| *byte == b'\n') else {
+                return match arrived.len() < LONGEST_LINE {
+                    true => Ok(()),
+                    false => Err(Error::Invalid("too long a line between chunks")),
+                };
+            };
+            *self = match (*self, &arrived[..=end]) {
+                (Self::Trailers, b"\r\n") => Self::Length(0),
+                (Self::Trailers, _) => Self::Trailers,
+                (Self::Chunk(_), b"\r\n") => Self::ChunkSize,
+                (Self::Chunk(_), _) => return Err(Error::Invalid("a chunk that is longer than its size")),
+                (_, line) => match httparse::parse_chunk_size(line) {
+                    Ok(Status::Complete((_, 0))) if line[0] == b'0' => Self::Trailers,
+                    Ok(Status::Complete((_, size @ 1..))) => Self::Chunk(size),
+                    _ => return Err(Error::Invalid("a chunk without a size")),
+                },
+            };
+            arrived.advance(end + 1);
+        }
+        Ok(())
+    }
+}

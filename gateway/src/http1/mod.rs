@@ -1,0 +1,166 @@
+//! The client's side of HTTP/1.1, for replicas on this node (docs/decisions/0033-the-invocation-path.md).
+//!
+//! A connection has neither a task nor channels. The call that uses it drives it: first the future that waits for the response,
+//! then the response's body. Both also send what there is of the request's body, since a function may answer while it reads. So an
+//! unread response stops its replica, and a dropped one cuts it off.
+
+mod framing;
+mod head;
+#[cfg(test)]
+mod tests;
+mod upload;
+
+use std::{
+    future::poll_fn,
+    io,
+    pin::Pin,
+    task::{Context, Poll, Waker, ready},
+};
+
+use bytes::{Bytes, BytesMut};
+use http::Response;
+use http_body::Body;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::io::poll_read_buf;
+use transport::BoxError;
+
+use framing::{Framing, Step};
+pub(crate) use head::{MAX_HEADERS, RequestHead};
+use upload::Upload;
+
+/// Bytes that are read at once: few at first, and more while a long body comes.
+const FIRST_READ: usize = 4 << 10;
+const LONGEST_READ: usize = 128 << 10;
+
+/// Why an exchange failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    /// The connection had ended before a byte was sent.
+    #[error("the connection had ended")]
+    Untouched,
+    /// The connection ended without a byte of a response.
+    #[error("the connection ended before a response")]
+    Unanswered,
+    /// The connection ended in the middle of the response.
+    #[error("the response is incomplete")]
+    Incomplete,
+    /// What came is not HTTP/1.1.
+    #[error("the response has {0}")]
+    Invalid(&'static str),
+    /// The client failed to send its request.
+    #[error("the request's body broke off")]
+    Body(#[source] BoxError),
+}
+
+/// One connection, with the exchange that is under way on it.
+#[derive(Debug)]
+pub(crate) struct Connection<S, B> {
+    stream: S,
+    upload: Upload<B>,
+    /// What has arrived, and was not passed on yet.
+    arrived: BytesMut,
+    next_read: usize,
+    /// What is to come of the response's body.
+    framing: Framing,
+    /// Whether the other side takes another request after this one.
+    is_kept_alive: bool,
+}
+
+impl<S, B> Connection<S, B>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    B: Body<Data = Bytes, Error = BoxError> + Unpin,
+{
+    pub(crate) fn new(stream: S) -> Self {
+        Self {
+            stream,
+            upload: Upload::default(),
+            arrived: BytesMut::new(),
+            next_read: FIRST_READ,
+            framing: Framing::Length(0),
+            is_kept_alive: true,
+        }
+    }
+
+    /// Sends a request, and returns the head of its response; [`Self::poll_data`] has the rest.
+    pub(crate) async fn exchange(
+        &mut self,
+        request: &RequestHead<'_>,
+        body: B,
+    ) -> Result<Response<()>, Error> {
+        self.is_kept_alive = false;
+        self.upload.begin(request, body);
+        let mut is_answered = false;
+        poll_fn(|context| {
+            self.upload.go_on(&mut self.stream, context)?;
+            loop {
+                if let Some(head) = head::parse(&mut self.arrived, request.method)? {
+                    (self.framing, self.is_kept_alive) = (head.framing, head.is_kept_alive);
+                    return Poll::Ready(Ok(head.response));
+                }
+                if !matches!(ready!(self.poll_read(context)), Ok(1..)) {
+                    return Poll::Ready(Err(match is_answered {
+                        true => Error::Incomplete,
+                        false => Error::Unanswered,
+                    }));
+                }
+                is_answered = true;
+            }
+        })
+        .await
+    }
+
+    /// The next piece of the response's body.
+    pub(crate) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Error>> {
+        self.upload.go_on(&mut self.stream, context)?;
+        loop {
+            match self.framing.step(&mut self.arrived)? {
+                Step::Data(piece) => return Poll::Ready(Ok(Some(piece))),
+                Step::End => return Poll::Ready(Ok(None)),
+                Step::More => match ready!(self.poll_read(context)) {
+                    Ok(0) if self.framing == Framing::UntilClosed => self.framing = Framing::Length(0),
+                    Ok(0) | Err(_) => return Poll::Ready(Err(Error::Incomplete)),
+                    Ok(_) => {}
+                },
+            }
+        }
+    }
+
+    /// How many bytes of the response's body are left, if that is known.
+    pub(crate) fn remaining(&self) -> Option<u64> {
+        match self.framing {
+            Framing::Length(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
+    /// Ends the exchange; returns whether another one may follow.
+    pub(crate) fn finish(&mut self) -> bool {
+        let is_whole = self.remaining() == Some(0) && self.arrived.is_empty() && self.upload.finish();
+        if self.next_read > FIRST_READ {
+            (self.arrived, self.next_read) = (BytesMut::new(), FIRST_READ);
+        }
+        is_whole && self.is_kept_alive
+    }
+
+    /// Whether the other side has neither closed an idle connection nor sent anything on it.
+    pub(crate) fn is_quiet(&mut self) -> bool {
+        self.poll_read(&mut Context::from_waker(Waker::noop()))
+            .is_pending()
+    }
+
+    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if self.arrived.capacity() - self.arrived.len() < self.next_read / 2 {
+            self.arrived.reserve(self.next_read);
+        }
+        let read = ready!(poll_read_buf(
+            Pin::new(&mut self.stream),
+            context,
+            &mut self.arrived
+        ))?;
+        if read >= self.next_read / 2 {
+            self.next_read = LONGEST_READ.min(2 * self.next_read);
+        }
+        Poll::Ready(Ok(read))
+    }
+}

@@ -1,0 +1,176 @@
+//! Exchanges over a pipe in memory, which lets only so many bytes through at once.
+
+use std::convert::Infallible;
+
+use http::{HeaderMap, HeaderValue, Method, Request};
+use http_body::Frame;
+use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+
+use super::*;
+
+type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
+
+fn whole(bytes: impl Into<Bytes>) -> AnyBody {
+    Full::new(bytes.into()).map_err(Into::into).boxed_unsync()
+}
+
+fn in_pieces(pieces: Vec<Vec<u8>>) -> AnyBody {
+    let frames = pieces.into_iter().map(|piece| Ok(Frame::data(piece.into())));
+    StreamBody::new(futures_util::stream::iter(frames)).boxed_unsync()
+}
+
+/// The response, with all of its body.
+async fn call(
+    connection: &mut Connection<DuplexStream, AnyBody>,
+    method: Method,
+    headers: &HeaderMap,
+    body: AnyBody,
+) -> Result<Response<Vec<u8>>, Error> {
+    let head = RequestHead {
+        method: &method,
+        path: "?a=1",
+        host: &HeaderValue::from_static("replica"),
+        headers,
+    };
+    let response = connection.exchange(&head, body).await?;
+    let mut all = Vec::new();
+    while let Some(piece) = poll_fn(|context| connection.poll_data(context)).await? {
+        all.extend(piece);
+    }
+    Ok(response.map(|()| all))
+}
+
+/// What comes of a server that sends `text` and closes: status, body and whether the connection is kept; or the error. It has to be
+/// the same wherever the text is cut into pieces.
+async fn outcome(method: Method, text: &str) -> String {
+    let mut outcomes = Vec::new();
+    for at_once in [1, 2, 3, 7, 1 << 20] {
+        let (near, mut far) = duplex(at_once);
+        let text = text.to_owned();
+        tokio::spawn(async move {
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(far.read_u8().await.unwrap());
+            }
+            _ = far.write_all(text.as_bytes()).await;
+        });
+        let mut connection = Connection::new(near);
+        outcomes.push(
+            match call(&mut connection, method.clone(), &HeaderMap::new(), whole("")).await {
+                Ok(response) => {
+                    let kept = if connection.finish() { "kept" } else { "closed" };
+                    let body = String::from_utf8_lossy(response.body());
+                    format!("{} {body:?} {kept}", response.status().as_u16())
+                }
+                Err(error) => error.to_string(),
+            },
+        );
+    }
+    outcomes.dedup();
+    outcomes.join(" or ")
+}
+
+#[tokio::test]
+#[rustfmt::skip] // One line each.
+async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
+    let chunked = "HTTP/1.1 200 OK|Transfer-Encoding: chunked||";
+    for (text, expected) in [
+        ("HTTP/1.1 200 OK|Content-Length: 2|Empty:||hi", r#"200 "hi" kept"#),
+        ("HTTP/1.1 200 OK|content-length: 2, 2|content-length: 2||hi", r#"200 "hi" kept"#),
+        ("HTTP/1.1 200 OK|Content-Length: 2|Connection: x, Close||hi", r#"200 "hi" closed"#),
+        ("HTTP/1.1 200 OK||until the end", r#"200 "until the end" closed"#),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: chunked, gzip||2|", r#"200 "2\r\n" closed"#),
+        ("HTTP/1.0 200 OK|Content-Length: 2||hi", r#"200 "hi" closed"#),
+        ("HTTP/1.0 200 OK|Content-Length: 2|Connection: keep-alive||hi", r#"200 "hi" kept"#),
+        ("HTTP/1.1 100 Continue||HTTP/1.1 103 Hints|Link: x||HTTP/1.1 204||", r#"204 "" kept"#),
+        ("HTTP/1.1 304 Not Modified|Content-Length: 9||", r#"304 "" kept"#),
+        ("HTTP/1.1 200 OK|Content-Length: 1|Transfer-Encoding: Chunked||2|hi|0||", r#"200 "hi" kept"#),
+        (&format!("{chunked}2;a=b|hi|A|0123456789|00|Sum: 1||"), r#"200 "hi0123456789" kept"#),
+        ("", "the connection ended before a response"),
+        ("HTTP/1.1 200 OK|Content-Le", "the response is incomplete"),
+        ("HTTP/1.1 200 OK|Content-Length: 3||hi", "the response is incomplete"),
+        (&format!("{chunked}2|hi|"), "the response is incomplete"),
+        (&format!("{chunked}2|hi|0|"), "the response is incomplete"),
+        (&format!("{chunked}1|hi|0||"), "the response has a chunk that is longer than its size"),
+        (&format!("{chunked}|hi|0||"), "the response has a chunk without a size"),
+        (&format!("{chunked}fffffffffffffffff|"), "the response has a chunk without a size"),
+        ("HTTP/1.1 200 OK|Content-Length: 2|Content-Length: 3||hi", "the response has a wrong Content-Length"),
+        ("HTTP/1.1 200 OK|Content-Length: +2||hi", "the response has a wrong Content-Length"),
+        ("HTTP/1.0 200 OK|Transfer-Encoding: chunked||0||", "the response has a Transfer-Encoding in HTTP/1.0"),
+        ("HTTP/1.1 101 Switching Protocols||", "the response has a wrong status"),
+        ("hello||", "the response has a head that is not HTTP/1.1, or too many headers"),
+    ] {
+        assert_eq!(outcome(Method::GET, &text.replace('|', "\r\n")).await, expected, "{text}");
+    }
+    assert_eq!(outcome(Method::HEAD, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n").await, r#"200 "" kept"#);
+}
+
+#[test]
+fn heads_and_lines_between_chunks_have_limits() {
+    let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET);
+    let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
+    let most = parse(with_headers(MAX_HEADERS)).unwrap().unwrap();
+    assert_eq!(most.response.headers().len(), MAX_HEADERS);
+    assert!(parse(with_headers(MAX_HEADERS + 1)).is_err());
+    assert!(parse(format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(1 << 20))).is_err());
+    let endless = format!("1;{}", "a".repeat(1 << 20));
+    assert!(Framing::ChunkSize.step(&mut endless.as_str().into()).is_err());
+}
+
+#[tokio::test]
+async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() {
+    let (near, mut far) = duplex(1 << 10);
+    let mut connection = Connection::new(near);
+    far.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+    call(&mut connection, Method::GET, &HeaderMap::new(), whole(""))
+        .await
+        .unwrap();
+    assert!(connection.finish() && connection.is_quiet());
+    far.write_all(b"HTTP/1.1 408 Timeout\r\n\r\n").await.unwrap();
+    assert!(!connection.is_quiet());
+    assert!(!connection.finish());
+}
+
+#[tokio::test]
+async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_length() {
+    let mut random = fastrand::Rng::with_seed(21);
+    for _ in 0..30 {
+        let (near, far) = duplex(random.usize(1..5000));
+        let echo = service_fn(async |request: Request<Incoming>| {
+            assert_eq!(request.uri(), "/?a=1");
+            assert!(request.headers().get_all("host").iter().eq(["replica"]));
+            Ok::<_, Infallible>(Response::new(request.into_body()))
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(far), echo));
+        let mut connection = Connection::new(near);
+        let wrong = [
+            ("content-length", "7"),
+            ("transfer-encoding", "gzip"),
+            ("host", "other"),
+        ];
+        let wrong = wrong.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+        let wrong = HeaderMap::from_iter(wrong);
+        for _ in 0..5 {
+            let piece =
+                |random: &mut fastrand::Rng| vec![random.u8(..); random.usize(..3) * random.usize(..9000)];
+            let pieces: Vec<Vec<u8>> = (0..random.usize(..5)).map(|_| piece(&mut random)).collect();
+            let sent = pieces.concat();
+            let body = if random.bool() {
+                whole(sent.clone())
+            } else {
+                in_pieces(pieces)
+            };
+            let response = call(&mut connection, Method::POST, &wrong, body).await.unwrap();
+            assert!(
+                *response.body() == sent,
+                "{} of {}",
+                response.body().len(),
+                sent.len()
+            );
+            assert!(connection.finish());
+        }
+    }
+}

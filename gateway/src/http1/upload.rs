@@ -1,0 +1,157 @@
+//! Sends a request: its head and what there is of its body in one write, the rest as it comes.
+
+use std::{
+    io::{IoSlice, Write as _},
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use bytes::{Buf as _, Bytes};
+use http_body::Body;
+use tokio::io::AsyncWrite;
+use transport::BoxError;
+
+use super::{Error, RequestHead};
+
+/// Room for heads that an idle connection keeps.
+const KEPT: usize = 2 << 10;
+
+/// What is left to send of a request.
+#[derive(Debug)]
+pub(super) struct Upload<B> {
+    /// `None` once all of it was taken.
+    body: Option<B>,
+    /// How many bytes are to be taken from it; `None` if it is sent in chunks.
+    left: Option<u64>,
+    /// What is written next, in this order: the head or the size of a chunk, from `written` on; a piece of the body; the end of its
+    /// chunk.
+    before: Vec<u8>,
+    written: usize,
+    piece: Bytes,
+    after: &'static [u8],
+    is_begun: bool,
+    /// Whether the other side takes no more. It may have answered all the same.
+    is_refused: bool,
+}
+
+impl<B> Default for Upload<B> {
+    fn default() -> Self {
+        Self {
+            body: None,
+            left: None,
+            before: Vec::new(),
+            written: 0,
+            piece: Bytes::new(),
+            after: b"",
+            is_begun: false,
+            is_refused: false,
+        }
+    }
+}
+
+impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
+    /// Begins with a request, after the last one was finished.
+    pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B) {
+        self.left = if body.is_end_stream() {
+            Some(0)
+        } else {
+            body.size_hint().exact()
+        };
+        self.body = (self.left != Some(0)).then_some(body);
+        self.is_begun = false;
+        head.write(self.left, &mut self.before);
+    }
+
+    /// Returns whether all was sent.
+    pub(super) fn finish(&mut self) -> bool {
+        let is_whole = self.body.is_none() && !self.has_unsent() && !self.is_refused;
+        if self.before.capacity() > KEPT {
+            self.before = Vec::new();
+        }
+        is_whole
+    }
+
+    fn has_unsent(&self) -> bool {
+        !self.before.is_empty() || !self.piece.is_empty() || !self.after.is_empty()
+    }
+
+    /// Sends as much as can be sent now; `context` is woken when there is more.
+    pub(super) fn go_on(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+    ) -> Result<(), Error> {
+        loop {
+            if self.piece.is_empty() && self.after.is_empty() {
+                self.take_piece(context).map_err(Error::Body)?;
+            }
+            if !self.has_unsent() {
+                return Ok(());
+            }
+            let slices = [&self.before[self.written..], &self.piece, self.after].map(IoSlice::new);
+            let sent = match self.piece.is_empty() && self.after.is_empty() {
+                // Quicker in the kernel.
+                true => Pin::new(&mut *stream).poll_write(context, &slices[0]),
+                false => Pin::new(&mut *stream).poll_write_vectored(context, &slices),
+            };
+            match sent {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(Ok(bytes @ 1..)) => self.sent(bytes),
+                Poll::Ready(_) if !self.is_begun => return Err(Error::Untouched),
+                Poll::Ready(_) => {
+                    *self = Self::default();
+                    self.is_refused = true;
+                }
+            }
+        }
+    }
+
+    /// Takes the next piece of the body, or its end, if that is there.
+    fn take_piece(&mut self, context: &mut Context<'_>) -> Result<(), BoxError> {
+        while let Some(body) = &mut self.body
+            && self.piece.is_empty()
+            && let Poll::Ready(frame) = Pin::new(&mut *body).poll_frame(context)
+        {
+            let is_last = frame.is_none() || body.is_end_stream();
+            // Trailers are for one connection only.
+            let piece = frame.transpose()?.and_then(|frame| frame.into_data().ok());
+            self.piece = piece.unwrap_or_default();
+            let bytes = self.piece.len() as u64;
+            match &mut self.left {
+                Some(left) if bytes > *left || (is_last && bytes < *left) => {
+                    return Err("it has another length than it said".into());
+                }
+                Some(left) => *left -= bytes,
+                None if bytes == 0 => self.after = if is_last { b"0\r\n\r\n" } else { b"" },
+                None => {
+                    write!(self.before, "{bytes:x}\r\n")?;
+                    self.after = if is_last { b"\r\n0\r\n\r\n" } else { b"\r\n" };
+                }
+            }
+            if is_last || self.left == Some(0) {
+                self.body = None;
+            }
+        }
+        Ok(())
+    }
+
+    fn sent(&mut self, mut bytes: usize) {
+        self.is_begun = true;
+        let mut of = |length: usize| {
+            let part = bytes.min(length);
+            bytes -= part;
+            part
+        };
+        self.written += of(self.before.len() - self.written);
+        self.piece.advance(of(self.piece.len()));
+        self.after = &self.after[of(self.after.len())..];
+        if self.written == self.before.len() {
+            self.before.clear();
+            self.written = 0;
+        }
+        if self.piece.is_empty() {
+            // It shares its memory with what the client sends next.
+            self.piece = Bytes::new();
+        }
+    }
+}
