@@ -175,7 +175,7 @@ impl<K: Kind> FunctionFiles<K> {
         have.insert(function.clone(), versions);
         match missing {
             Some(what) => Err(EngineError::Refused(format!(
-                "{what} has not reached this node yet; trying again"
+                "{what} has not reached this Pi yet; trying again"
             ))),
             None => Ok(()),
         }

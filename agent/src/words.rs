@@ -27,7 +27,7 @@ pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> String {
         }
         (true, None, _) => {
             return format!(
-                "was killed because the node ran out of memory{times}; set limits.memory, or requests.memory to what it really needs"
+                "was killed because the Pi ran out of memory{times}; set limits.memory, or requests.memory to what it really needs"
             );
         }
         (false, _, 0) => {

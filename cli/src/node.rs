@@ -33,7 +33,7 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "ADDRESS:PORT")]
     http: Vec<SocketAddr>,
 
-    /// Port for HTTPS, on the addresses for HTTP; 0 for none [default: 443, and none with --http unless that has port 80]
+    /// Port for HTTPS, on the addresses for HTTP; 0 for none [default: 443 if --http has port 80, else none]
     #[arg(long, value_name = "PORT", env = "BRAMBLE_HTTPS_PORT")]
     https_port: Option<u16>,
 

@@ -151,7 +151,7 @@ impl fmt::Display for Refusal {
             Self::AlreadyFounded => f.write_str("this bramble is already founded"),
             Self::AlreadyExists(name) => write!(f, "function {name} already exists; update it instead"),
             Self::NoSuchFunction(name) => write!(f, "function {name} not found"),
-            Self::NameTaken(name) => write!(f, "another node is called {name}"),
+            Self::NameTaken(name) => write!(f, "another Pi is called {name}"),
             Self::NoSuchNode(id) => write!(f, "no node {id} in this bramble"),
             Self::StillThere(name) => {
                 write!(f, "{name} is up and cannot be replaced: unplug it, or remove it")

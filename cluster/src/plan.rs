@@ -80,7 +80,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
             plan.actions.push(Action::ScaleFunction {
                 name: name.clone(),
                 replicas: function.replicas_when_woken(),
-                reason: "an invocation waits for a replica".to_owned(),
+                reason: "a call waits for a replica".to_owned(),
             });
             continue;
         }

@@ -182,11 +182,11 @@ impl fmt::Display for Reason {
                 match node {
                     Some(node) if matches!(node.architecture(), "arm" | "386") => write!(
                         f,
-                        "this image has no {node}, which this 32-bit node needs; it is made for {made_for}"
+                        "this image has no {node}, which this 32-bit Pi needs; it is made for {made_for}"
                     ),
                     Some(node) => write!(
                         f,
-                        "this image has no {node}, which this node needs; it is made for {made_for}"
+                        "this image has no {node}, which this Pi needs; it is made for {made_for}"
                     ),
                     None => write!(f, "runs no containers; the image is made for {made_for}"),
                 }

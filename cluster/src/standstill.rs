@@ -237,7 +237,7 @@ mod tests {
         let lost = function.placements.iter().find(|at| at.node_id == pi(3)).unwrap();
         assert_eq!(
             (lost.phase, lost.reason.as_str()),
-            (Phase::Stopped, "its node is unplugged or out of reach")
+            (Phase::Stopped, "its Pi is unplugged or out of reach")
         );
 
         let all: BTreeSet<NodeId> = [1, 2, 3].map(pi).into();

@@ -118,8 +118,8 @@ fn reason(state: &State, replica: &Replica) -> String {
             power,
             ..
         }) => match power {
-            Some(_) => "its node is switched off".to_owned(),
-            None => "its node is unplugged or out of reach".to_owned(),
+            Some(_) => "its Pi is switched off".to_owned(),
+            None => "its Pi is unplugged or out of reach".to_owned(),
         },
         _ => replica.reason.clone(),
     }
@@ -225,7 +225,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     if let Some(reason) = state.held_back(function) {
         sentences.push(format!("It has no replicas: {reason}."));
     } else if wanted == 0 {
-        sentences.push("It is scaled to zero: the next invocation starts a replica.".to_owned());
+        sentences.push("It is scaled to zero: the next call starts a replica.".to_owned());
     } else {
         let ready = state
             .replicas_of(name)
@@ -272,7 +272,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
             no_room(state, &refusals)
         ));
     } else if wanted > 0 && state.nodes().is_empty() {
-        sentences.push("None can be placed: the bramble has no node.".to_owned());
+        sentences.push("None can be placed: the bramble has no Pi.".to_owned());
     }
     sentences
 }

@@ -91,7 +91,7 @@ use tokio_util::sync::CancellationToken;
 use transport::Client;
 use zeroize::Zeroizing;
 
-pub use auth::{Auth, AuthError, SESSION_COOKIE, SessionToken, is_browser};
+pub use auth::{Auth, AuthError, SESSION_COOKIE, SessionToken, cookies, is_browser};
 pub use vault::VaultError;
 
 pub use card_password::CARD_PASSWORD_PATH;

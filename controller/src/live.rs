@@ -30,6 +30,9 @@ use crate::{
 /// Shortest time between two renderings: people cannot follow more than two a second.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// How often in a pause it is looked for nodes that fell silent, which ends it.
+const LOOKS: u32 = 5;
+
 /// Nodes are rendered at this interval even if the state did not change: their load and memory did.
 const VITALS_EVERY: Duration = Duration::from_secs(2);
 
@@ -247,7 +250,14 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
         }
         // Release the state: an `Arc` held while a command is applied costs a copy of it.
         drop(seen);
-        sleep(PAUSE).await;
+        for _ in 0..LOOKS {
+            sleep(PAUSE / LOOKS).await;
+            let latest = Arc::clone(&state.borrow());
+            let silent = inner.sync_server.silent(&latest);
+            if rendered.as_ref().is_some_and(|(_, shown, _)| *shown != silent) {
+                break;
+            }
+        }
     }
 }
 

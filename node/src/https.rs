@@ -23,10 +23,10 @@ use tokio_rustls::{TlsAcceptor, rustls::ServerConfig, server::TlsStream};
 /// Most bytes that wait in TLS for a slow client: one record.
 const UNSENT: usize = 16 << 10;
 
-/// The port for HTTPS, by the `setting` and the addresses for `http`. A node that was given other ports than the usual ones shares
-/// its machine, and leaves 443 alone.
+/// The port for HTTPS, by the `setting` and the addresses for `http`. A node without port 80 shares its machine, perhaps with a
+/// proxy that the Internet reaches, and leaves 443 alone.
 pub(crate) fn port(setting: Option<u16>, http: &[SocketAddr]) -> Option<u16> {
-    let is_usual = http.is_empty() || http.iter().any(|address| address.port() == 80);
+    let is_usual = http.iter().any(|address| address.port() == 80);
     setting.or(is_usual.then_some(PORT)).filter(|port| *port != 0)
 }
 
@@ -79,12 +79,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cards_and_packages_have_port_443_and_others_the_one_that_they_are_given() {
+    fn cards_have_port_443_and_others_the_one_that_they_are_given() {
         let at = |port| SocketAddr::from(([0, 0, 0, 0], port));
-        assert_eq!(port(None, &[]), Some(443));
+        assert_eq!(port(None, &[]), None);
         assert_eq!(port(None, &[at(8080), at(80)]), Some(443));
         assert_eq!(port(None, &[at(9000)]), None);
         assert_eq!(port(Some(8443), &[at(9000)]), Some(8443));
-        assert_eq!(port(Some(0), &[]), None);
+        assert_eq!(port(Some(0), &[at(80)]), None);
     }
 }

@@ -46,12 +46,7 @@ pub(crate) fn says_https(headers: &HeaderMap) -> bool {
 
 /// Lets only the session count that began over HTTPS, by the name that controllers know.
 fn take_secure_session(headers: &mut HeaderMap) {
-    let all = headers
-        .get_all(COOKIE)
-        .iter()
-        .filter_map(|value| value.to_str().ok());
-    let cookies = all.flat_map(|value| value.split(';')).map(str::trim);
-    let others = cookies.filter(|cookie| !cookie.starts_with(SESSION_COOKIE));
+    let others = controller::cookies(headers).filter(|cookie| !cookie.starts_with(SESSION_COOKIE));
     let renamed = others.map(|cookie| {
         let session = cookie
             .strip_prefix(SECURE)

@@ -1,6 +1,8 @@
 //! Packs the portal's static files and texts into the program. Scripts get the texts of each language put in, so that a page loads
 //! no text that it does not show.
 
+#![expect(clippy::print_stdout, reason = "that is how cargo is told")]
+
 mod pack;
 mod texts;
 

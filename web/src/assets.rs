@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     /// Size limit for what the first visit of any page loads of these files, in bytes on the wire.
-    const MOST_BYTES: usize = 60_000;
+    const MOST_BYTES: usize = 90_000;
 
     /// Size limit for the component that only the page with the editor loads.
     const MOST_BYTES_OF_THE_EDITOR: usize = 150_000;

@@ -26,7 +26,7 @@ export function events(parent) {
     const fn = event.function ? functionLink(event.function, () => existing) : null;
     const node = event.node ? h("a", { class: "node", href: pageOfPi(event.node) }, event.node) : null;
     const element = h("li", { class: own ? "own" : "person" }, drawing(own ? BRAMBLE : PERSON),
-      h("span", { class: "text" }, translate(event.text)),
+      h("span", { class: "text" }, translate(event.text).replaceAll(`.${DEFAULT_NAMESPACE}`, "")),
       h("span", { class: "faint" }, fn?.element, node, h("span", null, own ? t("activity.automatically") : t("activity.by", { user: event.actor }), " · ", when)));
     return {
       element,

@@ -1,7 +1,7 @@
 // Asks the bramble's scheduler whether deployments would fit, before they are made, and says the answer in words.
 
 import { h, say, set } from "./dom.js";
-import { may, send, translateRefusal } from "./api.js";
+import { Refusal, imageOf, may, send, store, translateRefusal } from "./api.js";
 import { bytes } from "./format.js";
 import { isStill } from "./live.js";
 import { t } from "./texts.js";
@@ -10,8 +10,20 @@ import { t } from "./texts.js";
 const AFTER_KEY = 300;
 const AGAIN = 4000;
 
+/** Built-in images that the store does not list. */
+const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
+
 /** What would become of each of `functions`; `more` are the other members of the question. */
-export const ask = async (functions, more) => (await send("POST", "/api/v1/fit", { functions, ...more })).json();
+export async function ask(functions, more) {
+  const answers = await (await send("POST", "/api/v1/fit", { functions, ...more })).json();
+  // Only the Pis themselves know which images are built in.
+  for (const [at, { image }] of functions.entries()) {
+    const [name] = image?.split(":") ?? [""];
+    if (!name.startsWith("bramble/") || RUNTIMES.includes(name) || answers[at].problem) continue;
+    if (!(await store()).some((entry) => imageOf(entry).split(":")[0] === name)) answers[at].problem = t("fit.not_built_in", { name });
+  }
+  return answers;
+}
 
 /** Whether all replicas have room. */
 export const fits = (room) => room.replicas <= room.most;
@@ -76,8 +88,9 @@ export function watch(place, { find, show, fail }) {
   let shown;
 
   async function look(own) {
-    if (place.offsetParent && !document.hidden && !isStill() && may("change_functions")) {
+    if (place.offsetParent && !document.hidden && may("change_functions")) {
       try {
+        if (isStill()) throw new Refusal(503, t("fit.still"));
         const found = await find();
         const text = JSON.stringify(found);
         if (own === turn && text !== shown) {

@@ -25,7 +25,7 @@ function gist(request) {
 /** The time of today's calls, the day of earlier ones. */
 function when(date) {
   const isToday = date.toDateString() === new Date().toDateString();
-  return isToday ? date.toLocaleTimeString(LANGUAGE, { hourCycle: "h23" }) : date.toLocaleDateString(LANGUAGE);
+  return isToday ? date.toLocaleTimeString(LANGUAGE) : date.toLocaleDateString(LANGUAGE);
 }
 
 /**
@@ -75,9 +75,18 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
   }
 
   async function reopen({ id, at, request, took, status, statusText, headers, size, whole, data }) {
+    const draft = drafts.read(about());
+    const isUnsent = draft?.text && !callsOf(fn).some((call) => call.request.text === draft.text);
     fields.fill({ ...request, text: request.text ?? "" });
-    keepDraft();
     say(problem, request.text === null ? t("run.text_not_kept", { most: bytes(KEPT_BYTES) }) : "");
+    const back = () => {
+      fields.fill(draft);
+      keepDraft();
+      say(problem, "");
+      $("body").focus();
+    };
+    if (isUnsent) problem.append(" ", h("button", { type: "button", id: "unsent", class: "quiet", onclick: back }, t("run.back_to_text")));
+    else keepDraft();
     shown = id;
     showHistory();
     const body = { blob: data === null ? null : unpack(data), size, whole };

@@ -145,6 +145,12 @@ function tell(...words) {
   banner.hidden = false;
 }
 
+// Enter in a field sends its form even if the button is off.
+addEventListener("submit", (event) => {
+  if (event.submitter ? !event.submitter.inert : !event.target.querySelector("button[inert]")) return;
+  event.preventDefault();
+  event.stopImmediatePropagation();
+}, true);
 document.addEventListener("visibilitychange", () => {
   clearTimeout(hiding);
   if (document.hidden) hiding = setTimeout(close, HIDDEN_MS);

@@ -4,6 +4,7 @@ import { $, notify, say, set } from "./dom.js";
 import { Refusal, send } from "./api.js";
 import { translate } from "./api/status.js";
 import { fit } from "./fit.js";
+import { isStill } from "./live.js";
 import { t } from "./texts.js";
 
 /** Milliseconds without a key after which the bramble is asked what fits. */
@@ -95,7 +96,7 @@ export function scaleForm({ name, namespace }) {
       if (mine === turn) tell(room?.words ?? "", room?.fits === false);
     }, SETTLED);
   });
-  field.addEventListener("blur", () => isTyped() && asked === null && submit());
+  field.addEventListener("blur", () => !isStill() && isTyped() && asked === null && submit());
   $("scale").addEventListener("submit", (event) => {
     event.preventDefault();
     submit();

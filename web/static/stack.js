@@ -7,6 +7,9 @@ import { pageOf } from "./format.js";
 import { missingSecret } from "./secret-form.js";
 import { t } from "./texts.js";
 
+/** Questions after which all that do not fit are left out at once. */
+const ROUNDS = 6;
+
 /** Whether it would run as its file means it. Missing secrets are made here. */
 function isComplete({ handler, environment_files: files }, { name, problem, room }) {
   return name !== "invalid" && !problem && fits(room) && !files.length && !(handler && !room.image_known);
@@ -102,8 +105,18 @@ export function stackForm(form) {
       const answers = await ask(order.map(({ deployment }) => deployment));
       return functions.map((one) => ({ ...one, fit: answers[order.indexOf(one)] }));
     };
-    const first = (await inOrder(functions)).map((one) => ticks.get(one.deployment.service) ?? isComplete(one, one.fit));
-    const planned = await inOrder([true, false].flatMap((wanted) => functions.filter((_, at) => first[at] === wanted)));
+    const tickedFirst = (ticked) => inOrder([true, false].flatMap((wanted) => functions.filter((_, at) => ticked[at] === wanted)));
+    const decide = (one) => ticks.get(one.deployment.service) ?? isComplete(one, one.fit);
+    // One that is left out must not take the room of those after it: they are asked about again.
+    const first = functions.map(() => true);
+    let planned = await inOrder(functions);
+    for (let round = 1; ; round += 1) {
+      const out = planned.flatMap((one, at) => (first[at] && !decide(one) ? [at] : []));
+      if (!out.length) break;
+      const lacksRoom = (at) => !ticks.has(functions[at].deployment.service) && planned[at].fit.room && !fits(planned[at].fit.room);
+      for (const at of out) if (at === out[0] || !lacksRoom(at) || round >= ROUNDS) first[at] = false;
+      planned = await tickedFirst(first);
+    }
     return Promise.all(planned.map(async (one, at) => ({
       ...one,
       ticked: first[at],
@@ -128,7 +141,8 @@ export function stackForm(form) {
       const { variables } = listing;
       const sentences = await Promise.all(listing.notes.map(inWords));
       if (variables.length) sentences.push(t("stack.variables", { count: variables.length, names: variables.join(", ") }));
-      const wrong = listing.problem && await inWords(listing.problem);
+      const cause = variables.length ? ` ${t("stack.variable_may_be_cause")}` : "";
+      const wrong = listing.problem && `${await inWords(listing.problem)}${cause}`;
       return { decoded: listing.text, functions: wrong ? [] : await plan(listing.functions), sentences, wrong };
     },
     show({ decoded, functions, sentences, wrong }) {

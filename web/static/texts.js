@@ -1,7 +1,9 @@
 // Texts in the page's language. Modules name them by their key in `web/texts/`, and the build puts the text in the key's place.
 
-/** The page's language; with the browser's region, which decides how dates and numbers are written. */
-export const LANGUAGE = navigator.languages.find((wish) => wish.split("-")[0] === document.documentElement.lang) ?? document.documentElement.lang;
+const { lang } = document.documentElement;
+
+/** The page's language; with the browser's region, which decides how dates and numbers are written. Days have 24 hours, as in logs. */
+export const LANGUAGE = `${navigator.languages.find((wish) => new RegExp(`^${lang}(-[A-Za-z]{2})?$`).test(wish)) ?? lang}-u-hc-h23`;
 
 const numbers = new Intl.NumberFormat(LANGUAGE);
 const plurals = new Intl.PluralRules(LANGUAGE);

@@ -47,7 +47,7 @@ pub(super) fn is_left_out(name: &str) -> bool {
 /// There is no CPython here that functions can use.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "functions in Python need Python 3.9 or later with its standard library, which this node lacks ({0}); install python3 on this node"
+    "functions in Python need Python 3.9 or later with its standard library, which this Pi lacks ({0}); install python3 on this Pi"
 )]
 pub struct NoPython(String);
 
@@ -166,6 +166,6 @@ mod tests {
         let missing = folder.path().join("python3");
         assert!(ask(&missing.to_string_lossy()).is_err());
         let words = NoPython("its version is 3.8".to_owned()).to_string();
-        assert!(words.contains("(its version is 3.8)") && words.ends_with("install python3 on this node"));
+        assert!(words.contains("(its version is 3.8)") && words.ends_with("install python3 on this Pi"));
     }
 }

@@ -503,3 +503,22 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
     };
     matches_golden("stick-report", &report);
 }
+
+#[test]
+fn the_certificates_of_a_node_are_written_as_they_always_were() {
+    let names = BTreeSet::from(["bramble.local".to_owned()]);
+    let request = api::https::CertificatesRequest { names: names.clone() };
+    matches_golden("certificates-request", &request);
+    let own = api::https::KeyedChain {
+        chain: "a chain".to_owned(),
+        key: SecretBytes(b"key".to_vec()),
+    };
+    let certificates = api::https::Certificates {
+        revision: 3,
+        only: true,
+        names,
+        given: Some(own.clone()),
+        own,
+    };
+    matches_golden("certificates", &certificates);
+}

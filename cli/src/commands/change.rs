@@ -19,7 +19,7 @@ use super::{
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble scale figlet 4
-  bramble scale figlet 0           the next invocation starts a replica
+  bramble scale figlet 0           the next call starts a replica
   bramble scale figlet 4 --wait")]
 pub(crate) struct ScaleArgs {
     /// The function: NAME or NAME.NAMESPACE
@@ -102,7 +102,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
         // A label holds it at another number.
         _ if !said.is_empty() => said,
         0 => format!(
-            "{} is scaled to zero: the next invocation starts a replica.",
+            "{} is scaled to zero: the next call starts a replica.",
             connect::of(&name)
         ),
         1 => format!("{} is scaled to 1 replica.", connect::of(&name)),

@@ -110,7 +110,7 @@ fn an_image_for_another_architecture_is_refused_in_words() {
         .image_found("figlet", &["linux/amd64", "linux/arm64"]);
     assert_eq!(
         refusal(&world, figlet),
-        "this image has no linux/arm/v7, which this 32-bit node needs; it is made for linux/amd64, linux/arm64"
+        "this image has no linux/arm/v7, which this 32-bit Pi needs; it is made for linux/amd64, linux/arm64"
     );
 }
 

@@ -141,7 +141,7 @@ fn a_function_at_zero_says_what_wakes_it() {
     let world = bramble().nodes(1).deployed("env").scaled("env", 0).settled();
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env")),
-        ["It is scaled to zero: the next invocation starts a replica."]
+        ["It is scaled to zero: the next call starts a replica."]
     );
 }
 
@@ -150,7 +150,7 @@ fn a_bramble_without_nodes_says_so() {
     let world = bramble().deployed("env");
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env"))[1],
-        "None can be placed: the bramble has no node."
+        "None can be placed: the bramble has no Pi."
     );
 }
 
@@ -278,7 +278,7 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
     let world = world.settled().waiting("env", 1).settled();
     assert!(tells(
         &world,
-        "was scaled from 0 to 1: an invocation waits for a replica."
+        "was scaled from 0 to 1: a call waits for a replica."
     ));
 }
 

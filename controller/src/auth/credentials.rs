@@ -55,15 +55,18 @@ impl Credentials {
             }
             return None;
         }
-        headers
-            .get_all(header::COOKIE)
-            .iter()
-            .filter_map(|value| value.to_str().ok())
-            .flat_map(|text| text.split(';'))
-            .filter_map(|pair| pair.trim().split_once('='))
+        cookies(headers)
+            .filter_map(|pair| pair.split_once('='))
             .find(|(name, _)| *name == SESSION_COOKIE)
             .map(|(_, token)| Self::Session(token.to_owned()))
     }
+}
+
+/// The cookies of a request that are text. Functions set cookies too, with any bytes.
+pub fn cookies(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    let values = headers.get_all(header::COOKIE).iter();
+    let all = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
+    all.filter_map(|cookie| str::from_utf8(cookie.trim_ascii()).ok())
 }
 
 /// Whether the request comes from a page of the same origin: judged by the browser's own headers, which no page can
@@ -171,5 +174,12 @@ mod tests {
             ("user-agent", "faas-cli/0.18"),
             ("accept", "*/*")
         ])));
+    }
+
+    #[test]
+    fn a_cookie_of_a_function_with_any_bytes_hides_no_session() {
+        let value = http::HeaderValue::from_bytes(b"name=J\xfcrgen; bramble_session=abc").unwrap();
+        let headers = HeaderMap::from_iter([(header::COOKIE, value)]);
+        assert!(cookies(&headers).eq(["bramble_session=abc"]));
     }
 }

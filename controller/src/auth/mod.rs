@@ -26,7 +26,7 @@ use transport::join::as_it_looks;
 use zeroize::Zeroizing;
 
 pub(crate) use credentials::is_same_origin;
-pub use credentials::{SESSION_COOKIE, is_browser};
+pub use credentials::{SESSION_COOKIE, cookies, is_browser};
 pub use remembered::PasswordError;
 pub use sessions::SessionToken;
 

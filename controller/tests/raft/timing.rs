@@ -162,6 +162,13 @@ async fn a_follower_that_alone_is_refused_deposes_nobody() {
         bramble.write_for(leader, Duration::from_secs(10)).await;
         assert!(bramble.elections() > calls, "it has tried");
         assert_eq!(bramble.leaderships(), before);
+
+        // Nor does it help the other one later, when that is refused and has as long a log.
+        bramble.bar(leader, leader);
+        sleep(Duration::from_secs(5)).await;
+        bramble.bar(leader, followers[1 - follower]);
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(bramble.leaderships(), before);
     }
 }
 

@@ -207,13 +207,9 @@ impl Bramble {
         self.lan.cut.lock().unwrap().insert(id);
     }
 
-    /// Has two members refuse each other's connections, as a firewall may.
+    /// Has these two members, and no others, refuse each other's connections, as a firewall may.
     pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
-        self.lan
-            .barred
-            .lock()
-            .unwrap()
-            .extend([(one, other), (other, one)]);
+        *self.lan.barred.lock().unwrap() = [(one, other), (other, one)].into();
     }
 
     pub(crate) fn mend(&self, id: NodeId) {

@@ -5,7 +5,7 @@ use httparse::Status;
 
 use super::Error;
 
-/// Longest line with the size of a chunk, or with a trailer.
+/// Longest line with the size of a chunk, and most bytes of trailers.
 const LONGEST_LINE: usize = 16 << 10;
 
 /// What is to come of a body.
@@ -19,8 +19,8 @@ pub(super) enum Framing {
     ChunkSize,
     /// So many bytes of a chunk, and the end of their line.
     Chunk(u64),
-    /// Trailers, which nobody gets, and an empty line.
-    Trailers,
+    /// Trailers, which nobody gets, and an empty line; so many bytes have passed.
+    Trailers(usize),
 }
 
 /// What is next.
@@ -38,7 +38,7 @@ impl Framing {
         self.skip_to_data(arrived)?;
         let piece = match self {
             Self::Length(0) => return Ok(Step::End),
-            Self::ChunkSize | Self::Chunk(0) | Self::Trailers => return Ok(Step::More),
+            Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_) => return Ok(Step::More),
             _ if arrived.is_empty() => return Ok(Step::More),
             Self::UntilClosed => arrived.split(),
             Self::Length(left) | Self::Chunk(left) => {
@@ -54,7 +54,7 @@ impl Framing {
 
     /// Passes over the lines between chunks, as far as they have arrived.
     fn skip_to_data(&mut self, arrived: &mut BytesMut) -> Result<(), Error> {
-        while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers) {
+        while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_)) {
             let mut line = arrived.iter().take(LONGEST_LINE);
             let Some(end) = line.position(|byte| *byte == b'\n') else {
                 return match arrived.len() < LONGEST_LINE {
@@ -63,12 +63,13 @@ impl Framing {
                 };
             };
             *self = match (*self, &arrived[..=end]) {
-                (Self::Trailers, b"\r\n") => Self::Length(0),
-                (Self::Trailers, _) => Self::Trailers,
+                (Self::Trailers(_), b"\r\n") => Self::Length(0),
+                (Self::Trailers(bytes), _) if bytes < LONGEST_LINE => Self::Trailers(bytes + end + 1),
+                (Self::Trailers(_), _) => return Err(Error::Invalid("too many trailers")),
                 (Self::Chunk(_), b"\r\n") => Self::ChunkSize,
                 (Self::Chunk(_), _) => return Err(Error::Invalid("a chunk that is longer than its size")),
                 (_, line) => match httparse::parse_chunk_size(line) {
-                    Ok(Status::Complete((_, 0))) if line[0] == b'0' => Self::Trailers,
+                    Ok(Status::Complete((_, 0))) if line[0] == b'0' => Self::Trailers(0),
                     Ok(Status::Complete((_, size @ 1..))) => Self::Chunk(size),
                     _ => return Err(Error::Invalid("a chunk without a size")),
                 },

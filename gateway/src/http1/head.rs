@@ -54,7 +54,9 @@ impl RequestHead<'_> {
             }
         }
         match length {
-            Some(0) if !says_length => {}
+            // Some servers insist on a length where a method is meant to have a body.
+            Some(0)
+                if !says_length && !matches!(*self.method, Method::POST | Method::PUT | Method::PATCH) => {}
             Some(length) => line(&CONTENT_LENGTH, itoa::Buffer::new().format(length).as_bytes()),
             None => line(&TRANSFER_ENCODING, b"chunked"),
         }
@@ -68,6 +70,16 @@ pub(super) struct ResponseHead {
     pub(super) response: Response<()>,
     pub(super) framing: Framing,
     pub(super) is_kept_alive: bool,
+}
+
+/// Whether it is worth parsing `arrived` again, of which so many bytes have been `seen`. A head may come byte by byte.
+pub(super) fn may_be_whole(arrived: &[u8], seen: usize) -> bool {
+    let new = &arrived[seen.saturating_sub(2)..];
+    let has_empty_line = || {
+        let mut lines = new.split_inclusive(|byte| *byte == b'\n').skip(1);
+        lines.any(|line| matches!(line, b"\n" | b"\r\n"))
+    };
+    seen == 0 || arrived.len() >= LONGEST || has_empty_line()
 }
 
 /// Takes the head of the response to a request with `method` out of `arrived`, once all of it is there. Informational responses
@@ -115,7 +127,7 @@ fn read(
     let (mut is_kept_alive, mut closes) = (is_modern, false);
     let (mut length, mut is_chunked) = (None, None);
     let mut headers = HeaderMap::with_capacity(parsed.headers.len() + ADDED);
-    for Header { name, value } in parsed.headers.iter().copied() {
+    for &Header { name, value } in &*parsed.headers {
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| Error::Invalid("a wrong header"))?;
         let words = || value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         if name == TRANSFER_ENCODING {

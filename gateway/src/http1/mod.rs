@@ -1,4 +1,4 @@
-//! The client's side of HTTP/1.1, for replicas on this node (docs/decisions/0033-the-invocation-path.md).
+//! The client's side of HTTP/1.1, for replicas on this node (docs/decisions/0032-the-invocation-path.md).
 //!
 //! A connection has neither a task nor channels. The call that uses it drives it: first the future that waits for the response,
 //! then the response's body. Both also send what there is of the request's body, since a function may answer while it reads. So an
@@ -90,14 +90,17 @@ where
     ) -> Result<Response<()>, Error> {
         self.is_kept_alive = false;
         self.upload.begin(request, body);
-        let mut is_answered = false;
+        let (mut is_answered, mut seen) = (false, 0);
         poll_fn(|context| {
             self.upload.go_on(&mut self.stream, context)?;
             loop {
-                if let Some(head) = head::parse(&mut self.arrived, request.method)? {
+                if head::may_be_whole(&self.arrived, seen)
+                    && let Some(head) = head::parse(&mut self.arrived, request.method)?
+                {
                     (self.framing, self.is_kept_alive) = (head.framing, head.is_kept_alive);
                     return Poll::Ready(Ok(head.response));
                 }
+                seen = self.arrived.len();
                 if !matches!(ready!(self.poll_read(context)), Ok(1..)) {
                     return Poll::Ready(Err(match is_answered {
                         true => Error::Incomplete,

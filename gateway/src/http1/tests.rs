@@ -118,6 +118,24 @@ fn heads_and_lines_between_chunks_have_limits() {
     assert!(parse(format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(1 << 20))).is_err());
     let endless = format!("1;{}", "a".repeat(1 << 20));
     assert!(Framing::ChunkSize.step(&mut endless.as_str().into()).is_err());
+    let trailers = format!("0\r\n{}", "a: b\r\n".repeat(5000));
+    assert!(Framing::ChunkSize.step(&mut trailers.as_str().into()).is_err());
+}
+
+#[test]
+fn a_post_without_a_body_says_so_and_a_get_does_not() {
+    for (method, length) in [(Method::POST, "content-length: 0\r\n"), (Method::GET, "")] {
+        let head = RequestHead {
+            method: &method,
+            path: "",
+            host: &HeaderValue::from_static("replica"),
+            headers: &HeaderMap::new(),
+        };
+        let mut written = Vec::new();
+        head.write(Some(0), &mut written);
+        let expected = format!("{method} / HTTP/1.1\r\nhost: replica\r\n{length}\r\n");
+        assert_eq!(written, expected.as_bytes());
+    }
 }
 
 #[tokio::test]

@@ -171,7 +171,7 @@ fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
         &operator,
         &format!("nodes rename window {leader}"),
         1,
-        &format!("another node is called {leader}"),
+        &format!("another Pi is called {leader}"),
     );
     fails(
         &operator,

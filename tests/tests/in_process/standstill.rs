@@ -196,7 +196,8 @@ fn a_leader_that_was_unplugged_is_not_shown_as_up_after_three_seconds() {
     let mut nodes = four_with_three_controllers();
     let (leader, [other, _], _) = roles(&mut nodes);
     nodes.unplug(leader);
-    nodes.pass(Duration::from_secs(3));
+    // Its last heartbeat is still on its way.
+    nodes.pass(Duration::from_millis(3200));
     let up = nodes.up(other);
     assert_eq!(up.len(), 3, "{up:#?}");
     assert!(up.iter().all(|node| nodes.number(node) != leader));

@@ -176,6 +176,19 @@ fn a_dropped_stack_file_is_deployed_by_ticks_and_its_secret_made_replaced_and_re
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
     );
+    // What is left out takes no room from the others.
+    let left_out = "functions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
+        b: {image: bramble/env}, c: {image: bramble/figlte}}";
+    browser.fill("#stack-text", left_out);
+    says(
+        browser,
+        "#stack [data-name=c]",
+        "no built-in image bramble/figlte",
+    );
+    let ticks =
+        browser.value("[...document.querySelectorAll('#stack [type=checkbox]')].map((it) => it.checked)");
+    assert_eq!(ticks, json!([false, true, false]));
+
     browser.fill("#stack-text", "functions: [");
     says(browser, "#stack .problem", "line 1: ");
 

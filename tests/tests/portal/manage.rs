@@ -67,7 +67,7 @@ fn a_node_is_renamed_excluded_and_cordoned_with_one_press() {
     // Refused, in the server's words, and nothing typed is lost.
     browser.fill(&name(&old), &leader);
     save(browser, &old);
-    assert_eq!(problem(browser, &old), format!("another node is called {leader}"));
+    assert_eq!(problem(browser, &old), format!("another Pi is called {leader}"));
     assert_eq!(browser.typed(&name(&old)), leader);
 
     browser.fill(&name(&old), "window");

@@ -26,7 +26,7 @@ fn a_page_that_broke_says_so_mends_itself_and_loses_nothing_that_was_typed() {
     visit.open("/ui/people");
     browser.wait("the page to say so", &is_shown("#loading"));
     browser.run("window.sameAsBefore = true;", Vec::new());
-    browser.type_into("input[type=password]", "half a password");
+    browser.type_into("[name=name][maxlength='63']", "half-a-name");
     lose(browser, &[]);
     browser.wait("the list", "!!document.querySelector('#users > li')");
     browser.wait("the words to go", "document.querySelector('#loading').hidden");
@@ -49,7 +49,7 @@ fn a_page_that_broke_says_so_mends_itself_and_loses_nothing_that_was_typed() {
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => 0);";
     browser.run(sign_in, vec![json!(visit.demo.password)]);
     browser.wait("the banner to go", "document.querySelector('#banner').hidden");
-    assert_eq!(browser.typed("input[type=password]"), "half a password");
+    assert_eq!(browser.typed("[name=name][maxlength='63']"), "half-a-name");
     assert!(is_the_same_page());
 
     // Where nothing was typed, a reload mends it.

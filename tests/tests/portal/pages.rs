@@ -10,11 +10,11 @@ use tests::{
 
 use crate::visit::Visit;
 
-/// Fields, buttons and links that a screen reader could not name.
+/// Fields, buttons and links that a screen reader could not name. A hidden button may get its words when it is shown.
 const NAMELESS: &str = "
     const named = (e) => e.getAttribute('aria-label') || e.getAttribute('aria-labelledby') || e.textContent.trim() || e.labels?.length || e.title;
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
-        .filter((e) => !named(e)).map((e) => e.outerHTML);";
+        .filter((e) => !named(e) && (e.checkVisibility() || !e.matches('button:empty'))).map((e) => e.outerHTML);";
 
 /// Texts whose contrast with their ground is below what people with weak eyes need (WCAG AA: 4.5, large 3).
 const PALE: &str = r"
@@ -42,7 +42,7 @@ fn faults(browser: &Browser) -> Vec<Value> {
     if browser.value("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true {
         faults.push(json!("it has to be scrolled sideways"));
     }
-    if browser.value("document.querySelector('header')?.offsetHeight > 80") == true {
+    if browser.value("document.querySelector('header.top')?.offsetHeight > 80") == true {
         faults.push(json!("the menu takes more than a line"));
     }
     faults

@@ -138,9 +138,12 @@ fn earlier_calls_open_again_after_a_reload(visit: &Visit) {
 
     browser.reload();
     shows(browser, "#earlier-calls li", 2);
+    browser.fill("#body", "not sent yet");
     browser.click("#earlier-calls li:last-child button");
     browser.wait("the first picture", &format!("{picture} === {first}"));
     assert_eq!(browser.typed("#body"), "first");
+    browser.click("#unsent");
+    assert_eq!(browser.typed("#body"), "not sent yet");
 }
 
 fn the_history_has_its_limits(visit: &Visit) {

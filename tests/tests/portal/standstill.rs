@@ -43,9 +43,16 @@ fn with_two_of_four_pis_unplugged_pages_tell_the_truth_and_mend_themselves() {
     let banner = browser.text("#banner");
     assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
     browser.wait("what changes things to be off", &off("#more"));
+    browser.requests();
+    browser.fill("#wanted", "3\u{e007}");
     assert_eq!(browser.value(&off("#send")), json!(false), "functions go on");
     visit.invoke();
     assert_eq!(browser.typed("#body"), "typed before");
+    let sent = browser.requests();
+    assert!(
+        !sent.iter().any(|request| request.url.contains("/scale-")),
+        "not by Enter either"
+    );
 
     browser.new_tab();
     let began = Instant::now();

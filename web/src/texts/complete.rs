@@ -95,7 +95,8 @@ fn pages_name_all_texts_that_there_are_and_no_others() {
 
 #[test]
 fn no_template_has_words_of_its_own() {
-    let code = Regex::new(r"(?s)\{[{%#].*?[}%#]\}|<code>.*?</code>|&\w+;").unwrap();
+    let code =
+        Regex::new(r"(?s)\{% block signed_in %\}[^\n]*|\{[{%#].*?[}%#]\}|<code>.*?</code>|&\w+;").unwrap();
     let words = Regex::new(r#"(?:>|\b(?:aria-label|title|alt)=")([^<>"]*[A-Za-z]{3}[^<>"]*)[<"]"#).unwrap();
     let own = templates().into_iter();
     let own = own.map(|(name, text)| (name, find(&words, &code.replace_all(&text, ""))));

@@ -3,7 +3,7 @@
 import "../shell.js";
 import "../waiting.js";
 import { $, h, list, say, set } from "../dom.js";
-import { on } from "../live.js";
+import { isStill, on } from "../live.js";
 import { called, count, pageOf, rate, status } from "../format.js";
 import { board, isAway, warning } from "../board.js";
 import { mark } from "../dots.js";
@@ -37,21 +37,24 @@ const showLegend = list($("legend"), (fn) => `${fn.namespace}/${fn.name}`, entry
 
 function showNodes() {
   // Warnings that every Pi has are said once.
-  const common = nodes.length > 1 ? nodes[0].warnings.filter((text) => nodes.every((node) => node.warnings.includes(text))) : [];
+  const there = nodes.filter((node) => !isAway(node));
+  const common = there.length > 1 ? there[0].warnings.filter((text) => there.every((node) => node.warnings.includes(text))) : [];
   $("everywhere").replaceChildren(...common.map((text) => warning(t("overview.on_every_pi", { warning: translate(text) }))));
   showStack(nodes.map((node) => ({ node, common, functions: functions ?? [] })));
 }
 
 function showNumbers() {
   const figure = (value, shown = count(value)) => ({ count: value, number: h("b", null, shown) });
+  // Only a leader has the counts.
+  const counted = (value, shown) => figure(value, isStill() ? "–" : shown);
   const sum = (of) => functions.reduce((all, fn) => all + (of(fn) ?? 0), 0);
   const up = nodes.filter((node) => !isAway(node)).length;
   $("numbers").replaceChildren(...[
     up === nodes.length ? parts("overview.pi_count", figure(up)) : parts("overview.pis_up", figure(up, t("overview.of", { some: up, all: nodes.length }))),
     parts("overview.function_count", figure(functions.length)),
     parts("overview.replica_count", figure(sum((fn) => fn.ready))),
-    parts("overview.call_count", figure(sum((fn) => fn.invocationCount))),
-    parts("overview.per_second", figure(0, rate(sum((fn) => fn.rate)).replace("/s", ""))),
+    parts("overview.call_count", counted(sum((fn) => fn.invocationCount))),
+    parts("overview.per_second", counted(0, rate(sum((fn) => fn.rate)).replace("/s", ""))),
   ].map((words) => h("li", null, words)));
 }
 

@@ -109,7 +109,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
         "no match for platform",
     ]) {
         format!(
-            "image `{image}` is not made for this kind of node ({platform}); build it for several platforms"
+            "image `{image}` is not made for this kind of Pi ({platform}); build it for several platforms"
         )
     } else if any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
         format!("there is no image `{image}`, or it is private; check its name and tag")
@@ -123,7 +123,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
     ]) {
         format!("the registry refuses image `{image}`: it is private, or its name is wrong")
     } else if any(&["no space left"]) {
-        format!("there is no room for image `{image}`: this node's card is full")
+        format!("there is no room for image `{image}`: this Pi's card is full")
     } else if any(&[
         "dial tcp",
         "no such host",
@@ -152,7 +152,7 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
         let lower = said.to_lowercase();
         if lower.contains("exec format error") {
             Some(format!(
-                "image `{image}` is made for another processor than this node's ({platform})"
+                "image `{image}` is made for another processor than this Pi's ({platform})"
             ))
         } else if lower.contains("executable file not found") || lower.contains("no such file or directory") {
             Some(format!(
@@ -171,7 +171,7 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
         } else if lower.contains("minimum memory limit") {
             Some(format!("limits.memory is too small for Docker: {said}"))
         } else if lower.contains("no space left") {
-            Some("this node's card is full".to_owned())
+            Some("this Pi's card is full".to_owned())
         } else {
             None
         }
@@ -216,7 +216,7 @@ mod tests {
             ),
             (
                 "no matching manifest for linux/arm/v7 in the manifest list entries",
-                "not made for this kind of node (linux/arm64)",
+                "not made for this kind of Pi (linux/arm64)",
             ),
             (
                 "toomanyrequests: You have reached your pull rate limit",

@@ -171,7 +171,7 @@ impl ProcessEngine {
         let Some(function) = function else {
             let there_are = open.builtins.names();
             return Err(EngineError::Refused(format!(
-                "`{}` needs Docker: without it this node runs only built-in functions ({there_are}); install Docker on this node or deploy one of these",
+                "`{}` needs Docker: without it this Pi runs only built-in functions ({there_are}); install Docker on this Pi or deploy one of these",
                 spec.image
             )));
         };

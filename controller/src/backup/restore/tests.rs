@@ -42,6 +42,19 @@ fn a_backup_of_an_earlier_version_is_read_as_it_was_written() {
 }
 
 #[test]
+fn what_version_0_6_added_is_read_as_it_was_written() {
+    let lines = include_str!("../../../tests/golden/backup-2.jsonl");
+    let key = key("otter paper violet engine");
+    let file = sealed(&key, lines);
+    let written = |record| String::from_utf8(encode(&record)).unwrap() + "\n";
+    let read = records(&file, &key).unwrap();
+    assert_eq!(
+        read.map(|record| written(record.unwrap().1)).collect::<String>(),
+        lines
+    );
+}
+
+#[test]
 fn what_only_a_later_version_knows_asks_for_an_update() {
     let key = key("otter paper violet engine");
     let about = LINES.lines().next().unwrap();

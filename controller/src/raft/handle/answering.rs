@@ -11,6 +11,7 @@ use api::{
 };
 use bytes::Bytes;
 use openraft::{
+    Instant as _,
     alias::{SnapshotOf, VoteOf},
     async_runtime::WatchReceiver,
 };
@@ -75,6 +76,7 @@ impl<M: Machine> RaftHandle<M> {
                 if answered.vote_granted && elections.let_finish().await {
                     answered = raft.pre_vote(request).await.map_err(stopped)?;
                 }
+                answered.vote_granted &= !self.hears_leader(from).await?;
                 Ok(answer(&VoteAnswer::<M>(answered)))
             }
             call::SNAPSHOT => {
@@ -117,6 +119,16 @@ impl<M: Machine> RaftHandle<M> {
             call::PING => Ok(Bytes::new()),
             other => Err(CallError::Unknown(other.to_owned())),
         }
+    }
+
+    /// Whether a leader other than `candidate` has just been heard. Raft goes by its lease, which stays off for the rest of the term
+    /// once the lookout has given it up by mistake.
+    async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
+        let raft = &self.inner.raft;
+        let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
+        let (vote, heard) = state.await.map_err(stopped)?;
+        let is_led = vote.committed && ![candidate, self.inner.id].contains(&vote.leader_id.node_id);
+        Ok(is_led && heard.is_some_and(|heard| heard.elapsed() < self.inner.timings.missed()))
     }
 
     /// Refuses a call whose vote belongs to another member than the caller, or to another era. A member with an empty log

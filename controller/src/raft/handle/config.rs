@@ -59,6 +59,11 @@ impl Default for Timings {
 }
 
 impl Timings {
+    /// Silence after which a heartbeat counts as missed.
+    pub(crate) fn missed(self) -> Duration {
+        self.heartbeat * 3 / 2
+    }
+
     pub(crate) fn to_openraft(self, snapshot_patience: Duration) -> Result<Arc<Config>, ConfigError> {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {

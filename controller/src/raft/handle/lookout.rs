@@ -43,7 +43,7 @@ impl<M: Machine> Lookout<M> {
             election_max,
             ..
         } = self.timings;
-        let missed = heartbeat * 3 / 2;
+        let missed = self.timings.missed();
         let state = self
             .raft
             .with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));

@@ -45,7 +45,7 @@ impl Images {
                 .map(ToString::to_string)
                 .unwrap_or_default();
             return Err(EngineError::Refused(format!(
-                "image {image} has no {best}, which this node needs; build it for several platforms"
+                "image {image} has no {best}, which this Pi needs; build it for several platforms"
             )));
         };
         let here = self.find(docker, &need, wanted).await?;
@@ -90,7 +90,7 @@ impl Images {
         let nobody = copy::Holders::now(&holders).is_empty();
         let mut why = String::new();
         if !nobody || !from_registry {
-            progress(format!("fetching {image} from another node"));
+            progress(format!("fetching {image} from another Pi"));
             match self.copy(docker, need, image, &holders, progress).await {
                 Ok(held) => return Ok(held),
                 Err(error) if !from_registry => return Err(error),
@@ -147,7 +147,7 @@ impl Images {
         let copied = copy::copy(holders, load, &tell).await;
         let (_, copied) = copied.map_err(|error| match error {
             copy::CopyError::GaveUp(words) => EngineError::Refused(format!(
-                "image `{image}` cannot be copied from another node: {words}"
+                "image `{image}` cannot be copied from another Pi: {words}"
             )),
             copy::CopyError::Engine(error) => copy_failed(image, error),
         })?;
@@ -252,7 +252,7 @@ fn copy_failed(image: &str, error: Error) -> EngineError {
     let text = said(&error).unwrap_or_default().to_owned();
     if text.contains("no space left") {
         return EngineError::Refused(format!(
-            "there is no room for image `{image}`: this node's card is full"
+            "there is no room for image `{image}`: this Pi's card is full"
         ));
     }
     if is_gone(&error) || text.is_empty() {
