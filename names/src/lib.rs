@@ -4,11 +4,13 @@
 //! The order is the usual one: `/etc/hosts` first, then the servers of `/etc/resolv.conf`, with its search list. Both
 //! are read anew for each look-up, because engines rewrite them and look-ups are rare.
 //!
-//! `files` reads the two files, `question` queries one server; this module sets the order.
+//! `files` reads the two files, `question` queries one server; this module sets the order. [`listen()`] is the other
+//! thing that nodes and those programs share of the network.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod files;
+mod listen;
 mod question;
 
 use std::{
@@ -24,6 +26,7 @@ use simple_dns::{
 };
 use tokio::time::timeout;
 
+pub use self::listen::listen;
 use self::{
     files::{Settings, in_hosts},
     question::ask,

@@ -159,7 +159,7 @@ pub(crate) async fn serve_inside(
         let address = *bridge.borrow_and_update();
         let mut listeners = Vec::new();
         if let Some(address) = address {
-            match TcpListener::bind((address, INSIDE_PORT)).await {
+            match names::listen(Some((address, INSIDE_PORT).into()), INSIDE_PORT) {
                 Ok(listener) => {
                     info!(%address, "functions reach the gateway");
                     listeners.push(listener);
@@ -187,7 +187,7 @@ pub(crate) async fn serve_https(
 ) -> Result<()> {
     let mut is_told = false;
     while !stop.is_cancelled() {
-        match bind(address.map(|address| SocketAddr::new(address, port)), port).await {
+        match bind(address.map(|address| SocketAddr::new(address, port)), port) {
             Ok(listener) => {
                 front.https().listens_on(port);
                 return serve(listener, front.at(Door::Encrypted), stop).await;
@@ -218,7 +218,7 @@ pub(crate) async fn serve_public(
         changes.mark_unchanged();
         let port = wanted();
         let listener = match port {
-            Some(port) => match bind(address.map(|address| SocketAddr::new(address, port)), port).await {
+            Some(port) => match bind(address.map(|address| SocketAddr::new(address, port)), port) {
                 Ok(listener) => Some(listener),
                 Err(error) => {
                     if taken != Some(port) {

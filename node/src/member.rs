@@ -168,10 +168,10 @@ impl Node {
         );
 
         let mut parts = JoinSet::new();
-        for listener in self.http_listeners().await? {
+        for listener in self.http_listeners()? {
             parts.spawn(listener::serve(listener, front.clone(), stop.clone()));
         }
-        if let Some(listener) = self.metrics_listener().await {
+        if let Some(listener) = self.metrics_listener() {
             let serve = metrics::serve(listener, gateway.clone(), running.clone(), stop.clone());
             parts.spawn(async {
                 serve.await;

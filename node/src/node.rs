@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     path::Path,
     sync::Arc,
 };
@@ -186,7 +186,7 @@ impl Node {
             if let Err(error) = self.home.tell_name(&self.name) {
                 warn!(error = %format!("{error:#}"), "failed to save the host name for the system");
             }
-            let mut listener = bind(self.config.node_port, NODE_PORT).await?;
+            let mut listener = bind(self.config.node_port, NODE_PORT)?;
             let config = self.agent_config();
             if self.home.membership()?.is_none() {
                 let joined = tokio::select! {
@@ -237,7 +237,7 @@ impl Node {
         let stop_showing = stop.child_token();
         self.light.stage(Stage::Looking);
         let mut showing = JoinSet::new();
-        for listener in self.http_listeners().await? {
+        for listener in self.http_listeners()? {
             showing.spawn(meanwhile::show(listener, search.clone(), stop_showing.clone()));
         }
         let candidate = Candidate {
@@ -260,13 +260,13 @@ impl Node {
         listener
     }
 
-    pub(crate) async fn http_listeners(&self) -> Result<Vec<TcpListener>> {
+    pub(crate) fn http_listeners(&self) -> Result<Vec<TcpListener>> {
         let mut listeners = Vec::new();
         if self.config.http.is_empty() {
-            listeners.push(bind(None, HTTP_PORT).await?);
+            listeners.push(bind(None, HTTP_PORT)?);
         }
         for address in &self.config.http {
-            listeners.push(bind(Some(*address), HTTP_PORT).await?);
+            listeners.push(bind(Some(*address), HTTP_PORT)?);
         }
         service::ready();
         Ok(listeners)
@@ -283,11 +283,11 @@ impl Node {
     }
 
     /// The listener for Prometheus. The node does without it where another program has its port.
-    pub(crate) async fn metrics_listener(&self) -> Option<TcpListener> {
+    pub(crate) fn metrics_listener(&self) -> Option<TcpListener> {
         if self.config.metrics.is_none() && !self.config.http.is_empty() {
             return None;
         }
-        let listener = bind(self.config.metrics, controller::METRICS_PORT).await;
+        let listener = bind(self.config.metrics, controller::METRICS_PORT);
         let complain =
             |error: &anyhow::Error| warn!(error = format!("{error:#}"), "no metrics for Prometheus");
         listener.inspect_err(complain).ok()
@@ -317,14 +317,8 @@ impl Node {
 }
 
 /// Listens at the given address, else on `port` of all addresses, IPv6 as well where the machine has it.
-pub(crate) async fn bind(told: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
-    let listened = match told {
-        Some(address) => TcpListener::bind(address).await,
-        None => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
-            Ok(listener) => Ok(listener),
-            Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
-        },
-    };
+pub(crate) fn bind(told: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
+    let listened = names::listen(told, port);
     let place = told.map_or_else(|| format!("port {port}"), |address| address.to_string());
     listened.with_context(|| format!("failed to listen on {place}: is another node running on this machine?"))
 }

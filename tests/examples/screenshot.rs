@@ -6,14 +6,15 @@ use std::{
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
-    demo::Demo,
+    demo::{Demo, wait_for},
     portal::{PAGES, furnish},
+    table::{PASSWORD, Table},
 };
 
 /// What runs, and in how many replicas.
@@ -38,6 +39,7 @@ const TALL: Screen = Screen {
 fn main() {
     let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/pictures");
     std::fs::create_dir_all(pictures.join("pages")).expect("docs/ can be written");
+    first_visit(&pictures.join("pages"));
     let demo = Demo::builder().nodes(4).engine("auto").start();
     for (name, _) in FUNCTIONS {
         demo.deploy(json!({
@@ -66,6 +68,33 @@ fn main() {
         done.store(true, Ordering::Relaxed);
     });
     println!("The pictures are in {}.", pictures.display());
+}
+
+/// The pages of a new Pi, and how far it is from there to the first answer.
+fn first_visit(pictures: &Path) {
+    let browser = Browser::start();
+    browser.screen(Screen::LAPTOP);
+    let mut table = Table::set(1, "bramble = \"class-4b\"\n");
+    let pi = &mut table.pis[0];
+    pi.power_on();
+    wait_for("the Pi to answer", || pi.client().try_send("GET", "/healthz", ""));
+    browser.open(&pi.portal());
+    browser.picture(&pictures.join("first-minute.png"));
+    browser.wait("the welcome form", "document.activeElement.name === 'code'");
+    browser.picture(&pictures.join("welcome.png"));
+
+    let keys = format!("{}\t{PASSWORD}\t{PASSWORD}\n", pi.code());
+    let began = Instant::now();
+    browser.press(&keys);
+    browser.click("#newcomer a.primary");
+    browser.click("[data-name=figlet] button.primary");
+    browser.wait("the answer", "!!document.querySelector('#answer pre')");
+    println!(
+        "From the welcome form to the first answer: {} clicks, {} keys, {:.1} s",
+        browser.clicks(),
+        keys.len(),
+        began.elapsed().as_secs_f32()
+    );
 }
 
 fn draw(demo: &Demo, pictures: &Path) {

@@ -149,8 +149,8 @@ async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
     let collector = children.clone();
     spawn_local(async move { collector.collect(when_child_ends).await });
 
-    let server = Server::bind(config, ListenerKind::Function, config.port).await?;
-    let metrics = metrics_server(config).await;
+    let server = Server::bind(config, ListenerKind::Function, config.port)?;
+    let metrics = metrics_server(config);
     let (runner, mut forked) = Runner::start(config, children)?;
     let service = Rc::new(Service::new(config, runner));
     log!("Listening on port: {}", server.port()?);
@@ -205,9 +205,9 @@ async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
 
 /// The listener for Prometheus. Several replicas may run on one host without a container around each: the first one
 /// gets the port, and the others do without.
-async fn metrics_server(config: &Config) -> Option<Server> {
+fn metrics_server(config: &Config) -> Option<Server> {
     let port = config.metrics_port?;
-    let server = Server::bind(config, ListenerKind::Metrics, port).await;
+    let server = Server::bind(config, ListenerKind::Metrics, port);
     server
         .inspect_err(|error| log!("No metrics at port {port}: {error}"))
         .ok()

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Poll, ready};
@@ -55,15 +54,9 @@ impl Server {
     ///
     /// # Errors
     /// When the address or port cannot be had.
-    pub(crate) async fn bind(config: &Config, door: ListenerKind, port: u16) -> io::Result<Self> {
-        let listener = match config.listen_address {
-            Some(address) => TcpListener::bind((address, port)).await?,
-            // One IPv6 socket takes IPv4 as well, unless this system has no IPv6.
-            None => match TcpListener::bind((IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)).await {
-                Ok(listener) => listener,
-                Err(_) => TcpListener::bind((IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)).await?,
-            },
-        };
+    pub(crate) fn bind(config: &Config, door: ListenerKind, port: u16) -> io::Result<Self> {
+        let address = config.listen_address.map(|address| (address, port).into());
+        let listener = names::listen(address, port)?;
         Ok(Self {
             listener,
             door,

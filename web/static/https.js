@@ -15,7 +15,7 @@ const [aboutGiven, removeGiven] = $("given").children;
 
 /** This page over HTTPS. */
 function link(port) {
-  const address = new URL(`https://${location.hostname}:${port}${location.pathname}#https`);
+  const address = Object.assign(new URL(location), { protocol: "https:", port, search: "", hash: "https" });
   return h("a", { href: address.href }, address.origin);
 }
 

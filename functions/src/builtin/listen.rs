@@ -9,7 +9,7 @@ use std::env;
 use std::error::Error;
 use std::future::pending;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
@@ -77,7 +77,7 @@ where
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let stdin_ends = stdin_ends(exit_with_stdin)?;
-    let listener = listen(address, port).await?;
+    let listener = names::listen(address.map(|address| (address, port).into()), port)?;
     let closing = watch::Sender::new(false);
     let accept = async {
         loop {
@@ -98,17 +98,6 @@ where
     // After this time, remaining connections are cut.
     _ = timeout(DRAIN, closing.closed()).await;
     Ok(0)
-}
-
-async fn listen(address: Option<IpAddr>, port: u16) -> io::Result<TcpListener> {
-    match address {
-        Some(address) => TcpListener::bind((address, port)).await,
-        // One IPv6 socket takes IPv4 as well, unless this system has no IPv6.
-        None => match TcpListener::bind((IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)).await {
-            Ok(listener) => Ok(listener),
-            Err(_) => TcpListener::bind((IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)).await,
-        },
-    }
 }
 
 async fn connection<S, F, B>(stream: TcpStream, service: S, mut closing: watch::Receiver<bool>)

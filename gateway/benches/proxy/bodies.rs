@@ -36,9 +36,15 @@ fn transfer(way: &Way, file: Option<&Path>) -> Result<f64> {
 fn beside(way: &Way, file: Option<&Path>) -> Result<f64> {
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
-        scope.spawn(|| while !is_done.load(Relaxed) && transfer(way, file).is_ok() {});
+        let big = scope.spawn(|| {
+            while !is_done.load(Relaxed) {
+                transfer(way, file)?;
+            }
+            anyhow::Ok(())
+        });
         let figures = measure(way, 1);
         is_done.store(true, Relaxed);
+        big.join().expect("it does not panic")?;
         Ok(figures?.p99_ms)
     })
 }

@@ -16,7 +16,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Identity, PeerId};
 
@@ -34,9 +34,16 @@ pub(crate) fn run(role: impl Future<Output = Result<()>> + Send + 'static) -> Re
     runtime.block_on(runtime.spawn(role))?
 }
 
+/// A listener with as much room for connections that come at once as nodes and watchdogs have.
+fn listen() -> Result<TcpListener> {
+    let socket = TcpSocket::new_v4()?;
+    socket.bind("127.0.0.1:0".parse()?)?;
+    Ok(socket.listen(1024)?)
+}
+
 /// The function: reads what it is sent, and answers with a greeting; at `/big` with many bytes.
 pub(crate) async fn upstream() -> Result<()> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let listener = listen()?;
     announce(&[listener.local_addr()?])?;
     let big = Bytes::from(vec![0; BIG]);
     loop {
@@ -106,8 +113,8 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
         }
     });
 
-    let public = TcpListener::bind("127.0.0.1:0").await?;
-    let nodes = TcpListener::bind("127.0.0.1:0").await?;
+    let public = listen()?;
+    let nodes = listen()?;
     announce(&[public.local_addr()?, nodes.local_addr()?])?;
     let hops = service_fn({
         let gateway = gateway.clone();

@@ -177,7 +177,7 @@ fn a_dropped_stack_file_is_deployed_by_ticks_and_its_secret_made_replaced_and_re
         Some(2)
     );
     // What is left out takes no room from the others.
-    let left_out = "functions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
+    let left_out = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
         b: {image: bramble/env}, c: {image: bramble/figlte}}";
     browser.fill("#stack-text", left_out);
     says(

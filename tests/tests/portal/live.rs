@@ -147,7 +147,7 @@ fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
     browser.click("form button");
     browser.wait(
         "plain words",
-        "document.querySelector('[role=alert]')?.textContent.includes('Wrong user name or password')",
+        "document.querySelector('main [role=alert]')?.textContent.includes('Wrong user name or password')",
     );
 }
 

@@ -31,7 +31,7 @@ fn scripts() -> Vec<(String, String)> {
 }
 
 fn templates() -> Vec<(String, String)> {
-    files("templates", ".html", &["settings"])
+    files("templates", ".html", &["run", "settings"])
 }
 
 /// What the first group of `pattern` finds in `text`.
