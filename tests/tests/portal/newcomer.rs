@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tests::browser::Screen;
 
 use crate::visit::Visit;
@@ -22,12 +23,16 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
     let began = Instant::now();
     visit.open("/");
     visit.sign_in();
-    browser.wait(
-        "the word for newcomers",
-        "document.querySelector('#newcomer').checkVisibility()",
-    );
-    let sent = browser.requests();
-    // The sign-in page's files count, too.
+    let whole = || {
+        let word = "document.querySelector('#newcomer').checkVisibility()";
+        browser.wait("the word for newcomers", word);
+        browser.requests()
+    };
+    let at_the_door = whole();
+    // What it shares with the sign-in page counts, too.
+    browser.cdp("Network.clearBrowserCache", json!({}));
+    browser.reload();
+    let sent = whole();
     let weight: u64 = sent.iter().map(|request| request.bytes).sum();
 
     browser.click("#newcomer a.primary");
@@ -64,6 +69,7 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
 
     let elsewhere: Vec<_> = sent
         .into_iter()
+        .chain(at_the_door)
         .chain(browser.requests())
         .map(|request| request.url)
         .filter(|url| {
