@@ -276,7 +276,7 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
             }
             let up = list
                 .iter()
-                .filter(|node| node.phase == api::v1::NodePhase::Up)
+                .filter(|node| matches!(node.phase, api::v1::NodePhase::Up | api::v1::NodePhase::Cordoned))
                 .count();
             let vote = list.iter().filter(|node| node.votes == Some(true)).count();
             let should_vote = voters(controllers, up);

@@ -218,3 +218,20 @@ fn without_its_built_in_functions_the_program_says_how_to_make_them_and_ends() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(text.contains("make builtin"), "{text}");
 }
+
+#[test]
+fn a_demo_with_a_cordoned_node_gets_ready_again() {
+    let data = tempfile::tempdir().unwrap();
+    let start = || {
+        Demo::builder()
+            .data(data.path())
+            .nodes(1)
+            .engine("process")
+            .start()
+    };
+    let demo = start();
+    let cordon = format!("/api/v1/nodes/{}/cordon", demo.leader());
+    assert!(demo.client().post(&cordon, "").status.is_success());
+    demo.end();
+    assert_eq!(start().nodes()[0]["phase"], "cordoned");
+}
