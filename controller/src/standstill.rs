@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use api::NodeId;
+use api::{NodeId, sync::SILENCE};
 use cluster::{
     Moment,
     standstill::{Standstill, StandstillWatch, UNHEARD, missed},
@@ -29,6 +29,9 @@ const ASK_AFTER: Duration = Duration::from_secs(2);
 
 /// Time between the last answer and the next question. With the time that an answer may take, less than [`UNHEARD`].
 const ASK_EVERY: Duration = Duration::from_millis(500);
+
+/// A leader that hands over leaves a shorter gap than this.
+const HANDOVER: Duration = Duration::from_millis(500);
 
 /// A standstill as this controller sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +59,8 @@ struct Inner {
     leader_heard: Mutex<Moment>,
     /// The last other node that led, and when it last sent something.
     followed: Mutex<Option<(NodeId, Moment)>>,
+    /// The same of the one before it, if that fell silent instead of handing over.
+    lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node answered last while this controller asked around.
     answered: Mutex<BTreeMap<NodeId, Moment>>,
 }
@@ -67,6 +72,7 @@ impl StandstillMonitor {
             noticed: watch::Sender::default(),
             leader_heard: Mutex::new(now),
             followed: Mutex::default(),
+            lost: Mutex::default(),
             answered: Mutex::default(),
         }))
     }
@@ -100,7 +106,19 @@ impl StandstillMonitor {
     /// Notes that another node, which leads, sent something.
     pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
         self.heard_leader(now);
-        *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner) = Some((leader, now));
+        let mut followed = self.0.followed.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = followed.replace((leader, now));
+        if before.is_some_and(|(node, heard)| node != leader && now.since(heard) > HANDOVER) {
+            *self.0.lost.lock().unwrap_or_else(PoisonError::into_inner) = before;
+        }
+    }
+
+    /// The leader that fell silent, from when people have to see that until its successor has decided on it.
+    pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
+        let (node, heard) = (*self.0.lost.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (UNHEARD..UNHEARD + SILENCE)
+            .contains(&now.since(heard))
+            .then_some(node)
     }
 
     /// The last other node that led, and when this controller last heard it do so.

@@ -75,7 +75,7 @@ impl SyncServer {
         }
     }
 
-    /// The nodes that are up in `state`, and silent; none for a controller that follows another.
+    /// The nodes that are up in `state`, and silent. A controller that follows another knows that only of the leader before.
     pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
         let (leads, now) = (self.leadership.borrow().is_me, self.clock.now());
         // A new leader gives every node a fresh timeout, but knows since when the one before it has been silent.
@@ -87,7 +87,7 @@ impl SyncServer {
         };
         match leads || self.standstill.is_on() {
             true => unheard(state, silence),
-            false => BTreeSet::new(),
+            false => self.standstill.lost_leader(now).into_iter().collect(),
         }
     }
 

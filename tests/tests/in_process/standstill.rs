@@ -194,19 +194,23 @@ fn who_signs_in_while_nobody_can_lead_reads_until_that_is_over() {
 #[test]
 fn pages_show_a_silent_leader_as_down_after_three_seconds_although_the_next_one_is_younger() {
     let mut nodes = four_with_three_controllers();
-    let (leader, [other, _], _) = roles(&mut nodes);
-    let session = nodes.signed_in(other, "admin", PASSWORD);
+    let (leader, others, _) = roles(&mut nodes);
+    // One of them will lead, and the other one follow.
+    let sessions = others.map(|other| nodes.signed_in(other, "admin", PASSWORD));
     nodes.freeze(leader, true);
     // Its last heartbeat is still on its way.
     nodes.pass(Duration::from_millis(3200));
-    let stream = nodes.send(&session, "GET", "/api/v1/events", &Value::Null);
+    let open = |session| nodes.send(session, "GET", "/api/v1/events", &Value::Null);
+    let streams = sessions.each_ref().map(open);
     nodes.pass(Duration::from_millis(500));
-    // That ends the stream.
-    nodes.answer(&session, "POST", "/ui/sign-out", &Value::Null);
-    let events = nodes.answer_to(stream).unwrap().text();
-    let (_, first) = events.split_once("event: nodes\ndata: ").unwrap();
-    let mut shown: Vec<Value> = serde_json::from_str(first.lines().next().unwrap()).unwrap();
-    shown.retain(|node| node["phase"] != "up");
-    let silent: Vec<usize> = shown.iter().map(|node| nodes.number(node)).collect();
-    assert_eq!(silent, [leader]);
+    for (session, stream) in sessions.iter().zip(streams) {
+        // That ends the stream.
+        nodes.answer(session, "POST", "/ui/sign-out", &Value::Null);
+        let events = nodes.answer_to(stream).unwrap().text();
+        let (_, first) = events.split_once("event: nodes\ndata: ").unwrap();
+        let mut shown: Vec<Value> = serde_json::from_str(first.lines().next().unwrap()).unwrap();
+        shown.retain(|node| node["phase"] != "up");
+        let silent: Vec<usize> = shown.iter().map(|node| nodes.number(node)).collect();
+        assert_eq!(silent, [leader], "{shown:#?}");
+    }
 }
