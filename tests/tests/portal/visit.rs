@@ -14,7 +14,7 @@ pub(crate) struct Visit {
     pub(crate) origin: String,
 }
 
-/// Presses *Invoke*, and waits for the answer.
+/// Presses *Run*, and waits for the answer.
 pub(crate) fn invoke(browser: &Browser) {
     browser.click("#send");
     browser.wait(
@@ -61,7 +61,7 @@ impl Visit {
         self.browser.open(&format!("{}{path}", self.origin));
     }
 
-    /// Presses *Invoke*, and waits for the answer.
+    /// Presses *Run*, and waits for the answer.
     pub(crate) fn invoke(&self) {
         invoke(&self.browser);
     }
