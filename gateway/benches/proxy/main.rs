@@ -12,11 +12,13 @@
 //! request is that of the proxying processes alone (user and system, from `/proc`). Needs `wrk`, `curl` and `nginx`
 //! (`apt-get install wrk curl nginx-light`). `BENCH_ROUNDS` (3) and `BENCH_SECONDS` (2) are the rounds and the
 //! length of each; figures are medians over the rounds, which take turns. The parts are `small`, `bodies` and `crowd`.
+//! `instructions FOLDER` is run by `scripts/bench-arm`.
 
 #![expect(clippy::print_stdout, reason = "figures are what it is for")]
 
 mod bodies;
 mod crowd;
+mod instructions;
 mod nginx;
 mod process;
 mod roles;
@@ -44,6 +46,7 @@ fn main() -> Result<()> {
         ["gateway", identity, replica, others] => {
             roles::run(roles::gateway(identity.into(), replica.into(), others.parse()?))
         }
+        ["instructions", programs, "--bench"] => instructions::run(programs.as_ref()),
         // Built along with the tests, and not meant to run with them.
         _ if !args.contains(&"--bench") => Ok(()),
         _ => PARTS

@@ -1,15 +1,14 @@
 //! nginx as a plain reverse proxy.
 
 use std::{
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::SocketAddr,
     path::Path,
     process::{Command, Stdio},
-    time::Duration,
 };
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::process::Process;
+use crate::process::{self, Process};
 
 /// Which side of it has TLS.
 #[derive(Clone, Copy, Debug)]
@@ -22,8 +21,18 @@ pub(crate) enum Tls<'a> {
 
 /// Starts one in the new folder `directory`.
 pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Result<(Process, SocketAddr)> {
+    start_with(Command::new("nginx"), directory, upstream, tls)
+}
+
+/// The same with another `command` than this machine's nginx.
+pub(crate) fn start_with(
+    mut command: Command,
+    directory: &Path,
+    upstream: SocketAddr,
+    tls: Tls<'_>,
+) -> Result<(Process, SocketAddr)> {
     std::fs::create_dir(directory)?;
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let address = process::free_address()?;
     let (listen, scheme) = match tls {
         Tls::None => (format!("{address}"), "http"),
         Tls::ToUpstream => (format!("{address}"), "https"),
@@ -53,7 +62,7 @@ pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Res
     );
     let path = directory.join("nginx.conf");
     std::fs::write(&path, config)?;
-    let started = Command::new("nginx")
+    let started = command
         .arg("-c")
         .arg(&path)
         .arg("-p")
@@ -61,12 +70,9 @@ pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Res
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn();
-    let process = Process(started.context("`nginx` is missing: apt-get install nginx-light")?);
-    for _ in 0..100 {
-        if TcpStream::connect(address).is_ok() {
-            return Ok((process, address));
-        }
-        std::thread::sleep(Duration::from_millis(20));
+    let mut process = Process(started.context("`nginx` is missing: apt-get install nginx-light")?);
+    if process.listens(address)? {
+        return Ok((process, address));
     }
     bail!(
         "nginx does not listen: {}",

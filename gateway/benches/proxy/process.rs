@@ -2,8 +2,9 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    net::SocketAddr,
+    net::{SocketAddr, TcpListener, TcpStream},
     process::{Child, Command, Stdio},
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
@@ -13,8 +14,10 @@ pub(crate) struct Process(pub(crate) Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // SIGTERM, so that nginx ends its workers. An error means that it has already ended.
-        _ = Command::new("kill").arg(self.0.id().to_string()).status();
+        if let Ok(None) = self.0.try_wait() {
+            // SIGTERM, so that nginx ends its workers. An error means that it has just ended.
+            _ = Command::new("kill").arg(self.0.id().to_string()).status();
+        }
         _ = self.0.wait();
     }
 }
@@ -22,15 +25,35 @@ impl Drop for Process {
 impl Process {
     /// Starts this executable in another role; returns its listening addresses.
     pub(crate) fn start(role: &[&str]) -> Result<(Self, Vec<SocketAddr>)> {
-        let mut command = Command::new(std::env::current_exe()?);
-        let mut child = command.args(role).stdout(Stdio::piped()).spawn()?;
+        Self::announced(Command::new(std::env::current_exe()?).args(role))
+    }
+
+    /// Starts a program that prints its listening addresses; returns them.
+    pub(crate) fn announced(command: &mut Command) -> Result<(Self, Vec<SocketAddr>)> {
+        let mut child = command.stdout(Stdio::piped()).spawn()?;
         let out = child.stdout.take().context("its output is piped")?;
         let process = Self(child);
         let mut line = String::new();
         BufReader::new(out).read_line(&mut line)?;
-        let addresses = line.split_whitespace().map(str::parse).collect::<Result<_, _>>();
+        let addresses = line.trim().split(' ').map(str::parse).collect::<Result<_, _>>();
         Ok((process, addresses.context("it did not say where it listens")?))
     }
+
+    /// Waits until it listens there, which takes an emulated program long, or has ended.
+    pub(crate) fn listens(&mut self, address: SocketAddr) -> Result<bool> {
+        while self.0.try_wait()?.is_none() {
+            if TcpStream::connect(address).is_ok() {
+                return Ok(true);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(false)
+    }
+}
+
+/// For a program that has to be told where to listen.
+pub(crate) fn free_address() -> Result<SocketAddr> {
+    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }
 
 /// User and system time of a process and its children, in ticks of 10 ms.

@@ -11,6 +11,9 @@ use crate::{
     process::{self, Process},
 };
 
+/// The function's own `/` at a gateway.
+pub(crate) const HELLO: &str = "/function/hello/";
+
 /// One way.
 pub(crate) struct Way {
     pub(crate) name: &'static str,
@@ -60,7 +63,6 @@ pub(crate) struct Ways {
 
 impl Ways {
     pub(crate) fn start() -> Result<Self> {
-        const HELLO: &str = "/function/hello/";
         let directory = tempfile::tempdir()?;
         let folder = |name: &str| directory.path().join(name);
         let authority = Authority::create()?;

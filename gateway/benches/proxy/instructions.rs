@@ -1,0 +1,227 @@
+//! Instructions for a request on emulated ARM, where times mean nothing. `scripts/bench-arm` builds what is counted.
+//!
+//! QEMU logs each block of instructions once when it translates it, and again whenever it runs it. One process at a
+//! time is counted in this way, with all its threads and libraries, and without the kernel.
+
+use std::{
+    collections::HashMap,
+    fs::File,
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+    ops::Range,
+    path::Path,
+    process::{Command, Stdio},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use transport::{Authority, Identity};
+
+use crate::{
+    nginx::{self, Tls},
+    process::{self, Process},
+    ways::HELLO,
+};
+
+/// Requests that are counted.
+const REQUESTS: u64 = 100;
+/// Requests before them.
+const WARM_UP: u64 = 200;
+
+/// A kind of Pi.
+struct Pi {
+    arch: &'static str,
+    emulator: &'static str,
+    cpu: &'static str,
+}
+
+const PI_3: Pi = Pi {
+    arch: "arm64",
+    emulator: "qemu-aarch64-static",
+    cpu: "cortex-a53",
+};
+const PI_2: Pi = Pi {
+    arch: "armv7",
+    emulator: "qemu-arm-static",
+    cpu: "cortex-a7",
+};
+
+impl Pi {
+    /// Runs one of its programs in `programs`.
+    fn command(&self, programs: &Path, program: &str, log: Option<&Path>) -> Command {
+        let root = programs.join(self.arch);
+        let mut command = Command::new(self.emulator);
+        command.args(["-cpu", self.cpu, "-L"]).arg(&root);
+        command.args(["-E", &format!("LD_PRELOAD={}/slow-clock.so", root.display())]);
+        if let Some(log) = log {
+            command.args(["-d", "op,exec,nochain", "-D"]).arg(log);
+        }
+        command.arg(root.join(program));
+        command
+    }
+}
+
+pub(crate) fn run(programs: &Path) -> Result<()> {
+    println!("\nInstructions for a request outside the kernel, on emulated ARM; the hop has ChaCha20");
+    println!(
+        "{:<7}{:<28}{:>13}{:>10}",
+        "arch", "way", "instructions", "of nginx"
+    );
+    [PI_3, PI_2].iter().try_for_each(|pi| rows(pi, programs))
+}
+
+fn rows(pi: &Pi, programs: &Path) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let folder = |name: &str| directory.path().join(name);
+    let authority = Authority::create()?;
+    let far_identity = Identity::issued_by(&authority)?;
+    far_identity.save(&folder("far"))?;
+    Identity::issued_by(&authority)?.save(&folder("near"))?;
+    let (_function, at) = Process::start(&["upstream"])?;
+    let upstream = at[0];
+
+    let log = folder("log");
+    let counted = |program| pi.command(programs, program, Some(&log));
+    // QEMU has no 64-bit CPU without AES. But one end without it is enough for ChaCha20.
+    let other_end = || PI_2.command(programs, "proxy", None);
+    let gateway = |mut command: Command, home: &str, replica: String| {
+        Process::announced(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
+    };
+    let far = |command| gateway(command, "far", upstream.to_string());
+    let hop = |first, second| {
+        let (_far, far_at) = far(second)?;
+        let (_near, at) = gateway(first, "near", format!("{}@{}", far_identity.id(), far_at[1]))?;
+        let count = count(at[0], HELLO, &log)?;
+        ensure!(count.ran("poly1305"), "the hop did not use ChaCha20-Poly1305");
+        Ok(count)
+    };
+
+    let of_nginx = {
+        let mut command = counted("usr/sbin/nginx");
+        command.args(["-g", "master_process off;"]);
+        let (_nginx, at) = nginx::start_with(command, &folder("nginx"), upstream, Tls::None)?;
+        count(at, "/", &log)?.each()
+    };
+    let row = |way: &str, each: u64| {
+        let share = 100 * each / of_nginx;
+        println!("{:<7}{way:<28}{each:>13}{share:>8} %", pi.arch);
+    };
+    row("nginx", of_nginx);
+    {
+        let (_gateway, at) = far(counted("proxy"))?;
+        row("local", count(at[0], HELLO, &log)?.each());
+    }
+    let first = hop(counted("proxy"), other_end())?;
+    row(&format!("hop, first node, {}", first.protocol()), first.each());
+    let second = hop(other_end(), counted("proxy"))?;
+    row(&format!("hop, second node, {}", second.protocol()), second.each());
+    row("hop, both", first.each() + second.each());
+    let (_watchdog, at) = watchdog(counted("fwatchdog"), upstream, directory.path())?;
+    row("fwatchdog", count(at, "/", &log)?.each());
+    Ok(())
+}
+
+/// Starts one in http mode, before a function that runs already.
+fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result<(Process, SocketAddr)> {
+    let address = process::free_address()?;
+    command
+        .env("TMPDIR", folder)
+        .env("mode", "http")
+        .env("fprocess", "sleep infinity")
+        .env("upstream_url", format!("http://{upstream}"))
+        .env("port", address.port().to_string())
+        .env("bramble_metrics_port", "0")
+        .env("bramble_listen_address", "127.0.0.1")
+        .env("bramble_exit_with_stdin", "true")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let mut watchdog = Process(command.spawn()?);
+    ensure!(watchdog.listens(address)?, "fwatchdog does not listen");
+    Ok((watchdog, address))
+}
+
+/// Warms up, then counts what is added to the `log` during requests on the same connection.
+fn count(address: SocketAddr, path: &str, log: &Path) -> Result<Count> {
+    let mut connection = TcpStream::connect(address)?;
+    (0..WARM_UP).try_for_each(|_| ask(&mut connection, path))?;
+    let from = log.metadata()?.len();
+    (0..REQUESTS).try_for_each(|_| ask(&mut connection, path))?;
+    Count::read(log, from..log.metadata()?.len())
+}
+
+fn ask(connection: &mut TcpStream, path: &str) -> Result<()> {
+    connection.write_all(format!("GET {path} HTTP/1.1\r\nhost: bench\r\n\r\n").as_bytes())?;
+    let mut answer = String::new();
+    while !answer.ends_with("hello\n") {
+        let mut piece = [0; 1024];
+        let bytes = connection.read(&mut piece)?;
+        answer.push_str(str::from_utf8(&piece[..bytes])?);
+        ensure!(
+            bytes > 0 && answer.starts_with("HTTP/1.1 200"),
+            "a request failed: {answer}"
+        );
+    }
+    Ok(())
+}
+
+/// Instructions, by the name of the function that has them.
+struct Count(HashMap<String, u64>);
+
+impl Count {
+    /// Of the blocks that ran within these bytes of the log.
+    fn read(log: &Path, bytes: Range<u64>) -> Result<Self> {
+        let mut functions = HashMap::new();
+        let mut lengths = HashMap::new();
+        let mut translated = None;
+        let mut place = 0;
+        for line in BufReader::new(File::open(log)?).lines() {
+            let line = line?;
+            if place >= bytes.end {
+                break;
+            } else if line == "OP:" {
+                translated = None;
+            } else if let Some(instruction) = line.strip_prefix(" ---- ") {
+                // Its address comes first, and that of the first one stands for the block.
+                let address = address(instruction.split(' ').next())?;
+                let (block, length) = translated.get_or_insert((address, 0));
+                *length += 1;
+                lengths.insert(*block, *length);
+            } else if place >= bytes.start && line.starts_with("Trace ") {
+                // Trace 0: 0x7f… [base/address/flags/flags] function
+                let length = lengths.get(&address(line.split('/').nth(1))?);
+                let function = line.split_once(']').map_or("", |(_, name)| name);
+                *functions.entry(function.to_owned()).or_default() +=
+                    length.with_context(|| format!("a block of unknown length ran: {line}"))?;
+            }
+            place += line.len() as u64 + 1;
+        }
+        ensure!(!functions.is_empty(), "QEMU's log shows no block that ran");
+        Ok(Self(functions))
+    }
+
+    /// For one request.
+    fn each(&self) -> u64 {
+        self.0.values().sum::<u64>() / REQUESTS
+    }
+
+    /// Whether functions with this in their names took part in the requests, not just now and then beside them.
+    fn ran(&self, part: &str) -> bool {
+        let named = self.0.iter().filter(|(name, _)| name.contains(part));
+        named.map(|(_, instructions)| instructions).sum::<u64>() / REQUESTS > 100
+    }
+
+    /// Between the nodes.
+    fn protocol(&self) -> &'static str {
+        // `h2::proto`, as the linker has it.
+        if self.ran("2h25proto") {
+            "HTTP/2"
+        } else {
+            "HTTP/1.1"
+        }
+    }
+}
+
+fn address(hexadecimal: Option<&str>) -> Result<u64> {
+    let address = hexadecimal.and_then(|text| u64::from_str_radix(text, 16).ok());
+    address.context("QEMU's log has an unknown form")
+}
