@@ -126,7 +126,7 @@ pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
 }
 
 fn runtime() -> Result<Runtime> {
-    // Invocations only wait and copy: two threads carry what a Pi's network can.
+    // For all but ordinary invocations, which have threads of their own.
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .thread_stack_size(1 << 20)
@@ -149,6 +149,7 @@ fn config(args: NodeArgs, program: Program, settings: Settings) -> Result<NodeCo
     };
     Ok(NodeConfig {
         state: args.state,
+        invocations: Some(gateway::Threads::start().context("failed to start the threads for invocations")?),
         program,
         settings: Settings {
             https_port: args.https_port.or(settings.https_port),

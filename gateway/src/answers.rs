@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use api::FunctionName;
 use bytes::Bytes;
-use http::{
-    HeaderValue, Response, StatusCode,
-    header::{ALLOW, CONTENT_TYPE, RETRY_AFTER},
-};
+use http::{Response, StatusCode};
+use http1::{Name, name::CONTENT_TYPE};
 
 use crate::{
     Body,
@@ -15,42 +13,50 @@ use crate::{
     headers::{INTERNAL, REFUSED},
 };
 
+/// A response to an invocation; in a box, since it is handed up through a dozen functions.
+pub(crate) type Answer = Box<http1::Response<Body>>;
+
+const ALLOW: Name = Name::new("allow");
+const RETRY_AFTER: Name = Name::new("retry-after");
+
 /// Tells OpenFaaS's cron connector that its call is not made.
 pub const RUNS_BY_ITSELF: &str =
     "not called: a bramble runs functions by their schedules itself, and needs no cron connector\n";
 
 /// A plain-text response.
 pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
-    let mut answer = Response::new(Body::from(text.into()));
-    *answer.status_mut() = status;
-    let plain = HeaderValue::from_static("text/plain; charset=utf-8");
-    answer.headers_mut().insert(CONTENT_TYPE, plain);
+    (*plain(status, text.into())).into()
+}
+
+fn plain(status: StatusCode, text: Bytes) -> Answer {
+    let mut answer = Box::new(http1::Response::new(status, Body::from(text)));
+    answer.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");
     answer
 }
 
 /// A plain-text response, marked as the platform's, so that it is not mistaken for the function's.
-pub(crate) fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
-    let mut answer = text_response(status, text);
-    let gateway = HeaderValue::from_static("gateway");
-    answer.headers_mut().insert(INTERNAL, gateway);
+fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> Answer {
+    let mut answer = plain(status, text.into());
+    answer.headers.append(INTERNAL, "gateway");
     answer
 }
 
 /// The client has left: the status is counted, and nobody reads the answer.
-pub(crate) fn client_left() -> Response<Body> {
-    let mut answer = Response::new(Body::empty());
-    *answer.status_mut() = StatusCode::from_u16(CLIENT_LEFT).expect("three digits");
-    answer
+pub(crate) fn client_left() -> Answer {
+    plain(
+        StatusCode::from_u16(CLIENT_LEFT).expect("three digits"),
+        Bytes::new(),
+    )
 }
 
 /// No function can have this name.
-pub(crate) fn no_such_path() -> Response<Body> {
+pub(crate) fn no_such_path() -> Answer {
     platform_response(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
 /// No function has this name. The first words are those that OpenFaaS' clients know, and as in OpenFaaS the name is
 /// given in full.
-pub(crate) fn unknown_function(function: &str) -> Response<Body> {
+pub(crate) fn unknown_function(function: &str) -> Answer {
     let function = function
         .parse()
         .map_or_else(|_| function.to_owned(), |name: FunctionName| name.to_string());
@@ -59,7 +65,7 @@ pub(crate) fn unknown_function(function: &str) -> Response<Body> {
 }
 
 /// This node has not received any routes from a controller yet.
-pub(crate) fn nothing_known_yet() -> Response<Body> {
+pub(crate) fn nothing_known_yet() -> Answer {
     platform_response(
         StatusCode::SERVICE_UNAVAILABLE,
         "this node does not know the functions yet: no controller leads; more than half of the controllers have to be on\n",
@@ -67,18 +73,27 @@ pub(crate) fn nothing_known_yet() -> Response<Body> {
 }
 
 /// Functions do not support this method.
-pub(crate) fn method_not_allowed() -> Response<Body> {
+pub(crate) fn method_not_allowed() -> Answer {
     let mut answer = platform_response(
         StatusCode::METHOD_NOT_ALLOWED,
         "functions do not accept this method\n",
     );
-    let allowed = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE, OPTIONS, HEAD");
-    answer.headers_mut().insert(ALLOW, allowed);
+    answer
+        .headers
+        .append(ALLOW, "GET, POST, PUT, PATCH, DELETE, OPTIONS, HEAD");
     answer
 }
 
+/// With what a hop puts in front of it, the path is longer than any can be.
+pub(crate) fn path_too_long() -> Answer {
+    platform_response(
+        StatusCode::URI_TOO_LONG,
+        "the path and query are too long: send that much in the body\n",
+    )
+}
+
 /// Functions cannot be service workers.
-pub(crate) fn no_service_worker() -> Response<Body> {
+pub(crate) fn no_service_worker() -> Answer {
     platform_response(
         StatusCode::FORBIDDEN,
         "a function cannot be a service worker of this address\n",
@@ -86,52 +101,48 @@ pub(crate) fn no_service_worker() -> Response<Body> {
 }
 
 /// For OpenFaaS's cron connector ([`crate::is_cron_connector`]).
-pub(crate) fn runs_by_itself() -> Response<Body> {
+pub(crate) fn runs_by_itself() -> Answer {
     platform_response(StatusCode::OK, RUNS_BY_ITSELF)
 }
 
 /// No replica became ready in time.
-pub(crate) fn no_replica(function: &str, limit: Duration) -> Response<Body> {
+pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     let text = format!("no replica of {function} became ready within {seconds} s\n");
     platform_response(StatusCode::SERVICE_UNAVAILABLE, text)
 }
 
 /// No replica is going to be ready soon.
-pub(crate) fn cannot_run(function: &str, reason: &str) -> Response<Body> {
+pub(crate) fn cannot_run(function: &str, reason: &str) -> Answer {
     let text = format!("{function} cannot run. {reason}\n");
     let mut answer = platform_response(StatusCode::SERVICE_UNAVAILABLE, text);
-    answer
-        .headers_mut()
-        .insert(RETRY_AFTER, HeaderValue::from_static("30"));
+    answer.headers.append(RETRY_AFTER, "30");
     answer
 }
 
 /// The function has as many invocations here as it may have.
-pub(crate) fn too_many(function: &str, most: u32) -> Response<Body> {
+pub(crate) fn too_many(function: &str, most: u32) -> Answer {
     come_back(format!(
         "{most} invocations of {function} are under way already: try again in a moment\n"
     ))
 }
 
 /// All replicas were busy for so long.
-pub(crate) fn all_busy(function: &str, limit: Duration) -> Response<Body> {
+pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     come_back(format!(
         "every replica of {function} was busy for {seconds} s: try again later\n"
     ))
 }
 
-fn come_back(text: String) -> Response<Body> {
+fn come_back(text: String) -> Answer {
     let mut answer = platform_response(StatusCode::TOO_MANY_REQUESTS, text);
-    answer
-        .headers_mut()
-        .insert(RETRY_AFTER, HeaderValue::from_static("2"));
+    answer.headers.append(RETRY_AFTER, "2");
     answer
 }
 
 /// No replica could be reached. OpenFaaS' own words.
-pub(crate) fn unreachable(function: &str) -> Response<Body> {
+pub(crate) fn unreachable(function: &str) -> Answer {
     platform_response(
         StatusCode::INTERNAL_SERVER_ERROR,
         format!("Can't reach service for: {function}.\n"),
@@ -139,13 +150,13 @@ pub(crate) fn unreachable(function: &str) -> Response<Body> {
 }
 
 /// The replica broke off before it answered. The call may have had an effect.
-pub(crate) fn broken(function: &str) -> Response<Body> {
+pub(crate) fn broken(function: &str) -> Answer {
     let text = format!("{function} broke off before it answered: its logs may say why\n");
     platform_response(StatusCode::BAD_GATEWAY, text)
 }
 
 /// The function did not answer in time.
-pub(crate) fn timed_out(function: &str, limit: Duration) -> Response<Body> {
+pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     let text = format!(
         "{function} did not begin to answer within {seconds} s: its variable exec_timeout gives it more time\n"
@@ -154,10 +165,8 @@ pub(crate) fn timed_out(function: &str, limit: Duration) -> Response<Body> {
 }
 
 /// For another gateway: the request was not processed here, try elsewhere.
-pub(crate) fn refused(why: &'static str) -> Response<Body> {
+pub(crate) fn refused(why: &'static str) -> Answer {
     let mut answer = platform_response(StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
-    answer
-        .headers_mut()
-        .insert(REFUSED, HeaderValue::from_static(why));
+    answer.headers.append(REFUSED, why);
     answer
 }

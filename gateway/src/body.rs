@@ -13,7 +13,7 @@ use transport::BoxError;
 
 use crate::{
     counters::{Call, LocalCall},
-    local::LocalBody,
+    pool::PooledBody,
 };
 
 /// The body of a response: a few words, or a replica's data as it arrives. While it exists, its invocation is under
@@ -30,9 +30,10 @@ enum Kind {
     #[default]
     Empty,
     Words(Bytes),
-    Local(LocalBody),
-    Incoming(Incoming),
-    Hop(transport::Answer),
+    Pooled(PooledBody),
+    // In boxes, so that the usual ones are cheap to move.
+    Incoming(Box<Incoming>),
+    Hop(Box<transport::Answer>),
     Other(UnsyncBoxBody<Bytes, BoxError>),
 }
 
@@ -41,7 +42,7 @@ impl std::fmt::Debug for Kind {
         f.write_str(match self {
             Self::Empty => "Empty",
             Self::Words(_) => "Words",
-            Self::Local(_) => "Local",
+            Self::Pooled(_) => "Pooled",
             Self::Incoming(_) => "Incoming",
             Self::Hop(_) => "Hop",
             Self::Other(_) => "Other",
@@ -73,15 +74,13 @@ impl Body {
     }
 
     /// Ties the end of `call` to this body.
-    pub(crate) fn ends_call(mut self, call: Call) -> Self {
+    pub(crate) fn ends_call(&mut self, call: Call) {
         self.call = Some(call);
-        self
     }
 
     /// Ties the end of a call on this node to this body.
-    pub(crate) fn ends_here(mut self, here: LocalCall) -> Self {
+    pub(crate) fn ends_here(&mut self, here: LocalCall) {
         self.here = Some(here);
-        self
     }
 }
 
@@ -97,19 +96,19 @@ impl From<Bytes> for Body {
 
 impl From<Incoming> for Body {
     fn from(body: Incoming) -> Self {
-        Self::of(Kind::Incoming(body))
+        Self::of(Kind::Incoming(Box::new(body)))
     }
 }
 
 impl From<transport::Answer> for Body {
     fn from(body: transport::Answer) -> Self {
-        Self::of(Kind::Hop(body))
+        Self::of(Kind::Hop(Box::new(body)))
     }
 }
 
-impl From<LocalBody> for Body {
-    fn from(body: LocalBody) -> Self {
-        Self::of(Kind::Local(body))
+impl From<PooledBody> for Body {
+    fn from(body: PooledBody) -> Self {
+        Self::of(Kind::Pooled(body))
     }
 }
 
@@ -128,9 +127,9 @@ impl HttpBody for Body {
                 self.kind = Kind::Empty;
                 Poll::Ready(Some(Ok(Frame::data(bytes))))
             }
-            Kind::Local(body) => Pin::new(body).poll_frame(context),
-            Kind::Incoming(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
-            Kind::Hop(body) => Pin::new(body).poll_frame(context),
+            Kind::Pooled(body) => Pin::new(body).poll_frame(context),
+            Kind::Incoming(body) => Pin::new(&mut **body).poll_frame(context).map_err(Into::into),
+            Kind::Hop(body) => Pin::new(&mut **body).poll_frame(context),
             Kind::Other(body) => Pin::new(body).poll_frame(context),
         }
     }
@@ -139,7 +138,7 @@ impl HttpBody for Body {
         match &self.kind {
             Kind::Empty => true,
             Kind::Words(_) => false,
-            Kind::Local(body) => body.is_end_stream(),
+            Kind::Pooled(body) => body.is_end_stream(),
             Kind::Incoming(body) => body.is_end_stream(),
             Kind::Hop(body) => body.is_end_stream(),
             Kind::Other(body) => body.is_end_stream(),
@@ -150,7 +149,7 @@ impl HttpBody for Body {
         match &self.kind {
             Kind::Empty => SizeHint::with_exact(0),
             Kind::Words(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Kind::Local(body) => body.size_hint(),
+            Kind::Pooled(body) => body.size_hint(),
             Kind::Incoming(body) => body.size_hint(),
             Kind::Hop(body) => body.size_hint(),
             Kind::Other(body) => body.size_hint(),

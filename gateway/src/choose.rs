@@ -65,16 +65,17 @@ mod tests {
     use crate::{
         counters::{Call, ReplicaLoad},
         local::Local,
+        remote::Remote,
     };
 
     fn there(replica: u64) -> Target {
         Target {
             replica: ReplicaId(replica),
             load: Arc::default(),
-            place: ReplicaLocation::There(Peer {
+            place: ReplicaLocation::There(Arc::new(Remote::new(Peer {
                 id: NodeId::from_number(2),
                 address: "10.0.0.2:7443".parse().unwrap(),
-            }),
+            }))),
         }
     }
 

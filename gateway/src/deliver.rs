@@ -2,18 +2,19 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{Response, StatusCode};
-use hyper::client::conn::http1;
+use http::StatusCode;
+use http1::client::MAX_HEADERS;
+use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 use tracing::debug;
 
 use crate::{
     Body,
+    answers::Answer,
     counters::LocalCall,
     gateway::Inner,
-    headers::{self, NODE, REFUSED},
-    http1::MAX_HEADERS,
+    headers::{self, REFUSED},
     local::{Local, LocalError, connect},
     path,
     request::{AttemptError, Outgoing},
@@ -38,7 +39,7 @@ impl Inner {
         local: Option<&Arc<Local>>,
         path: &str,
         outgoing: &Outgoing,
-    ) -> Result<Response<Body>, AttemptError> {
+    ) -> Result<Answer, AttemptError> {
         let mut here = LocalCall::begin(target.load.clone());
         let awake;
         let local = match local.filter(|_| !target.load.gate.is_closed()) {
@@ -68,10 +69,9 @@ impl Inner {
         let sent = if outgoing.upgrade.is_some() {
             Box::pin(upgrade(local, outgoing, path)).await
         } else {
-            let sent = local.send(outgoing, path).await;
-            sent.map(|answer| answer.map(Body::from))
+            local.send(outgoing, path).await
         };
-        let answer = sent.map_err(|error| {
+        let mut answer = sent.map_err(|error| {
             debug!(
                 error = &error as &dyn std::error::Error,
                 "a replica did not answer"
@@ -85,33 +85,33 @@ impl Inner {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
         }
-        let mut answer = answer.map(|body| body.ends_here(here));
+        answer.body.ends_here(here);
         self.mark(&mut answer);
         Ok(answer)
     }
 
     /// Removes from a function's response the headers that concern the connection, and those that only gateways may
     /// set.
-    fn mark(&self, answer: &mut Response<Body>) {
-        let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
-        let headers = answer.headers_mut();
+    fn mark(&self, answer: &mut Answer) {
+        let is_tunnel = answer.status == StatusCode::SWITCHING_PROTOCOLS;
+        let headers = &mut answer.headers;
         let protocol = is_tunnel.then(|| headers::upgrade_of(headers)).flatten();
-        headers::remove_hop_by_hop(headers);
+        headers.remove_hop_by_hop();
         if let Some(protocol) = protocol {
-            headers::put_upgrade(headers, protocol);
+            headers::put_upgrade(headers, &protocol);
         }
-        headers::remove_all(headers, |name| name == REFUSED.as_str());
-        headers.insert(NODE, self.node_name());
+        headers.remove(&[REFUSED]);
+        self.name_node(headers);
     }
 }
 
 /// A request that may upgrade the connection, on a connection of its own.
-async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Response<Body>, LocalError> {
+async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
     let broken = |error: hyper::Error| LocalError::Broken(error.into());
     let request = outgoing.to_replica(path::to_replica(path), &local.host);
     let request = request.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
     let stream = connect(local.address).await?;
-    let (mut sender, connection) = http1::Builder::new()
+    let (mut sender, connection) = Builder::new()
         .max_headers(MAX_HEADERS)
         .handshake(TokioIo::new(stream))
         .await
@@ -119,5 +119,5 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Respo
     // Ends with the connection, or once it is handed over.
     tokio::spawn(connection.with_upgrades());
     let answer = sender.send_request(request).await.map_err(broken)?;
-    Ok(answer.map(Body::from))
+    Ok(Box::new(answer.map(Body::from).into()))
 }

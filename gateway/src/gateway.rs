@@ -13,6 +13,7 @@ use api::{
 };
 use arc_swap::ArcSwap;
 use http::HeaderValue;
+use http1::Headers;
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
@@ -22,6 +23,7 @@ use transport::Client;
 
 use crate::{
     counters::ReplicaLoad,
+    headers::NODE,
     table::{Maker, Table},
 };
 
@@ -106,7 +108,7 @@ impl Gateway {
 
     /// This node's name.
     pub fn name(&self) -> String {
-        let name = self.0.node_name();
+        let name = self.0.node_name.load();
         String::from_utf8_lossy(name.as_bytes()).into_owned()
     }
 
@@ -200,9 +202,9 @@ fn header(text: String) -> HeaderValue {
 }
 
 impl Inner {
-    /// This node's name, as a header of its replicas' responses.
-    pub(crate) fn node_name(&self) -> HeaderValue {
-        HeaderValue::clone(&self.node_name.load())
+    /// Says in the headers of a response that it is from this node.
+    pub(crate) fn name_node(&self, answer: &mut Headers) {
+        answer.insert(NODE, self.node_name.load().as_bytes());
     }
 
     /// Milliseconds since the gateway began.

@@ -9,12 +9,14 @@ use std::{
 
 use arc_swap::Guard;
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http1::{Headers, name::HOST};
 use hyper::body::Incoming;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Body, Gateway, answers,
+    Body, Caller, Gateway, OverHttps,
+    answers::{self, Answer},
     choose::choose,
     counters::Call,
     gateway::Inner,
@@ -43,49 +45,14 @@ impl Gateway {
     ///
     /// Never fails: errors are responses. The response's body stands for the invocation: dropping it early cancels
     /// the call.
-    pub async fn invoke(&self, mut request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
-        let gateway = &self.0;
-        let upgrade = tunnel::wanted(&mut request);
-        let (mut parts, body) = request.into_parts();
-        let service_worker = sandbox::wants_service_worker(&parts.headers);
-        // It sends no body, so that few requests are looked at.
-        let cron_connector = parts.method == Method::POST
-            && hyper::body::Body::is_end_stream(&body)
-            && headers::is_cron_connector(&parts.headers);
-        let now = SystemTime::now()
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        let call_id = fastrand::u128(..);
-        let table = gateway.table.load();
-        let is_proxy = table.routes.gateway.trusts(client.ip());
-        let signature = headers::prepare(
-            &mut parts.headers,
-            client,
-            is_proxy,
-            parts.uri.authority(),
-            now.as_nanos(),
-            call_id,
-            &gateway.user_agent,
-        );
-        if let Some(https) = parts.extensions.remove::<headers::OverHttps>() {
-            https.tell(&mut parts.headers);
+    pub async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
+        let caller = Caller::new(client, request.extensions().get::<OverHttps>().is_some());
+        let authority = request.uri().authority().cloned();
+        let mut outgoing = Outgoing::from(request);
+        if let Some(authority) = authority.filter(|_| !outgoing.headers.contains(HOST)) {
+            outgoing.headers.append(HOST, authority.as_str());
         }
-        let uri = std::mem::take(&mut parts.uri);
-        let mut answer = if service_worker {
-            answers::no_service_worker()
-        } else if cron_connector {
-            answers::runs_by_itself()
-        } else {
-            let outgoing = Outgoing::new(parts, Source::new(body), upgrade);
-            gateway.dispatch(table, &uri, outgoing, Duration::ZERO).await
-        };
-        let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
-        if !is_tunnel {
-            signature.give_type(answer.headers_mut());
-        }
-        sandbox::confine(answer.headers_mut());
-        signature.sign(answer.headers_mut(), &gateway.served_by);
-        answer
+        (*self.0.invoke(outgoing, &caller).await).into()
     }
 
     /// Whether the function in the path of an invocation is served at the port for public functions.
@@ -98,37 +65,59 @@ impl Gateway {
     /// Prepares the headers of a request that is to be invoked later, by [`Gateway::invoke_queued`]; returns those for the
     /// answer that it is queued. What these headers say of other addresses was checked.
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
-        let now = SystemTime::now()
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        let (call_id, agent) = (fastrand::u128(..), &self.0.user_agent);
-        let signature = headers::prepare(headers, client, true, None, now.as_nanos(), call_id, agent);
-        let mut answer = HeaderMap::new();
-        signature.sign(&mut answer, &self.0.served_by);
-        answer
+        let (mut request, mut answer) = (Headers::from(&*headers), Headers::default());
+        self.0.prepare(&mut request, &Caller::new(client, false), true);
+        headers::sign(&request, &mut answer, &self.0.served_by);
+        *headers = request.into();
+        answer.into()
     }
 
     /// Forwards a request that was queued to a replica: `/function/{name}[.{namespace}][/path]`. The response has to begin
     /// within `least`, or the function's own limit if that is longer.
     pub async fn invoke_queued(&self, request: Request<Bytes>, least: Duration) -> Response<Body> {
-        let (mut parts, body) = request.into_parts();
-        let uri = std::mem::take(&mut parts.uri);
-        let outgoing = Outgoing::new(parts, Source::Whole(body), None);
-        self.0.dispatch(self.0.table.load(), &uri, outgoing, least).await
+        let (parts, body) = request.into_parts();
+        let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
+        let answer = self.0.dispatch(self.0.table.load(), &mut outgoing, least);
+        (*answer.await).into()
     }
 }
 
 impl Inner {
+    /// [`Gateway::invoke`], however the request was read.
+    pub(crate) async fn invoke(&self, mut outgoing: Outgoing, caller: &Caller) -> Answer {
+        let service_worker = sandbox::wants_service_worker(&outgoing.headers);
+        // It sends no body, so that few requests are looked at.
+        let cron_connector = outgoing.method == Method::POST
+            && matches!(outgoing.source, Source::Empty)
+            && headers::names_cron_connector(&outgoing.headers);
+        let table = self.table.load();
+        let is_proxy = table.routes.gateway.trusts(caller.ip);
+        self.prepare(&mut outgoing.headers, caller, is_proxy);
+        let mut answer = if service_worker {
+            answers::no_service_worker()
+        } else if cron_connector {
+            answers::runs_by_itself()
+        } else {
+            self.dispatch(table, &mut outgoing, Duration::ZERO).await
+        };
+        if answer.status != StatusCode::SWITCHING_PROTOCOLS {
+            headers::give_type(&outgoing.headers, &mut answer.headers);
+        }
+        sandbox::confine(&mut answer.headers);
+        headers::sign(&outgoing.headers, &mut answer.headers, &self.served_by);
+        answer
+    }
+
+    /// [`headers::prepare`], now.
+    fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let (now, call_id) = (now.unwrap_or_default(), fastrand::u128(..));
+        headers::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
+    }
+
     /// `table` is the present one; `least` is how long the response is waited for in any case.
-    async fn dispatch(
-        &self,
-        table: Guard<Arc<Table>>,
-        uri: &Uri,
-        mut outgoing: Outgoing,
-        least: Duration,
-    ) -> Response<Body> {
-        let path = uri.path_and_query().map_or("", |path| path.as_str());
-        let Some(called) = path::public(path) else {
+    async fn dispatch(&self, table: Guard<Arc<Table>>, outgoing: &mut Outgoing, least: Duration) -> Answer {
+        let Some(called) = path::public(outgoing.target.as_str()) else {
             return answers::no_such_path();
         };
         let known = table.find(called.function).cloned();
@@ -143,21 +132,23 @@ impl Inner {
                 false => answers::unknown_function(called.function),
             };
         };
-        if !is_allowed(outgoing.method()) {
+        if !is_allowed(&outgoing.method) {
             return answers::method_not_allowed();
         }
         let mut call = Call::begin(entry.counts.clone());
         let most = self.config.max_calls;
-        let answer = match call.together() > most {
+        let mut answer = match call.together() > most {
             true => answers::too_many(entry.function.name(), most),
-            false => self.carry(&mut call, entry, called.rest, &outgoing, least).await,
+            false => self.carry(&mut call, entry, called.rest, outgoing, least).await,
         };
-        call.answered(answer.status());
-        if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+        call.answered(answer.status);
+        if answer.status == StatusCode::SWITCHING_PROTOCOLS {
             let upgrade = outgoing.upgrade.take();
             return tunnel::dig(upgrade, answer, call).unwrap_or_else(|| answers::broken(called.function));
         }
-        last_error::overhear(answer, call.counts()).map(|body| body.ends_call(call))
+        last_error::overhear(&mut answer, call.counts());
+        answer.body.ends_call(call);
+        answer
     }
 
     /// How long a call waits for its turn: as long as for a replica, however long the function's calls may take.
@@ -174,10 +165,10 @@ impl Inner {
         rest: &str,
         outgoing: &Outgoing,
         least: Duration,
-    ) -> Response<Body> {
+    ) -> Answer {
         let mut refused_by = None;
         let mut refusals = 0;
-        let mut news: Option<RouteChanges> = None;
+        let mut news: Option<Box<RouteChanges>> = None;
         // Until when to try replicas that other gateways keep busy.
         let mut busy_until: Option<Instant> = None;
         let mut was_busy = false;
@@ -218,7 +209,7 @@ impl Inner {
                         } else {
                             entry.wait_limit(self.config.wait_limit)
                         };
-                        news = Some(RouteChanges::listen(&self.changed, limit));
+                        news = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
                     }
                     Some(news) => {
                         if call.wait() {
@@ -229,7 +220,7 @@ impl Inner {
                         {
                             return answer;
                         }
-                        if refusals > 0 && !news.came_or_passes(REFUSED_PAUSE).await {
+                        if refusals > 0 && !Box::pin(news.came_or_passes(REFUSED_PAUSE)).await {
                             return answers::unreachable(entry.function.name());
                         }
                         refused_by = None;
@@ -258,7 +249,9 @@ impl Inner {
                     ReplicaLocation::Here(local) => {
                         self.deliver(target, local.as_ref(), rest, outgoing).await
                     }
-                    ReplicaLocation::There(peer) => self.hand_on(*peer, target, &entry, rest, outgoing).await,
+                    ReplicaLocation::There(remote) => {
+                        self.hand_on(remote, target, &entry, rest, outgoing).await
+                    }
                 }
             });
             let is_other_left = refusals == 0 && entry.targets.len() > 1;
@@ -337,7 +330,10 @@ mod tests {
             unreachable!("only its type is looked at")
         }
         // Such a value is moved several times per call, and each call under way has one. Rare cases belong in a box.
-        assert!(size_of_result(|| gateway().invoke(unreachable!(), unreachable!())) < 4_500);
-        assert!(size_of_result(|| gateway().invoke_hop(unreachable!(), unreachable!())) < 3_500);
+        let sizes = [
+            size_of_result(|| gateway().0.invoke(unreachable!(), unreachable!())),
+            size_of_result(|| gateway().0.invoke_hop(unreachable!(), unreachable!())),
+        ];
+        assert!(sizes.iter().all(|size| *size < 2_000), "{sizes:?}");
     }
 }

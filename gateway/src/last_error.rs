@@ -12,14 +12,14 @@ use std::{
 
 use api::{Timestamp, sync::CodeError};
 use bytes::Bytes;
-use http::{HeaderName, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};
+use http1::Name;
 use transport::BoxError;
 
-use crate::{Body, counters::FunctionCounts};
+use crate::{Body, answers::Answer, counters::FunctionCounts};
 
 /// File and line of what failed in the source code of a function.
-const FUNCTION_ERROR: HeaderName = HeaderName::from_static("x-function-error");
+const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
 /// Most bytes that are kept of an error: a sentence.
 const MOST_BYTES: usize = 300;
@@ -51,16 +51,13 @@ impl LastError {
 }
 
 /// Keeps what `answer` says if it is an error in the source code of the function with these `counts`.
-pub(crate) fn overhear(answer: Response<Body>, counts: &Arc<FunctionCounts>) -> Response<Body> {
-    if !answer.status().is_server_error() || !answer.headers().contains_key(FUNCTION_ERROR) {
-        return answer;
-    }
-    answer.map(|body| {
-        Body::other(Overheard {
-            body,
+pub(crate) fn overhear(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
+    if answer.status.is_server_error() && answer.headers.contains(FUNCTION_ERROR) {
+        answer.body = Body::other(Overheard {
+            body: std::mem::take(&mut answer.body),
             counts: Some(Arc::clone(counts)),
-        })
-    })
+        });
+    }
 }
 
 /// The body of an answer whose beginning is kept.
@@ -105,18 +102,18 @@ mod tests {
     use super::*;
     use crate::counters::Call;
 
-    fn answer(status: StatusCode, marked: bool, text: &str) -> Response<Body> {
-        let mut answer = Response::new(Body::from(Bytes::from(text.to_owned())));
-        *answer.status_mut() = status;
+    fn answer(status: StatusCode, marked: bool, text: &str) -> Answer {
+        let body = Body::from(Bytes::from(text.to_owned()));
+        let mut answer = Box::new(http1::Response::new(status, body));
         if marked {
-            let place = "handler.py:3".parse().unwrap();
-            answer.headers_mut().insert(FUNCTION_ERROR, place);
+            answer.headers.append(FUNCTION_ERROR, "handler.py:3");
         }
         answer
     }
 
-    async fn told(counts: &Arc<FunctionCounts>, answer: Response<Body>) -> Option<String> {
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
+    async fn told(counts: &Arc<FunctionCounts>, mut answer: Answer) -> Option<String> {
+        overhear(&mut answer, counts);
+        let body = answer.body.collect().await.unwrap().to_bytes();
         assert!(!body.is_empty(), "the client gets all of it");
         let error = counts.last_error.report(counts.succeeded());
         error.map(|error| error.text)
@@ -131,7 +128,6 @@ mod tests {
             true,
             &format!("{sentence}\nmore\n"),
         );
-        let failed = overhear(failed, &counts);
         assert_eq!(told(&counts, failed).await.as_deref(), Some(sentence));
         let mut call = Call::begin(Arc::clone(&counts));
         call.answered(StatusCode::OK);
@@ -143,11 +139,11 @@ mod tests {
     async fn other_answers_are_not_kept_and_long_errors_are_cut() {
         let counts = Arc::<FunctionCounts>::default();
         for (status, marked) in [(StatusCode::OK, true), (StatusCode::BAD_GATEWAY, false)] {
-            let other = overhear(answer(status, marked, "words"), &counts);
+            let other = answer(status, marked, "words");
             assert_eq!(told(&counts, other).await, None);
         }
         let long = answer(StatusCode::GATEWAY_TIMEOUT, true, &"aä".repeat(1000));
-        let text = told(&counts, overhear(long, &counts)).await.unwrap();
+        let text = told(&counts, long).await.unwrap();
         assert_eq!(text, "aä".repeat(MOST_BYTES / 3));
     }
 }

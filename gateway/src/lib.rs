@@ -12,9 +12,11 @@
 //! No Raft and no leader is involved in a call: the route table is in memory, and the agent replaces it when the
 //! leader sends a new one. Bodies stream both ways with back-pressure; nothing is buffered whole, logged or written.
 //!
-//! May touch: sockets to replicas, and other nodes through `transport`.
+//! Ordinary requests are read here (`ordinary`), all others by hyper; from there on they are the same.
 //!
-//! Not here: listeners (the `cli` crate), which replicas exist (the `cluster` crate), starting them (the `agent`
+//! May touch: connections that it is given, sockets to replicas, and other nodes through `transport`.
+//!
+//! Not here: listeners (the `node` crate), which replicas exist (the `cluster` crate), starting them (the `agent`
 //! crate).
 
 #![cfg_attr(not(test), warn(missing_docs))]
@@ -29,17 +31,20 @@ mod gateway;
 mod headers;
 mod holding;
 mod hop;
-mod http1;
 mod invoke;
 mod last_error;
 mod line;
 mod local;
 mod metrics;
+mod ordinary;
 mod path;
+mod pool;
+mod remote;
 mod request;
 mod request_body;
 mod sandbox;
 mod table;
+mod threads;
 mod tunnel;
 mod waiting;
 
@@ -47,7 +52,9 @@ pub use answers::{RUNS_BY_ITSELF, text_response};
 pub use body::Body;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
-pub use headers::{OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
+pub use headers::{Caller, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use holding::Hold;
+pub use ordinary::{Admission, IDLE_PATIENCE};
 pub use path::HOP_PREFIX;
 pub use request_body::{RequestBody, Source as RequestSource};
+pub use threads::Threads;

@@ -6,7 +6,7 @@ use api::{FunctionName, ReplicaId};
 use http::uri::PathAndQuery;
 
 /// Path prefix of all invocations by clients.
-const PUBLIC_PREFIX: &str = "/function/";
+pub(crate) const PUBLIC_PREFIX: &str = "/function/";
 
 /// Path prefix of invocations that another node's gateway forwards: `/v1/invoke/{replica}/{name.namespace}{path and
 /// query for the function}`.
@@ -34,10 +34,20 @@ pub(crate) fn hop(path: &str) -> Option<(ReplicaId, Called<'_>)> {
 
 /// The path of a hop to `replica` of `function`.
 pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str) -> String {
-    let mut path = String::with_capacity(HOP_PREFIX.len() + 160 + rest.len());
-    path.push_str(HOP_PREFIX);
-    let _infallible = std::fmt::Write::write_fmt(&mut path, format_args!("{replica}/{function}{rest}"));
-    path
+    let mut number = itoa::Buffer::new();
+    // As both are displayed, which costs five times as much.
+    let (replica, name) = (number.format(replica.0), function.name());
+    [
+        HOP_PREFIX,
+        "r",
+        replica,
+        "/",
+        name,
+        ".",
+        function.namespace(),
+        rest,
+    ]
+    .concat()
 }
 
 /// The path for the function itself: always begins with `/`.
@@ -51,10 +61,10 @@ pub(crate) fn to_replica(rest: &str) -> PathAndQuery {
 }
 
 fn called(text: &str) -> Option<Called<'_>> {
-    let end = text.find(['/', '?']).unwrap_or(text.len());
-    let (function, rest) = text.split_at(end);
     let fits = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.');
-    (!function.is_empty() && function.bytes().all(fits)).then_some(Called { function, rest })
+    let (function, rest) = text.split_at(text.bytes().position(|b| !fits(b)).unwrap_or(text.len()));
+    let is_whole = matches!(rest.as_bytes().first(), None | Some(b'/' | b'?'));
+    (!function.is_empty() && is_whole).then_some(Called { function, rest })
 }
 
 #[cfg(test)]

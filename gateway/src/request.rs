@@ -1,12 +1,13 @@
 //! One request under way, from which each attempt to send it is made.
 
-use http::{HeaderMap, HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
-use hyper::upgrade::OnUpgrade;
+use http::{HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
+use http1::{Headers, client::RequestHead, server};
+use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
-    headers::put_upgrade,
-    http1::RequestHead,
+    headers::{never_index, put_upgrade},
     request_body::{RequestBody, Source},
+    tunnel,
 };
 
 /// Why an attempt failed.
@@ -23,32 +24,56 @@ pub(crate) enum AttemptError {
 /// A client that requests a protocol upgrade.
 #[derive(Debug)]
 pub(crate) struct Upgrade {
-    pub(crate) protocol: HeaderValue,
+    pub(crate) protocol: Vec<u8>,
     /// Its connection, once the upgrade is confirmed.
     pub(crate) client: OnUpgrade,
 }
 
-/// A request for a replica. Its headers are those for the function, except for the Host.
+/// A request for a replica. Once it is prepared, its headers are those for the function, except for the Host.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
-    method: Method,
-    headers: HeaderMap,
+    pub(crate) method: Method,
+    /// The path and query with which it came.
+    pub(crate) target: PathAndQuery,
+    pub(crate) headers: Headers,
     pub(crate) source: Source,
-    pub(crate) upgrade: Option<Upgrade>,
+    pub(crate) upgrade: Option<Box<Upgrade>>,
+}
+
+impl From<server::Request> for Outgoing {
+    fn from(request: server::Request) -> Self {
+        Self {
+            method: request.method,
+            target: request.target,
+            headers: request.headers,
+            source: match request.body.is_empty() {
+                true => Source::Empty,
+                false => Source::Whole(request.body),
+            },
+            upgrade: None,
+        }
+    }
+}
+
+impl From<Request<Incoming>> for Outgoing {
+    fn from(request: Request<Incoming>) -> Self {
+        let (mut parts, body) = request.into_parts();
+        let mut outgoing = Self::new(&parts, Source::new(body));
+        outgoing.upgrade = tunnel::wanted(&mut parts, &outgoing.headers).map(Box::new);
+        outgoing
+    }
 }
 
 impl Outgoing {
-    pub(crate) fn new(parts: Parts, source: Source, upgrade: Option<Upgrade>) -> Self {
+    pub(crate) fn new(parts: &Parts, source: Source) -> Self {
+        let target = parts.uri.path_and_query().cloned();
         Self {
-            method: parts.method,
-            headers: parts.headers,
+            method: parts.method.clone(),
+            target: target.unwrap_or_else(|| PathAndQuery::from_static("/")),
+            headers: Headers::from(&parts.headers),
             source,
-            upgrade,
+            upgrade: None,
         }
-    }
-
-    pub(crate) fn method(&self) -> &Method {
-        &self.method
     }
 
     /// Whether the request is idempotent: then it is repeated after a broken connection.
@@ -56,8 +81,8 @@ impl Outgoing {
         self.method.is_safe() && matches!(self.source, Source::Empty) && self.upgrade.is_none()
     }
 
-    /// The head of the request for `path` of a replica on this node.
-    pub(crate) fn head<'a>(&'a self, path: &'a str, host: &'a HeaderValue) -> RequestHead<'a> {
+    /// The head of the request for `path` of `host`.
+    pub(crate) fn head<'a>(&'a self, path: &'a str, host: &'a [u8]) -> RequestHead<'a> {
         RequestHead {
             method: &self.method,
             path,
@@ -67,9 +92,11 @@ impl Outgoing {
     }
 
     /// The request for an upgrade by a replica on this node; `None` if its body cannot be sent again.
-    pub(crate) fn to_replica(&self, path: PathAndQuery, host: &HeaderValue) -> Option<Request<RequestBody>> {
+    pub(crate) fn to_replica(&self, path: PathAndQuery, host: &str) -> Option<Request<RequestBody>> {
         let mut request = self.attempt(path.into(), self.source.reader()?);
-        request.headers_mut().insert(HOST, host.clone());
+        request
+            .headers_mut()
+            .insert(HOST, HeaderValue::from_str(host).ok()?);
         Some(request)
     }
 
@@ -82,10 +109,12 @@ impl Outgoing {
         let mut request = Request::new(body);
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = uri;
-        *request.headers_mut() = self.headers.clone();
+        let mut headers = self.headers.clone();
         if let Some(upgrade) = &self.upgrade {
-            put_upgrade(request.headers_mut(), upgrade.protocol.clone());
+            put_upgrade(&mut headers, &upgrade.protocol);
         }
+        *request.headers_mut() = headers.into();
+        never_index(request.headers_mut());
         request
     }
 }

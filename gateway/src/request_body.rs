@@ -101,6 +101,15 @@ impl Source {
         }
     }
 
+    /// Its length, if all of it is here.
+    pub(crate) fn whole_length(&self) -> Option<usize> {
+        match self {
+            Self::Empty => Some(0),
+            Self::Whole(bytes) => Some(bytes.len()),
+            Self::Streamed(_) => None,
+        }
+    }
+
     /// Whether all of it can be sent again until the response begins.
     pub(crate) fn is_short(&self) -> bool {
         match self {

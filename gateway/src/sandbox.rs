@@ -11,18 +11,16 @@
 //! Besides, functions may not act for the whole origin: no cookies with the portal's names, no service worker, no
 //! headers that change or clear what the browser stores for the origin.
 
-use http::{
-    HeaderMap, HeaderValue,
-    header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, Entry, SET_COOKIE},
-};
+use http1::{Headers, Name, name::CONTENT_TYPE};
 
-use crate::headers::remove_all;
+const CONTENT_SECURITY_POLICY: Name = Name::new("content-security-policy");
+const COOKIE: Name = Name::new("cookie");
+const SERVICE_WORKER: Name = Name::new("service-worker");
+const SET_COOKIE: Name = Name::new("set-cookie");
 
 /// Everything that a sandbox can allow without giving access to the portal. Above all not `allow-same-origin`.
-const SANDBOX: HeaderValue = HeaderValue::from_static(
-    "sandbox allow-downloads allow-forms allow-modals allow-orientation-lock allow-pointer-lock allow-popups \
-     allow-popups-to-escape-sandbox allow-presentation allow-scripts",
-);
+const SANDBOX: &str = "sandbox allow-downloads allow-forms allow-modals allow-orientation-lock allow-pointer-lock allow-popups \
+     allow-popups-to-escape-sandbox allow-presentation allow-scripts";
 
 /// Prefix of the names of Bramble's own cookies.
 const RESERVED: &str = "bramble";
@@ -33,59 +31,49 @@ const SESSION: &str = "bramble_session";
 /// Prefixes by which a browser binds a cookie to its origin; the name proper follows.
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
 
-/// Whether a header affects the whole origin.
-fn is_for_the_origin(name: &str) -> bool {
-    matches!(
-        name,
-        "alt-svc" | "strict-transport-security" | "clear-site-data" | "service-worker-allowed"
-    )
-}
+/// Headers that affect the whole origin.
+const FOR_THE_ORIGIN: [Name; 4] = [
+    Name::new("alt-svc"),
+    Name::new("clear-site-data"),
+    Name::new("service-worker-allowed"),
+    Name::new("strict-transport-security"),
+];
 
 /// Whether a browser requests a script as a service worker, which would sit between the portal and its users.
 /// Functions must not provide one.
-pub(crate) fn wants_service_worker(request: &HeaderMap) -> bool {
-    request.keys().any(|name| name.as_str() == "service-worker")
+pub(crate) fn wants_service_worker(request: &Headers) -> bool {
+    request.contains(SERVICE_WORKER)
 }
 
 /// Restricts what a browser may do with a function's response.
-pub(crate) fn confine(answer: &mut HeaderMap) {
+pub(crate) fn confine(answer: &mut Headers) {
     if !is_inert(answer) {
         answer.append(CONTENT_SECURITY_POLICY, SANDBOX);
     }
-    remove_all(answer, is_for_the_origin);
-    if let Entry::Occupied(cookies) = answer.entry(SET_COOKIE)
-        && cookies.iter().any(|cookie| sets_reserved(cookie.as_bytes()))
-    {
-        let kept: Vec<_> = cookies
-            .iter()
-            .filter(|cookie| !sets_reserved(cookie.as_bytes()))
-            .cloned()
-            .collect();
-        cookies.remove_entry_mult();
-        for cookie in kept {
-            answer.append(SET_COOKIE, cookie);
-        }
-    }
+    answer.remove(&FOR_THE_ORIGIN);
+    answer.remove_if(SET_COOKIE, sets_reserved);
 }
 
 /// Whether a browser that displays this response runs nothing in it: it has exactly one content type, and that is on
 /// a list of known ones. A type missing from the list costs a header, a wrong one would cost the portal.
-fn is_inert(answer: &HeaderMap) -> bool {
-    let mut types = answer.get_all(CONTENT_TYPE).iter();
+fn is_inert(answer: &Headers) -> bool {
+    let mut types = answer.all(CONTENT_TYPE);
     let (Some(only), None) = (types.next(), types.next()) else {
         return false;
     };
-    let Ok(text) = only.to_str() else { return false };
-    let essence = text.split_once(';').map_or(text, |(essence, _)| essence).trim();
-    let is = |known: &str| essence.eq_ignore_ascii_case(known);
+    let essence = only
+        .split(|byte| *byte == b';')
+        .next()
+        .unwrap_or(only)
+        .trim_ascii();
+    let is = |known: &str| essence.eq_ignore_ascii_case(known.as_bytes());
     let begins = |known: &str| {
-        essence.len() > known.len()
-            && essence.as_bytes()[..known.len()].eq_ignore_ascii_case(known.as_bytes())
-            && !essence.contains([',', ' '])
+        strip(essence, known)
+            .is_some_and(|rest| !rest.is_empty() && !rest.contains(&b',') && !rest.contains(&b' '))
     };
     const KNOWN: [&str; 12] = [
-        "application/json",
         "text/plain",
+        "application/json",
         "application/octet-stream",
         "text/event-stream",
         "application/x-ndjson",
@@ -97,7 +85,7 @@ fn is_inert(answer: &HeaderMap) -> bool {
         "image/gif",
         "image/webp",
     ];
-    KNOWN.iter().any(|known| is(known)) || ["audio/", "video/", "font/"].iter().any(|known| begins(known))
+    only.is_ascii() && (KNOWN.into_iter().any(is) || ["audio/", "video/", "font/"].into_iter().any(begins))
 }
 
 /// Whether this Set-Cookie sets a cookie with one of Bramble's names. Browsers send a cookie without a name as its
@@ -134,17 +122,18 @@ fn is_session(cookie: &[u8]) -> bool {
 
 /// Removes the portal's session from a request's cookies, and leaves the others unchanged. HTTP/2 clients may send
 /// several Cookie headers; functions, which use HTTP/1.1, get one.
-pub(crate) fn hide_session(request: &mut HeaderMap) {
-    let mut cookies = request.get_all(COOKIE).iter();
+pub(crate) fn hide_session(request: &mut Headers) {
+    let mut cookies = request.all(COOKIE);
     let Some(first) = cookies.next() else { return };
     let several = cookies.next().is_some();
-    let cookie_list = |header: &HeaderValue| header.as_bytes().split(|byte| *byte == b';').any(is_session);
+    drop(cookies);
+    let cookie_list = |header: &[u8]| header.split(|byte| *byte == b';').any(is_session);
     if !several && !cookie_list(first) {
         return;
     }
     let mut kept: Vec<u8> = Vec::new();
-    for header in request.get_all(COOKIE) {
-        for cookie in header.as_bytes().split(|byte| *byte == b';') {
+    for header in request.all(COOKIE) {
+        for cookie in header.split(|byte| *byte == b';') {
             let cookie = cookie.trim_ascii();
             if !cookie.is_empty() && !is_session(cookie) {
                 if !kept.is_empty() {
@@ -154,15 +143,16 @@ pub(crate) fn hide_session(request: &mut HeaderMap) {
             }
         }
     }
-    request.remove(COOKIE);
+    request.remove(&[COOKIE]);
     if !kept.is_empty() {
-        let kept = HeaderValue::from_maybe_shared(bytes::Bytes::from(kept));
-        request.insert(COOKIE, kept.expect("parts of a header's value are one"));
+        request.append(COOKIE, kept);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use http::HeaderMap;
+
     use super::*;
 
     fn answer(headers: &[(&'static str, &str)]) -> HeaderMap {
@@ -170,13 +160,14 @@ mod tests {
         for (name, value) in headers {
             map.append(*name, value.parse().unwrap());
         }
-        confine(&mut map);
-        map
+        let mut headers = Headers::from(&map);
+        confine(&mut headers);
+        headers.into()
     }
 
     fn is_sandboxed(headers: &[(&'static str, &str)]) -> bool {
         let map = answer(headers);
-        map.get_all(CONTENT_SECURITY_POLICY)
+        map.get_all(CONTENT_SECURITY_POLICY.as_str())
             .iter()
             .any(|policy| policy == SANDBOX)
     }
@@ -222,8 +213,8 @@ mod tests {
 
     #[test]
     fn the_sandbox_never_grants_the_portals_origin() {
-        assert!(!SANDBOX.to_str().unwrap().contains("allow-same-origin"));
-        assert!(!SANDBOX.to_str().unwrap().contains("allow-top-navigation"));
+        assert!(!SANDBOX.contains("allow-same-origin"));
+        assert!(!SANDBOX.contains("allow-top-navigation"));
     }
 
     #[test]
@@ -232,8 +223,8 @@ mod tests {
             ("content-type", "text/html"),
             ("content-security-policy", "default-src 'self'"),
         ]);
-        let policies: Vec<_> = map.get_all(CONTENT_SECURITY_POLICY).iter().collect();
-        assert_eq!(policies, ["default-src 'self'", SANDBOX.to_str().unwrap()]);
+        let policies: Vec<_> = map.get_all(CONTENT_SECURITY_POLICY.as_str()).iter().collect();
+        assert_eq!(policies, ["default-src 'self'", SANDBOX]);
     }
 
     #[test]
@@ -268,14 +259,13 @@ mod tests {
     #[test]
     fn the_portals_session_is_hidden_from_functions_and_nothing_else() {
         let hidden = |cookies: &[&str]| {
-            let mut map = HeaderMap::new();
+            let mut map = Headers::default();
             for cookie in cookies {
-                map.append(COOKIE, cookie.parse().unwrap());
+                map.append(COOKIE, cookie);
             }
             hide_session(&mut map);
-            map.get_all(COOKIE)
-                .iter()
-                .map(|value| value.to_str().unwrap().to_owned())
+            map.all(COOKIE)
+                .map(|value| String::from_utf8_lossy(value).into_owned())
                 .collect::<Vec<_>>()
         };
         assert_eq!(hidden(&["a=1; bramble_session=secret; b=2"]), ["a=1; b=2"]);

@@ -17,6 +17,7 @@ use crate::{
     counters::{FunctionCounts, ReplicaLoad},
     line::Line,
     local::Local,
+    remote::Remote,
 };
 
 /// One function and its ready replicas.
@@ -64,7 +65,7 @@ pub(crate) enum ReplicaLocation {
     /// On this node; `None` while it is stopped because nobody called it.
     Here(Option<Arc<Local>>),
     /// On another node.
-    There(Peer),
+    There(Arc<Remote>),
 }
 
 /// The routes at one moment.
@@ -98,6 +99,8 @@ impl Table {
 pub(crate) struct Maker {
     routes: Arc<Routes>,
     here: HashMap<ReplicaId, Option<Arc<Local>>>,
+    /// The nodes that have replicas.
+    remotes: HashMap<Peer, Arc<Remote>>,
     counts: BTreeMap<FunctionName, (Option<Timestamp>, Arc<FunctionCounts>)>,
     loads: HashMap<ReplicaId, Arc<ReplicaLoad>>,
     /// The replicas of each function that may still have calls of this gateway.
@@ -150,11 +153,18 @@ impl Maker {
                 if *at == node {
                     return table.here.get(replica).cloned();
                 }
-                let address = *routes.nodes.get(at)?;
+                let peer = Peer {
+                    id: *at,
+                    address: *routes.nodes.get(at)?,
+                };
+                let remote = self
+                    .remotes
+                    .entry(peer)
+                    .or_insert_with(|| Arc::new(Remote::new(peer)));
                 Some(Target {
                     replica: *replica,
                     load: self.loads.entry(*replica).or_default().clone(),
-                    place: ReplicaLocation::There(Peer { id: *at, address }),
+                    place: ReplicaLocation::There(remote.clone()),
                 })
             });
             let targets: Vec<Target> = targets.collect();
@@ -193,6 +203,7 @@ impl Maker {
             .retain(|function, _| routes.functions.contains_key(function));
         self.called
             .retain(|function, _| routes.functions.contains_key(function));
+        self.remotes.retain(|_, remote| Arc::strong_count(remote) > 1);
         self.loads.retain(|_, load| Arc::strong_count(load) > 1);
         table
     }

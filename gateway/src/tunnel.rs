@@ -1,34 +1,35 @@
 //! Forwards upgraded connections (WebSocket): bytes, both ways, until one side ends.
 
-use http::{Request, Response, StatusCode, Version};
-use hyper::body::Incoming;
+use http::{StatusCode, Version, request::Parts};
+use http1::Headers;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::copy_bidirectional;
 
-use crate::{Body, headers::upgrade_of, request::Upgrade};
+use crate::{answers::Answer, headers::upgrade_of, request::Upgrade};
 
 /// The protocol that the client wants to upgrade to, if its request is valid.
-pub(crate) fn wanted(request: &mut Request<Incoming>) -> Option<Upgrade> {
-    if request.version() != Version::HTTP_11 {
+pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
+    if request.version != Version::HTTP_11 {
         return None;
     }
     Some(Upgrade {
-        protocol: upgrade_of(request.headers())?,
-        client: hyper::upgrade::on(request),
+        protocol: upgrade_of(headers)?,
+        client: request.extensions.remove()?,
     })
 }
 
 /// Completes an upgrade that a replica confirmed: forwards the bytes between client and replica, with `call` under
 /// way until they are done. Returns `None` if the client did not request an upgrade.
 pub(crate) fn dig<G: Send + 'static>(
-    upgrade: Option<Upgrade>,
-    mut answer: Response<Body>,
+    upgrade: Option<Box<Upgrade>>,
+    mut answer: Answer,
     call: G,
-) -> Option<Response<Body>> {
-    debug_assert_eq!(answer.status(), StatusCode::SWITCHING_PROTOCOLS);
+) -> Option<Answer> {
+    debug_assert_eq!(answer.status, StatusCode::SWITCHING_PROTOCOLS);
     let client = upgrade?.client;
-    let replica = hyper::upgrade::on(&mut answer);
-    let (parts, body) = answer.into_parts();
+    let replica = answer.extensions.remove::<OnUpgrade>()?;
+    let body = std::mem::take(&mut answer.body);
     tokio::spawn(async move {
         // The replica has already confirmed; the client's side is ready once it has received the response.
         if let (Ok(client), Ok(replica)) = (client.await, replica.await) {
@@ -37,5 +38,5 @@ pub(crate) fn dig<G: Send + 'static>(
         }
         drop((call, body));
     });
-    Some(Response::from_parts(parts, Body::empty()))
+    Some(answer)
 }

@@ -9,7 +9,7 @@ use api::{
     versioned::decode,
 };
 use bytes::Bytes;
-use http::{Request, Response, StatusCode};
+use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::{
     sync::{Mutex, watch},
@@ -17,7 +17,7 @@ use tokio::{
 };
 use transport::Peer;
 
-use crate::{Body, answers, gateway::Inner, table::Entry};
+use crate::{answers, gateway::Inner, table::Entry};
 
 /// Pause until the leader is asked again whether a function can run; it doubles each time, up to the second one. The first
 /// answer may come before the leader has tried to place a replica.
@@ -110,7 +110,7 @@ impl Inner {
     }
 
     /// Waits for other routes; returns the response once there is nothing to wait for.
-    pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<Response<Body>> {
+    pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<answers::Answer> {
         let mut question = news.question;
         let answer = tokio::select! {
             came = news.came() => {

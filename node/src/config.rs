@@ -8,6 +8,7 @@ use api::{
     store::Catalogue,
 };
 use controller::Plugs;
+use gateway::Threads;
 use hardware::light::LightConfig;
 use serde::{Deserialize, Serialize};
 use transport::Network;
@@ -31,6 +32,8 @@ pub struct NodeConfig {
     pub peers: Vec<Peer>,
     /// What reaches the other members.
     pub network: Network,
+    /// The threads for ordinary invocations; the node's own runtime where there are none.
+    pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
     /// The interface of a network that this node makes, where it always answers for the bramble's name.

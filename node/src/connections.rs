@@ -30,7 +30,7 @@ use tokio::{
 
 use crate::client_stream::ClientStream;
 
-/// Most open connections. One that has had a request keeps some 15 kB for the next, and one that sends its headers up to 30.
+/// Most open connections. One that hyper serves keeps some 15 kB for its next request, and one that sends its headers up to 30.
 const MOST: usize = 2048;
 
 /// How many more there are while others end to make room.
@@ -39,7 +39,7 @@ const SPARE: usize = 512;
 /// Most requests at once that are kept in memory and are long; each has up to 1 MB of headers, and mostly 1 MB more.
 const LONG_REQUESTS: usize = 32;
 
-/// While there are so few connections, invocations go through in pieces of 64 KB, and else in small ones: some of them wait in
+/// While there are so few connections, invocations go through hyper in pieces of 64 KB, and else in small ones: some of them wait in
 /// memory if the function or the client takes them slowly.
 const FEW: usize = 256;
 const LARGE_PIECE: usize = 64 << 10;
@@ -171,7 +171,7 @@ impl Connections {
         self.0.is_leaving.store(true, Relaxed);
     }
 
-    fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         self.0.is_leaving.load(Relaxed)
     }
 
@@ -211,18 +211,24 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns when the connection has to end.
+    /// Returns when the connection has to end, however often that is asked.
     pub(crate) async fn ends(&self) {
         self.connection.end.notified().await;
+        self.connection.end.notify_one();
     }
 
     /// How long its request may go on then; `None` if it ends at once.
     pub(crate) fn patience(&self) -> Option<Duration> {
-        if self.connections.is_leaving() {
-            return Some(DRAIN);
+        let goes_on = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
+        goes_on.then(|| self.invocation_patience())
+    }
+
+    /// The same if that request is an invocation.
+    pub(crate) fn invocation_patience(&self) -> Duration {
+        match self.connections.is_leaving() {
+            true => DRAIN,
+            false => MAKING_ROOM,
         }
-        let is_invocation = self.connection.is_invocation.load(Relaxed);
-        is_invocation.then_some(MAKING_ROOM)
     }
 
     /// Reads from `stream` within the limits for all connections.

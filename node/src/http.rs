@@ -3,7 +3,7 @@
 //! Invocations go straight to the gateway; everything else goes to a controller, also what functions keep. Not here: the listeners
 //! (`listener`).
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use axum::Router;
 use bytes::Bytes;
@@ -19,14 +19,11 @@ use crate::{
     running::Running,
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
-use gateway::{Body, DrainedBody, Gateway, OverHttps, text_response};
+use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, text_response};
 
 /// The answer to a recovery where it can begin from nothing.
 const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
                        if that does not help";
-
-/// How long a client may take to send a request's headers.
-pub(crate) const HEADER_PATIENCE: Duration = Duration::from_secs(30);
 
 /// What the path of every invocation begins with.
 const INVOCATIONS: &str = "/function/";
@@ -40,6 +37,7 @@ pub(crate) struct RequestRouter {
     kv: KeyValueRequests,
     https: Https,
     door: Door,
+    invocations: Threads,
 }
 
 /// The kind of listener at which requests come in.
@@ -62,6 +60,7 @@ impl RequestRouter {
         pass_on: PassOn,
         kv: KeyValueRequests,
         https: Https,
+        invocations: Threads,
     ) -> Self {
         Self {
             gateway,
@@ -70,6 +69,7 @@ impl RequestRouter {
             kv,
             https,
             door: Door::Plain,
+            invocations,
         }
     }
 
@@ -88,6 +88,20 @@ impl RequestRouter {
 
     pub(crate) fn gateway(&self) -> &Gateway {
         &self.gateway
+    }
+
+    /// The threads for ordinary invocations.
+    pub(crate) fn invocations(&self) -> &Threads {
+        &self.invocations
+    }
+
+    /// Whether [`Self::answer`] would do nothing with an invocation of `path` but give it to the gateway.
+    pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
+        match self.door {
+            Door::Plain => self.https.only_port().is_none(),
+            Door::Encrypted => true,
+            Door::Public => self.gateway.is_public(path),
+        }
     }
 
     /// Whether a request for `path` is an invocation.

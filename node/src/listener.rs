@@ -1,29 +1,40 @@
 //! The listeners for people and functions: on the node's addresses, plain and with TLS, inside its container network, and for public
 //! functions alone.
+//!
+//! A connection is served on one of the threads for invocations as long as it brings ordinary ones. Handshakes, and
+//! connections that have brought any other request, go to the node's own runtime.
 
 use std::{
     convert::Infallible,
     net::{IpAddr, SocketAddr},
     pin::pin,
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::Result;
+use futures_util::future::BoxFuture;
+use gateway::{Admission, Caller, IDLE_PATIENCE};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
+    runtime::{self, Handle},
     sync::watch,
     task::JoinSet,
     time::{sleep, timeout},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::{
+    sync::CancellationToken,
+    task::{AbortOnDropHandle, TaskTracker},
+};
 use tracing::{debug, info, warn};
+use transport::Stream;
 
 use crate::{
     connections::{Connections, Place},
-    http::{Door, HEADER_PATIENCE, RequestRouter},
+    http::{Door, RequestRouter},
     node::bind,
 };
 
@@ -48,75 +59,137 @@ pub(crate) async fn serve(
     front: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let (connections, serving) = (Connections::default(), TaskTracker::new());
-    stop.run_until_cancelled(accept(&listener, &connections, &serving, &front))
-        .await;
-    connections.leave();
-    _ = timeout(LEAVING, accept(&listener, &connections, &serving, &front)).await;
-    drop(listener);
-    connections.end();
-    serving.close();
-    serving.wait().await;
-    Ok(())
+    let (listener, invocations) = (listener.into_std()?, front.invocations().first().clone());
+    let shared = Arc::new(Shared {
+        front,
+        connections: Connections::default(),
+        serving: TaskTracker::new(),
+        others: Handle::current(),
+    });
+    AbortOnDropHandle::new(invocations.spawn(shared.listen(listener, stop))).await?
 }
 
-/// Takes in connections, and never returns.
-async fn accept(
-    listener: &TcpListener,
-    connections: &Connections,
-    serving: &TaskTracker,
-    front: &RequestRouter,
-) {
-    loop {
-        match listener.accept().await {
-            Ok((stream, client)) => {
-                let Some(place) = connections.admit(client.ip()) else {
-                    continue;
-                };
-                _ = stream.set_nodelay(true);
-                // Apart, so that plain connections do not take the memory of TLS.
-                match front.door() {
-                    Door::Encrypted => serving.spawn(serve_encrypted(stream, client, place, front.clone())),
-                    Door::Plain | Door::Public => {
-                        serving.spawn(serve_plain(stream, client, place, front.clone()))
+/// What the connections of one listener share.
+struct Shared {
+    front: RequestRouter,
+    connections: Connections,
+    serving: TaskTracker,
+    /// The runtime for all but ordinary invocations.
+    others: Handle,
+}
+
+/// One connection of a listener.
+struct Accepted {
+    listener: Arc<Shared>,
+    client: SocketAddr,
+    place: Place,
+}
+
+impl Shared {
+    async fn listen(self: Arc<Self>, listener: std::net::TcpListener, stop: CancellationToken) -> Result<()> {
+        let listener = TcpListener::from_std(listener)?;
+        stop.run_until_cancelled(self.accept(&listener)).await;
+        self.connections.leave();
+        _ = timeout(LEAVING, self.accept(&listener)).await;
+        drop(listener);
+        self.connections.end();
+        self.serving.close();
+        self.serving.wait().await;
+        Ok(())
+    }
+
+    /// Takes in connections, and never returns.
+    async fn accept(self: &Arc<Self>, listener: &TcpListener) {
+        loop {
+            match listener.accept().await {
+                Ok((stream, client)) => {
+                    let Some(place) = self.connections.admit(client.ip()) else {
+                        continue;
+                    };
+                    _ = stream.set_nodelay(true);
+                    let accepted = Accepted {
+                        listener: Arc::clone(self),
+                        client,
+                        place,
+                    };
+                    match self.front.door() {
+                        Door::Encrypted => {
+                            _ = self.serving.spawn_on(accepted.shake_hands(stream), &self.others)
+                        }
+                        Door::Plain | Door::Public => accepted.start(Box::new(stream)),
                     }
-                };
-            }
-            Err(error) => {
-                // Out of file descriptors, or the client is gone: the next connection may work.
-                debug!(%error, "failed to accept a connection");
-                connections.make_room();
-                sleep(Duration::from_millis(50)).await;
+                }
+                Err(error) => {
+                    // Out of file descriptors, or the client is gone: the next connection may work.
+                    debug!(%error, "failed to accept a connection");
+                    self.connections.make_room();
+                    sleep(Duration::from_millis(50)).await;
+                }
             }
         }
     }
 }
 
-async fn serve_encrypted(stream: TcpStream, client: SocketAddr, place: Place, front: RequestRouter) {
-    let handshake = async {
-        stream.readable().await.ok()?;
-        front.https().accept(stream).await
-    };
-    let stream = tokio::select! {
-        made = timeout(HEADER_PATIENCE, handshake) => made.ok().flatten(),
-        () = place.ends() => None,
-    };
-    if let Some(stream) = stream {
-        serve_requests(stream, client, place, front).await;
+impl Accepted {
+    async fn shake_hands(self, mut stream: TcpStream) {
+        let listener = Arc::clone(&self.listener);
+        stream.move_here();
+        let handshake = async {
+            stream.readable().await.ok()?;
+            listener.front.https().accept(stream).await
+        };
+        let stream = tokio::select! {
+            made = timeout(IDLE_PATIENCE, handshake) => made.ok().flatten(),
+            () = self.place.ends() => None,
+        };
+        if let Some(stream) = stream {
+            self.start(Box::new(stream));
+        }
+    }
+
+    fn start(self, stream: Box<dyn Stream>) {
+        let listener = Arc::clone(&self.listener);
+        let serve = listener
+            .serving
+            .track_future(self.serve(stream, Handle::current().id()));
+        listener.front.invocations().spawn(serve);
+    }
+
+    /// Serves ordinary invocations on a stream that comes `from` that runtime, and hands it on when it brings another request.
+    async fn serve(self, mut stream: Box<dyn Stream>, from: runtime::Id) {
+        if from != Handle::current().id() {
+            stream.move_here();
+        }
+        let listener = Arc::clone(&self.listener);
+        let caller = Caller::new(self.client, listener.front.door() == Door::Encrypted);
+        if let Some(mut rest) = listener.front.gateway().serve(stream, &caller, &self).await {
+            let serve = async move {
+                rest.get_mut().move_here();
+                serve_requests(rest, self.client, self.place, self.listener.front.clone()).await;
+            };
+            listener.serving.spawn_on(serve, &listener.others);
+        }
     }
 }
 
-async fn serve_plain(stream: TcpStream, client: SocketAddr, place: Place, front: RequestRouter) {
-    // A client that asks for nothing takes no buffers.
-    tokio::select! {
-        asks = timeout(HEADER_PATIENCE, stream.readable()) => if asks.is_err() {
-            return;
-        },
-        () = place.ends() => return,
+impl Admission for Accepted {
+    fn takes(&self, path: &str) -> bool {
+        self.listener.front.invokes_at_once(path)
     }
-    serve_requests(stream, client, place, front).await;
+
+    fn is_leaving(&self) -> bool {
+        self.listener.connections.is_leaving()
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async {
+            self.place.ends().await;
+            self.place.invocation_patience()
+        })
+    }
 }
 
+/// Serves requests of every kind, by hyper.
 async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, front: RequestRouter)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -131,7 +204,7 @@ where
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_PATIENCE)
+        .header_read_timeout(IDLE_PATIENCE)
         .max_buf_size(MAX_HEADER_BYTES)
         .max_header_size(MAX_HEADER_BYTES)
         .max_headers(MAX_HEADERS)
@@ -139,6 +212,8 @@ where
         .with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
+        // A request that is there is read first.
+        biased;
         // A client that disconnects early is nothing unusual.
         _ = connection.as_mut() => {}
         () = place.ends() => if let Some(patience) = place.patience() {

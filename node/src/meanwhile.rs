@@ -14,7 +14,7 @@ use tokio::{net::TcpListener, time::sleep};
 use tokio_util::sync::CancellationToken;
 use web::meanwhile::{self, Meanwhile};
 
-use crate::{http::HEADER_PATIENCE, search::Search};
+use crate::search::Search;
 
 /// The answer to a request for one of the portal's static files; `None` to all others.
 pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body>> {
@@ -66,7 +66,7 @@ pub(crate) async fn show(listener: TcpListener, search: Search, stop: Cancellati
         });
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_PATIENCE)
+            .header_read_timeout(gateway::IDLE_PATIENCE)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(stop.clone().run_until_cancelled_owned(connection));

@@ -16,11 +16,11 @@ use api::{
     power::PowerAction,
 };
 use controller::ControllerConfig;
-use gateway::{Gateway, GatewayConfig};
-use tokio::{net::TcpListener, task::JoinSet};
+use gateway::{Gateway, GatewayConfig, Threads};
+use tokio::{net::TcpListener, runtime::Handle, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
-use transport::{Client, Identity, join::JoinHost};
+use transport::{Client, Hosts, Identity, join::JoinHost};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -72,7 +72,10 @@ impl Node {
         let bramble = BrambleId::from_authority(identity.authority());
         let client = Client::new(Arc::clone(&identity)).over(&self.config.network);
         // Connections of their own: however many there are, they delay neither Raft nor orders nor the portal.
-        let invocations = Client::new(Arc::clone(&identity)).over(&self.config.network);
+        let hops = Client::new(Arc::clone(&identity))
+            .over(&self.config.network)
+            .driven_by(Handle::current());
+        let invocations = self.config.invocations.clone().unwrap_or_else(Threads::current);
         let bulk = Client::bulk(Arc::clone(&identity)).over(&self.config.network);
         let gateway = Gateway::new(
             GatewayConfig {
@@ -81,7 +84,7 @@ impl Node {
                 version: self.config.program.version.to_string(),
                 ..GatewayConfig::default()
             },
-            invocations.clone(),
+            hops.clone(),
         );
         let serves = Serves::default();
         let running = serves.running();
@@ -125,7 +128,7 @@ impl Node {
                 rejected_peers: self.rejected_peers.clone(),
             }),
         )?;
-        let clients = vec![client.clone(), invocations, bulk.clone()];
+        let clients = vec![client.clone(), hops, bulk.clone()];
         let agent = Agent::new(config, members.clone(), client.clone(), bulk)?
             .with_light(self.light.clone())
             .with_screen_message(self.screen_message.clone())
@@ -165,6 +168,7 @@ impl Node {
             ),
             KeyValueRequests::new(client, members.clone(), running.clone(), agent.callers()),
             https,
+            invocations.clone(),
         );
 
         let mut parts = JoinSet::new();
@@ -191,7 +195,10 @@ impl Node {
             Arc::clone(&identity),
             port,
             members.clone(),
-            join,
+            Hosts {
+                join: Some(join),
+                serial: Some(gateway.serial_host(invocations)),
+            },
             stop.clone(),
         ));
         parts.spawn({

@@ -25,7 +25,7 @@ use hyper::{
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
-use transport::{Identity, PeerId, join::JoinHost};
+use transport::{Hosts, Identity, PeerId};
 
 use crate::{pass_on, running::Running};
 
@@ -160,17 +160,17 @@ fn empty(status: StatusCode) -> Response<Body> {
     response
 }
 
-/// Serves nodes of this bramble until `stop`, and passes join attempts to `join`.
+/// Serves nodes of this bramble until `stop`, and passes join attempts and serial connections to their `hosts`.
 pub(crate) async fn serve(
     listener: TcpListener,
     identity: Arc<Identity>,
     port: NodePort,
     members: Members,
-    join: JoinHost,
+    hosts: Hosts,
     stop: CancellationToken,
 ) -> Result<()> {
     let admitted = move |node| members.status(node);
     let service = service_fn(move |request| port.clone().answer(request));
-    transport::serve_with_join(listener, identity, admitted, service, join, stop).await;
+    transport::serve_with(listener, identity, admitted, service, hosts, stop).await;
     Ok(())
 }

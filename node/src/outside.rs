@@ -77,7 +77,7 @@ impl Way {
         client: IpAddr,
         settings: &GatewaySettings,
     ) -> (Self, IpAddr) {
-        let own_https = request.extensions().get::<OverHttps>().copied();
+        let own_https = request.extensions().get::<OverHttps>().is_some();
         let headers = request.headers_mut();
         let mut way = Self::default();
         let mut visitor = client;
@@ -93,8 +93,8 @@ impl Way {
         } else {
             remove_forwarded(headers);
         }
-        if let Some(https) = own_https.filter(|_| !headers.contains_key(FORWARDED_PROTO)) {
-            https.tell(headers);
+        if own_https && !headers.contains_key(FORWARDED_PROTO) {
+            headers.insert(FORWARDED_PROTO, HeaderValue::from_static("https"));
             take_secure_session(headers);
             (way.is_https, way.is_own_https) = (true, true);
         }

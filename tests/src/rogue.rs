@@ -12,9 +12,9 @@ use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::{
-    Authority, Identity,
+    Authority, Hosts, Identity,
     join::{Admission, Attempt, Decision, HostSelf, JoinHost, JoinRequest, JoinSecret},
-    serve_with_join,
+    serve_with,
 };
 
 /// The secret of a join key, or of the one that stands on a card.
@@ -67,12 +67,15 @@ impl Rogue {
             Ok::<_, std::convert::Infallible>(http::Response::new(String::new()))
         });
         let stop = CancellationToken::new();
-        tokio::spawn(serve_with_join(
+        tokio::spawn(serve_with(
             listener,
             identity,
             |_| true,
             nothing,
-            join,
+            Hosts {
+                join: Some(join),
+                serial: None,
+            },
             stop.clone(),
         ));
         Self {

@@ -12,15 +12,17 @@ use futures_util::future::select_ok;
 use http::{Request, Response, Uri, uri::Scheme};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::time::timeout;
+use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_util::sync::CancellationToken;
+use tracing::debug;
 
 use crate::{
-    Answer, Body, BoxError, Identity, Network,
+    Answer, Body, BoxError, Identity, Network, Stream,
     guarded::{Guarded, hold},
     liveness::Watched,
     peers::PeerPool,
+    serial,
     verify::{san_of, server_name},
 };
 
@@ -117,6 +119,9 @@ pub struct Client {
     network: Network,
     pools: Arc<RwLock<Pools>>,
     connections_per_peer: usize,
+    runtime: Option<Handle>,
+    /// Places for serial connections.
+    serial: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
@@ -145,6 +150,8 @@ impl Client {
             network: Network::default(),
             pools: Arc::default(),
             connections_per_peer: CALL_CONNECTIONS,
+            runtime: None,
+            serial: Arc::new(Semaphore::new(serial::MOST)),
         }
     }
 
@@ -162,6 +169,15 @@ impl Client {
     pub fn over(self, network: &Network) -> Self {
         Self {
             network: network.clone(),
+            ..self
+        }
+    }
+
+    /// Makes its handshakes and drives its HTTP/2 connections on `runtime`, on whichever its requests are made.
+    #[must_use]
+    pub fn driven_by(self, runtime: Handle) -> Self {
+        Self {
+            runtime: Some(runtime),
             ..self
         }
     }
@@ -226,6 +242,16 @@ impl Client {
         matches!(timeout(THERE_LIMIT, answer).await, Ok(Ok(_)))
     }
 
+    /// Opens a serial connection to `peer`; `None` if it takes none, or one of the two has as many as it may. Reading it fails
+    /// within seconds when the peer is dead, and at once when it is blocked.
+    pub async fn serial(&self, peer: Peer) -> Option<Box<dyn Stream>> {
+        let place = self.serial.clone().try_acquire_owned().ok()?;
+        let opened = self.pool(peer).ok()?.serial(&self.identity, place).await;
+        opened
+            .inspect_err(|error| debug!(error, "no serial connection"))
+            .ok()
+    }
+
     /// Sends `request`, which asks for an upgrade, to `peer`: over a separate HTTP/1.1 connection. After a 101,
     /// `hyper::upgrade::on(answer)` returns that connection.
     ///
@@ -240,8 +266,8 @@ impl Client {
         let (peer, cut) = (pool.peer, pool.cut.clone());
         let unreachable = |source| unreachable(peer, source);
         let connect = async {
-            let stream = dial(&self.identity, &pool.network, peer, pool.told(), Alpn::Http1).await?;
-            let socket = hold(stream.get_ref().0.socket()).map_err(ConnectError::Tcp)?;
+            let mut stream = dial(&self.identity, &pool.network, peer, pool.told(), Alpn::Http1).await?;
+            let socket = hold(stream.socket()).map_err(ConnectError::Tcp)?;
             let (stream, guard) = Guarded::new(stream, socket);
             tokio::spawn(async move {
                 tokio::select! {
@@ -298,6 +324,7 @@ impl Client {
         let pool = Arc::new(PeerPool::new(
             peer,
             self.network.clone(),
+            self.runtime.clone(),
             self.connections_per_peer,
             cut,
         ));
@@ -319,6 +346,7 @@ fn unreachable(peer: Peer, source: ConnectError) -> ClientError {
 pub(crate) enum Alpn {
     H2,
     Http1,
+    Serial,
 }
 
 /// Connects to `peer` and verifies its identity. The second address is tried after a moment or once the first attempt
@@ -358,6 +386,7 @@ async fn dial_at(
     let config = match alpn {
         Alpn::H2 => &identity.configs.client_h2,
         Alpn::Http1 => &identity.configs.client_http1,
+        Alpn::Serial => &identity.configs.client_serial,
     };
     let socket = network.connect(peer.address).await.map_err(ConnectError::Tcp)?;
     socket.set_nodelay(true).map_err(ConnectError::Tcp)?;

@@ -3,7 +3,7 @@
 //! ```text
 //!   Authority ── issues ──► Identity ──┬──► serve()   every request carries its PeerId
 //!  (the bramble's CA)    (a node's key │
-//!                      and certificate)└──► Client    pooled HTTP/2; HTTP/1.1 for upgrades
+//!                      and certificate)└──► Client    pooled HTTP/2; HTTP/1.1 for upgrades and busy hops
 //! ```
 //!
 //! A node is identified by its key: its [`NodeId`](api::NodeId) is the hash of the public key, its certificate names
@@ -36,7 +36,10 @@ mod network;
 mod peers;
 mod pending;
 mod reach;
+mod read_ahead;
+mod serial;
 mod server;
+mod stream;
 mod system_roots;
 mod tls;
 mod verify;
@@ -47,5 +50,7 @@ pub use body::{Body, BoxError};
 pub use client::{Client, ClientError, ConnectError, Peer};
 pub use identity::{Identity, IdentityError, NodeKey};
 pub use network::Network;
-pub use server::{PeerId, PeerStatus, REMOVED, serve, serve_with_join};
+pub use serial::{SerialHost, SerialPeer};
+pub use server::{Hosts, PeerId, PeerStatus, REMOVED, serve, serve_with};
+pub use stream::Stream;
 pub use system_roots::system_roots;

@@ -2,7 +2,7 @@
 //!
 //! A peer that lost power does not close its connections. So a connection on which nothing arrives is pinged, and
 //! closed if nothing arrives after that either. Any data counts: on a slow network the answer to the ping itself may
-//! wait behind megabytes of bodies.
+//! wait behind megabytes of bodies. A connection without pings is tied to one that has them.
 
 use std::{
     future::poll_fn,
@@ -13,18 +13,20 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
+use futures_util::task::AtomicWaker;
 use h2::{Ping, PingPong};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
     time::{sleep, timeout},
 };
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use crate::Network;
+use crate::{Network, Stream, read_ahead::ReadAhead};
 
 /// Silence after which a connection is pinged.
 const ASK_AFTER: Duration = Duration::from_secs(2);
@@ -36,30 +38,82 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
 /// A socket that notes when data arrives.
 #[derive(Debug)]
 pub(crate) struct Watched {
-    socket: TcpStream,
+    socket: ReadAhead,
     network: Network,
     peer: SocketAddr,
     arrived: Arc<AtomicBool>,
+    /// With the task that breaks it.
+    tie: Option<(Arc<Tie>, AbortOnDropHandle<()>)>,
+}
+
+/// What serial connections share with the HTTP/2 connection that they are tied to.
+#[derive(Debug)]
+pub(crate) struct Anchor {
+    /// Set when data arrives on any of them.
+    pub(crate) arrived: Arc<AtomicBool>,
+    /// Whether it has ended: they send no more, and what they wait for may still come.
+    pub(crate) has_ended: AtomicBool,
+    /// Breaks them.
+    pub(crate) cut: CancellationToken,
+}
+
+/// Says that the anchor was cut, for less than it costs to ask its token at every read.
+#[derive(Debug)]
+struct Tie {
+    anchor: Arc<Anchor>,
+    is_broken: AtomicBool,
+    reader: AtomicWaker,
 }
 
 impl Watched {
     pub(crate) fn new(socket: TcpStream, network: Network, peer: SocketAddr) -> Self {
         Self {
-            socket,
+            socket: socket.into(),
             network,
             peer,
             arrived: Arc::default(),
+            tie: None,
         }
     }
 
-    /// The socket itself.
-    pub(crate) fn socket(&self) -> &TcpStream {
-        &self.socket
+    /// Ties it to another connection, and keeps `held` for as long as both last.
+    pub(crate) fn tie(&mut self, anchor: Arc<Anchor>, held: impl Send + 'static) {
+        self.arrived = anchor.arrived.clone();
+        let tie = Arc::new(Tie {
+            anchor,
+            is_broken: AtomicBool::new(false),
+            reader: AtomicWaker::new(),
+        });
+        let its = tie.clone();
+        let task = tokio::spawn(async move {
+            its.anchor.cut.cancelled().await;
+            its.is_broken.store(true, Ordering::Release);
+            its.reader.wake();
+            drop(held);
+        });
+        self.tie = Some((tie, AbortOnDropHandle::new(task)));
+    }
+
+    /// Whether something may be sent now.
+    fn poll_open(&self) -> Poll<io::Result<()>> {
+        match &self.tie {
+            Some((tie, _)) if tie.anchor.has_ended.load(Ordering::Acquire) => {
+                Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
+            }
+            _ if self.network.reaches(self.peer) => Poll::Ready(Ok(())),
+            _ => Poll::Pending,
+        }
     }
 
     /// Set when data arrives; cleared by the reader.
     pub(crate) fn arrived(&self) -> Arc<AtomicBool> {
         self.arrived.clone()
+    }
+}
+
+impl Stream for Watched {
+    fn socket(&mut self) -> &mut TcpStream {
+        self.socket.socket()
     }
 }
 
@@ -91,6 +145,12 @@ impl AsyncRead for Watched {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if let Some((tie, _)) = &self.tie {
+            tie.reader.register(context.waker());
+            if tie.is_broken.load(Ordering::Acquire) {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
+        }
         if !self.network.reaches(self.peer) {
             return Poll::Pending;
         }
@@ -108,9 +168,7 @@ impl AsyncWrite for Watched {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if !self.network.reaches(self.peer) {
-            return Poll::Pending;
-        }
+        ready!(self.poll_open())?;
         Pin::new(&mut self.socket).poll_write(context, bytes)
     }
 
@@ -119,9 +177,7 @@ impl AsyncWrite for Watched {
         context: &mut Context<'_>,
         pieces: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if !self.network.reaches(self.peer) {
-            return Poll::Pending;
-        }
+        ready!(self.poll_open())?;
         Pin::new(&mut self.socket).poll_write_vectored(context, pieces)
     }
 

@@ -6,7 +6,6 @@
 
 use std::{
     net::SocketAddr,
-    pin::pin,
     sync::{
         Arc, Mutex, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
@@ -18,18 +17,19 @@ use bytes::Bytes;
 use h2::client::SendRequest;
 use http::{Request, Response, uri::Authority};
 use tokio::{
-    sync::Mutex as AsyncMutex,
-    time::{MissedTickBehavior, interval},
+    runtime::Handle,
+    sync::{Mutex as AsyncMutex, OwnedSemaphorePermit},
+    time::{MissedTickBehavior, interval, sleep},
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::debug;
 
 use crate::{
-    Answer, Body, BoxError, ClientError, ConnectError, Identity, Network, Peer,
+    Answer, Body, BoxError, ClientError, ConnectError, Identity, Network, Peer, Stream,
     client::{Alpn, dial},
     exchange::{Unanswered, exchange},
-    liveness::until_silent,
-    server::{CONNECTION_WINDOW, MAX_HEADER_LIST_BYTES, SEND_BUFFER, STREAM_WINDOW},
+    liveness::{Anchor, until_silent},
+    server::{CONNECTION_WINDOW, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW},
     verify::san_of,
 };
 
@@ -48,6 +48,8 @@ pub(crate) struct PeerPool {
     /// Cancels everything that goes to this peer, for good.
     pub(crate) cut: CancellationToken,
     pub(crate) network: Network,
+    /// Makes handshakes, and drives connections; `None` is that of the request.
+    runtime: Option<Handle>,
     /// The address reported by other nodes, if it is a different one.
     told: Mutex<Option<SocketAddr>>,
     slots: Vec<Slot>,
@@ -68,8 +70,8 @@ struct Connection {
     busy: AtomicU32,
     /// Whether a request was made since the last check.
     used: AtomicBool,
-    /// Whether it accepts no more requests.
-    ended: AtomicBool,
+    /// Says, too, whether it accepts no more requests.
+    anchor: Arc<Anchor>,
 }
 
 impl std::fmt::Debug for Connection {
@@ -98,12 +100,19 @@ impl Drop for Busy {
 }
 
 impl PeerPool {
-    pub(crate) fn new(peer: Peer, network: Network, connections: usize, cut: CancellationToken) -> Self {
+    pub(crate) fn new(
+        peer: Peer,
+        network: Network,
+        runtime: Option<Handle>,
+        connections: usize,
+        cut: CancellationToken,
+    ) -> Self {
         Self {
             peer,
             authority: san_of(peer.id).parse().expect("a node's name is an authority"),
             cut,
             network,
+            runtime,
             told: Mutex::default(),
             slots: std::iter::repeat_with(Slot::default).take(connections).collect(),
         }
@@ -124,7 +133,7 @@ impl PeerPool {
     /// Sends `request`; uses a second connection if the first had ended before it accepted the request.
     pub(crate) async fn send(
         self: &Arc<Self>,
-        identity: &Identity,
+        identity: &Arc<Identity>,
         mut request: Request<Body>,
     ) -> Result<Response<Answer>, ClientError> {
         let peer = self.peer;
@@ -150,8 +159,37 @@ impl PeerPool {
         }
     }
 
+    /// Opens a serial connection, which keeps `place` and lives as long as one of these.
+    pub(crate) async fn serial(
+        self: &Arc<Self>,
+        identity: &Arc<Identity>,
+        place: OwnedSemaphorePermit,
+    ) -> Result<Box<dyn Stream>, BoxError> {
+        let connection = self.connection(identity).await?;
+        let (this, identity) = (self.clone(), identity.clone());
+        let dialled =
+            async move { dial(&identity, &this.network, this.peer, this.told(), Alpn::Serial).await };
+        let mut stream = self.on_its_runtime(dialled).await?;
+        stream
+            .get_mut()
+            .0
+            .tie(connection.anchor.clone(), (connection, place));
+        Ok(Box::new(stream))
+    }
+
+    async fn on_its_runtime<T: Send + 'static>(
+        &self,
+        connect: impl Future<Output = Result<T, ConnectError>> + Send + 'static,
+    ) -> Result<T, ConnectError> {
+        let Some(runtime) = &self.runtime else {
+            return connect.await;
+        };
+        let connected = AbortOnDropHandle::new(runtime.spawn(connect)).await;
+        connected.map_err(|error| ConnectError::Http(error.into()))?
+    }
+
     /// The least busy open connection, or a new one.
-    async fn connection(self: &Arc<Self>, identity: &Identity) -> Result<Arc<Connection>, ClientError> {
+    async fn connection(self: &Arc<Self>, identity: &Arc<Identity>) -> Result<Arc<Connection>, ClientError> {
         let mut best: Option<Arc<Connection>> = None;
         let mut vacant = None;
         for slot in &self.slots {
@@ -187,7 +225,7 @@ impl PeerPool {
     async fn open(
         self: &Arc<Self>,
         slot: &Slot,
-        identity: &Identity,
+        identity: &Arc<Identity>,
     ) -> Result<Arc<Connection>, ClientError> {
         let attempts = slot.attempts.load(Ordering::Acquire);
         let _one_at_a_time = slot.opening.lock().await;
@@ -200,7 +238,7 @@ impl PeerPool {
             return Err(error);
         }
         let opened = self
-            .connect(identity)
+            .on_its_runtime(self.clone().connect(identity.clone()))
             .await
             .map_err(|source| ClientError::Connect {
                 peer: self.peer,
@@ -213,12 +251,16 @@ impl PeerPool {
         Ok(connection)
     }
 
-    async fn connect(self: &Arc<Self>, identity: &Identity) -> Result<Arc<Connection>, ConnectError> {
+    async fn connect(self: Arc<Self>, identity: Arc<Identity>) -> Result<Arc<Connection>, ConnectError> {
         let stream = tokio::select! {
             () = self.cut.cancelled() => return Err(ConnectError::Blocked),
-            stream = dial(identity, &self.network, self.peer, self.told(), Alpn::H2) => stream?,
+            stream = dial(&identity, &self.network, self.peer, self.told(), Alpn::H2) => stream?,
         };
-        let arrived = stream.get_ref().0.arrived();
+        let anchor = Arc::new(Anchor {
+            arrived: stream.get_ref().0.arrived(),
+            has_ended: AtomicBool::new(false),
+            cut: self.cut.child_token(),
+        });
         let (sender, mut driver) = h2::client::Builder::new()
             .enable_push(false)
             .initial_window_size(STREAM_WINDOW)
@@ -233,48 +275,52 @@ impl PeerPool {
             sender,
             busy: AtomicU32::new(0),
             used: AtomicBool::new(true),
-            ended: AtomicBool::new(false),
+            anchor: anchor.clone(),
         });
         let (pool, weak, cut) = (
-            Arc::downgrade(self),
+            Arc::downgrade(&self),
             Arc::downgrade(&connection),
             self.cut.clone(),
         );
         let peer = self.peer.id;
         tokio::spawn(async move {
-            let mut driver = pin!(driver);
-            let mut silent = pin!(until_silent(&arrived, pings));
+            let mut driver = Box::pin(driver);
+            let mut silent = Box::pin(until_silent(&anchor.arrived, pings));
             let mut look = interval(IDLE_LIMIT);
             look.set_missed_tick_behavior(MissedTickBehavior::Delay);
             look.tick().await;
-            loop {
+            let may_be_stopping = loop {
                 tokio::select! {
                     ended = driver.as_mut() => {
                         if let Err(error) = ended {
                             debug!(%peer, %error, "a connection broke");
                         }
-                        break;
+                        break true;
                     }
                     () = cut.cancelled() => {
                         debug!(%peer, "a connection was cut: it is shut out");
-                        break;
+                        break false;
                     }
                     () = silent.as_mut() => {
                         debug!(%peer, "a connection fell silent");
-                        break;
+                        break false;
                     }
-                    // Once forgotten, it ends when its last request does.
+                    // Once forgotten, it ends when its last request and serial connection do.
                     _ = look.tick() => {
                         if weak.upgrade().is_none_or(|connection| connection.is_idle()) {
                             forget_weak(&pool, &weak);
                         }
                     }
                 }
-            }
-            if let Some(connection) = weak.upgrade() {
-                connection.ended.store(true, Ordering::Release);
-            }
+            };
+            anchor.has_ended.store(true, Ordering::Release);
             forget_weak(&pool, &weak);
+            drop((driver, silent));
+            if may_be_stopping {
+                // It finishes the calls on its serial connections.
+                sleep(SHUTDOWN_GRACE).await;
+            }
+            anchor.cut.cancel();
         });
         Ok(connection)
     }
@@ -300,7 +346,7 @@ impl Slot {
     fn open(&self) -> Option<Arc<Connection>> {
         let open = self.open.lock().expect("no panic while held");
         open.as_ref()
-            .filter(|connection| !connection.ended.load(Ordering::Acquire))
+            .filter(|connection| !connection.anchor.has_ended.load(Ordering::Acquire))
             .cloned()
     }
 }

@@ -30,10 +30,12 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::debug;
 
 use crate::{
-    BoxError, Identity,
+    BoxError, Identity, SerialHost, SerialPeer, Stream as _,
     guarded::{Guarded, hold},
     join::{JOIN, JoinHost},
     pending::Pending,
+    read_ahead::ReadAhead,
+    serial::{self, ConnectedPeers, SERIAL},
     tls::H2,
     verify::node_of,
 };
@@ -54,7 +56,7 @@ const HANDSHAKES: usize = 128;
 const ADMISSION_CHECK: Duration = Duration::from_millis(250);
 
 /// Time limit for requests under way after a shutdown began.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
+pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Largest set of headers, in bytes: OpenFaaS' own limit, and room for those that gateways add.
 pub(crate) const MAX_HEADER_LIST_BYTES: u32 = (1 << 20) + (16 << 10);
@@ -69,6 +71,9 @@ pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Maximum number of concurrent requests on one connection: a gateway sends at most a thousand for one function
 /// (`GatewayConfig::max_calls`), and those for others find room as well.
 const STREAMS: u32 = 16 << 10;
+
+/// Largest frame of an upload. Each is a write at either end.
+const FRAME: u32 = 64 << 10;
 
 /// Send buffer of one stream, before its source must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
@@ -100,6 +105,21 @@ impl From<bool> for PeerStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerId(pub NodeId);
 
+/// Who serves the other protocols of the node-to-node port. One without a host is refused.
+#[derive(Default)]
+pub struct Hosts {
+    /// For nodes outside the bramble.
+    pub join: Option<JoinHost>,
+    /// For serial connections.
+    pub serial: Option<SerialHost>,
+}
+
+impl std::fmt::Debug for Hosts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Hosts").finish_non_exhaustive()
+    }
+}
+
 /// Serves nodes of this bramble on `listener` until `shutdown`: HTTP/2 or HTTP/1.1 (with upgrades), as the peer
 /// prefers.
 ///
@@ -120,17 +140,16 @@ pub async fn serve<S, B, A>(
     B::Error: Into<BoxError>,
     A: Into<PeerStatus>,
 {
-    let admitted = move |node| admitted(node).into();
-    listen(listener, identity, Arc::new(admitted), service, None, shutdown).await;
+    serve_with(listener, identity, admitted, service, Hosts::default(), shutdown).await;
 }
 
-/// Like [`serve`], and passes join requests of nodes outside the bramble to `join`, on the same port.
-pub async fn serve_with_join<S, B, A>(
+/// Like [`serve`], and passes connections in other protocols to their `hosts`.
+pub async fn serve_with<S, B, A>(
     listener: TcpListener,
     identity: Arc<Identity>,
     admitted: impl Fn(NodeId) -> A + Send + Sync + 'static,
     service: S,
-    join: JoinHost,
+    hosts: Hosts,
     shutdown: CancellationToken,
 ) where
     S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
@@ -141,15 +160,7 @@ pub async fn serve_with_join<S, B, A>(
     A: Into<PeerStatus>,
 {
     let admitted = move |node| admitted(node).into();
-    listen(
-        listener,
-        identity,
-        Arc::new(admitted),
-        service,
-        Some(join),
-        shutdown,
-    )
-    .await;
+    listen(listener, identity, Arc::new(admitted), service, hosts, shutdown).await;
 }
 
 async fn listen<S, B>(
@@ -157,7 +168,7 @@ async fn listen<S, B>(
     identity: Arc<Identity>,
     admitted: Arc<Admitted>,
     service: S,
-    join: Option<JoinHost>,
+    hosts: Hosts,
     shutdown: CancellationToken,
 ) where
     S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
@@ -168,6 +179,9 @@ async fn listen<S, B>(
 {
     let (pending, handshakes) = (Pending::new(), Arc::new(Semaphore::new(HANDSHAKES)));
     let connections = TaskTracker::new();
+    let peers = Arc::<ConnectedPeers>::default();
+    let most_serial = hosts.serial.as_ref().map_or(0, |_| serial::MOST);
+    let serial_places = Arc::new(Semaphore::new(most_serial));
     loop {
         let accepted = async {
             let room = pending.room().await;
@@ -192,15 +206,20 @@ async fn listen<S, B>(
         };
         let handshakes = handshakes.clone();
         let (identity, admitted, service) = (identity.clone(), admitted.clone(), service.clone());
-        let (join, shutdown) = (join.clone(), shutdown.clone());
+        let (join, shutdown) = (hosts.join.clone(), shutdown.clone());
+        let (serial, serial_places, peers) = (hosts.serial.clone(), serial_places.clone(), peers.clone());
         connections.spawn(async move {
             let Ok(Ok(hello)) = timeout(HELLO_LIMIT, Hello::of(socket)).await else {
                 debug!(%from, "the peer did not begin a handshake");
                 return;
             };
             drop(place);
-            let begun = match (hello, &join) {
-                (Hello::Member(begun), _) => begun,
+            let (begun, _place) = match (hello, &join) {
+                (Hello::Member(begun), _) => (begun, None),
+                (Hello::Serial(begun), _) => match serial_places.try_acquire_owned() {
+                    Ok(place) => (begun, Some(place)),
+                    Err(_) => return,
+                },
                 (Hello::Join(begun), Some(join)) => {
                     tokio::select! {
                         () = join.converse(begun, from) => {}
@@ -218,12 +237,18 @@ async fn listen<S, B>(
                     if let Some(join) = join.filter(|_| admitted(peer) != PeerStatus::Member) {
                         join.turn_away_node(from, peer);
                     }
-                    let service = PeerService {
-                        service,
-                        peer,
-                        admitted,
-                    };
-                    converse(stream, service, shutdown).await;
+                    if stream.get_ref().1.alpn_protocol() != Some(SERIAL) {
+                        let service = PeerService {
+                            service,
+                            peer,
+                            admitted,
+                        };
+                        // Apart, so that serial connections do not take its memory.
+                        Box::pin(converse(stream, service, &peers, shutdown)).await;
+                    } else if let Some(host) = serial.filter(|_| admitted(peer) == PeerStatus::Member) {
+                        let peer = SerialPeer { id: peer, shutdown };
+                        peers.serve(Box::new(stream), peer, &host).await;
+                    }
                 }
                 Ok(Err(error)) => {
                     debug!(%error, "refused a connection");
@@ -245,21 +270,25 @@ type Admitted = dyn Fn(NodeId) -> PeerStatus + Send + Sync;
 /// The first message of a handshake, which tells the protocol.
 pub(crate) enum Hello {
     /// The join protocol.
-    Join(StartHandshake<TcpStream>),
+    Join(StartHandshake<ReadAhead>),
     /// HTTP between members.
-    Member(StartHandshake<TcpStream>),
+    Member(StartHandshake<ReadAhead>),
+    /// The same on a serial connection.
+    Serial(StartHandshake<ReadAhead>),
 }
 
 impl Hello {
     pub(crate) async fn of(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
-        let joins = begun
-            .client_hello()
-            .alpn()
-            .is_some_and(|mut protocols| protocols.any(|protocol| protocol == JOIN));
-        Ok(if joins {
+        let begun = LazyConfigAcceptor::new(Acceptor::default(), socket.into()).await?;
+        let offers = |wanted: &[u8]| {
+            let protocols = begun.client_hello().alpn();
+            protocols.is_some_and(|mut protocols| protocols.any(|protocol| protocol == wanted))
+        };
+        Ok(if offers(JOIN) {
             Self::Join(begun)
+        } else if offers(SERIAL) {
+            Self::Serial(begun)
         } else {
             Self::Member(begun)
         })
@@ -269,8 +298,8 @@ impl Hello {
 /// Completes a member's handshake, and returns the peer that it proved.
 async fn greet(
     identity: &Identity,
-    begun: StartHandshake<TcpStream>,
-) -> io::Result<(TlsStream<TcpStream>, NodeId)> {
+    begun: StartHandshake<ReadAhead>,
+) -> io::Result<(TlsStream<ReadAhead>, NodeId)> {
     let stream = begun.into_stream(identity.configs.server.clone()).await?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let certificate = certificates.first().ok_or(io::ErrorKind::PermissionDenied)?;
@@ -288,8 +317,12 @@ fn is_of_a_stranger(error: &io::Error) -> bool {
 }
 
 /// Serves one connection until it ends, its peer is no longer admitted, or `shutdown`.
-async fn converse<S, B>(stream: TlsStream<TcpStream>, service: PeerService<S>, shutdown: CancellationToken)
-where
+async fn converse<S, B>(
+    mut stream: TlsStream<ReadAhead>,
+    service: PeerService<S>,
+    peers: &ConnectedPeers,
+    shutdown: CancellationToken,
+) where
     S: Service<Request<Incoming>, Response = Response<B>> + Send + 'static,
     S::Future: Send + 'static,
     S::Error: Into<BoxError> + Send,
@@ -308,18 +341,23 @@ where
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_send_buf_size(SEND_BUFFER)
+        .max_frame_size(FRAME)
         .max_header_list_size(MAX_HEADER_LIST_BYTES)
         .max_concurrent_streams(STREAMS)
         .keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(5));
     let (peer, admitted) = (service.peer, service.admitted.clone());
     if stream.get_ref().1.alpn_protocol() == Some(H2) {
+        let connected = peers.enter(peer);
         let builder = builder.http2_only();
         let connection = builder.serve_connection(TokioIo::new(stream), service);
         attend(connection, peer, &*admitted, &shutdown).await;
+        if admitted(peer) != PeerStatus::Member {
+            connected.end();
+        }
         return;
     }
-    let (stream, guard) = match hold(stream.get_ref().0) {
+    let (stream, guard) = match hold(stream.socket()) {
         Ok(socket) => Guarded::new(stream, socket),
         Err(error) => return debug!(%peer, %error, "a connection cannot be guarded"),
     };

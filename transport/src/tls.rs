@@ -14,7 +14,10 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
-use crate::verify::{JUDGED_AT, PeerVerifier, node_of, server_name};
+use crate::{
+    serial::SERIAL,
+    verify::{JUDGED_AT, PeerVerifier, node_of, server_name},
+};
 
 /// The protocols of the node-to-node port, by ALPN.
 pub(crate) const H2: &[u8] = b"h2";
@@ -73,6 +76,7 @@ pub(crate) struct Configs {
     pub(crate) server: Arc<ServerConfig>,
     pub(crate) client_h2: Arc<ClientConfig>,
     pub(crate) client_http1: Arc<ClientConfig>,
+    pub(crate) client_serial: Arc<ClientConfig>,
 }
 
 impl Configs {
@@ -93,7 +97,7 @@ impl Configs {
             .with_protocol_versions(versions)?
             .with_client_cert_verifier(verifier.clone())
             .with_single_cert(vec![certificate.clone()], key.clone_key())?;
-        server.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
+        server.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec(), SERIAL.to_vec()];
         server.send_tls13_tickets = 0;
         // A connection is as fast as its slower end: without AES here, our order counts.
         server.ignore_client_order = without_aes();
@@ -105,14 +109,17 @@ impl Configs {
             .with_client_auth_cert(vec![certificate.clone()], key.clone_key())?;
         client.resumption = Resumption::disabled();
         client.enable_sni = false;
-        client.alpn_protocols = vec![H2.to_vec()];
-        let mut client_http1 = client.clone();
-        client_http1.alpn_protocols = vec![HTTP_1_1.to_vec()];
+        let client_for = |protocol: &[u8]| {
+            let mut client = client.clone();
+            client.alpn_protocols = vec![protocol.to_vec()];
+            Arc::new(client)
+        };
 
         Ok(Self {
             server: Arc::new(server),
-            client_h2: Arc::new(client),
-            client_http1: Arc::new(client_http1),
+            client_h2: client_for(H2),
+            client_http1: client_for(HTTP_1_1),
+            client_serial: client_for(SERIAL),
         })
     }
 }

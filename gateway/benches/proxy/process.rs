@@ -9,6 +9,9 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
+/// Has the settings of a node's allocator, which matter to big bodies.
+const NODE_UNIT: &str = include_str!("../../../appliance/files/usr/lib/systemd/system/bramble.service");
+
 /// A process of the bench; killed when dropped.
 pub(crate) struct Process(pub(crate) Child);
 
@@ -25,7 +28,14 @@ impl Drop for Process {
 impl Process {
     /// Starts this executable in another role; returns its listening addresses.
     pub(crate) fn start(role: &[&str]) -> Result<(Self, Vec<SocketAddr>)> {
-        Self::announced(Command::new(std::env::current_exe()?).args(role))
+        let mut command = Command::new(std::env::current_exe()?);
+        let lines = NODE_UNIT
+            .lines()
+            .filter_map(|line| line.strip_prefix("Environment="));
+        let variables = lines
+            .flat_map(str::split_whitespace)
+            .filter_map(|pair| pair.split_once('='));
+        Self::announced(command.envs(variables).args(role))
     }
 
     /// Starts a program that prints its listening addresses; returns them.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap, convert::Infallible, io::Write as _, net::SocketAddr, path::Path, sync::Arc,
-    time::Duration,
 };
 
 use anyhow::Result;
@@ -11,16 +10,22 @@ use api::{
     sync::{FunctionRoute, Routes},
 };
 use bytes::Bytes;
-use gateway::{Gateway, GatewayConfig};
+use gateway::{Gateway, GatewayConfig, Threads};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::{TcpListener, TcpSocket};
+use hyper_util::rt::TokioIo;
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    runtime::Handle,
+};
 use tokio_util::sync::CancellationToken;
-use transport::{Client, Identity, PeerId};
+use transport::{Client, Hosts, Identity, PeerId};
 
 use crate::bodies::BIG;
+
+#[path = "../../tests/common/listener.rs"]
+mod listener;
 
 /// Nodes of a large bramble.
 const NODES: u32 = 96;
@@ -97,7 +102,8 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
         version: "bench".to_owned(),
         ..GatewayConfig::default()
     };
-    let gateway = Gateway::new(config, Client::new(identity.clone()));
+    let gateway = Gateway::new(config, Client::new(identity.clone()).driven_by(Handle::current()));
+    let invocations = Threads::start()?;
     if let Some((node, address)) = replica.split_once('@') {
         let mut routes = routes(node.parse()?, others)?;
         routes.nodes.insert(node.parse()?, address.parse()?);
@@ -106,12 +112,6 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
         gateway.set_local(&BTreeMap::from([(ReplicaId(1), Some(replica.parse()?))]));
         gateway.set_routes(routes(identity.id(), others)?);
     }
-    // A node always has a timer that ends soon. Without one, that of each request would have to wake another thread.
-    tokio::spawn(async {
-        loop {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-    });
 
     let public = listen()?;
     let nodes = listen()?;
@@ -129,29 +129,26 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
             }
         }
     });
-    tokio::spawn(transport::serve(
+    let hosts = Hosts {
+        join: None,
+        serial: Some(gateway.serial_host(invocations.clone())),
+    };
+    let never = CancellationToken::new();
+    tokio::spawn(transport::serve_with(
         nodes,
         identity,
         |_| true,
         hops,
-        CancellationToken::new(),
+        hosts,
+        never,
     ));
-    loop {
-        let (socket, client) = public.accept().await?;
-        socket.set_nodelay(true)?;
-        let gateway = gateway.clone();
-        let service = service_fn(move |request| {
-            let gateway = gateway.clone();
-            async move { Ok::<_, Infallible>(gateway.invoke(request, client).await) }
-        });
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(Duration::from_secs(30))
-            .max_headers(1024)
-            .serve_connection(TokioIo::new(socket), service)
-            .with_upgrades();
-        tokio::spawn(connection);
-    }
+    let (public, others) = (public.into_std()?, Handle::current());
+    let first = invocations.first().clone();
+    let serve = async move {
+        listener::serve(TcpListener::from_std(public)?, gateway, invocations, others).await;
+        Ok(())
+    };
+    first.spawn(serve).await?
 }
 
 /// Tells the parent process the listening addresses.

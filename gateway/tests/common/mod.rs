@@ -3,13 +3,15 @@
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
+mod listener;
+
 use std::{
     collections::BTreeMap,
     convert::Infallible,
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -21,17 +23,18 @@ use api::{
 };
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use gateway::{Gateway, GatewayConfig};
+use gateway::{Gateway, GatewayConfig, Threads};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, combinators::UnsyncBoxBody};
 use hyper::{body::Incoming, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
+    runtime::Handle,
 };
 use tokio_util::sync::CancellationToken;
-use transport::{Authority, BoxError, Client, Identity, PeerId};
+use transport::{Authority, BoxError, Client, Hosts, Identity, Network, PeerId};
 
 /// One node: a gateway with a public and a node-to-node listener.
 pub(crate) struct Node {
@@ -39,7 +42,13 @@ pub(crate) struct Node {
     pub(crate) gateway: Gateway,
     pub(crate) public: SocketAddr,
     pub(crate) address: SocketAddr,
-    stop: CancellationToken,
+    pub(crate) client: Client,
+    pub(crate) network: Network,
+    /// Whether other nodes count as members.
+    pub(crate) admits: Arc<AtomicBool>,
+    /// How many of their requests came on other connections than serial ones.
+    pub(crate) by_hyper: Arc<AtomicU32>,
+    pub(crate) stop: CancellationToken,
 }
 
 impl Drop for Node {
@@ -77,6 +86,7 @@ impl Bramble {
             local: vec![BTreeMap::new(); count],
             latest: Arc::default(),
         };
+        let threads = Threads::start().unwrap();
         for number in 0..count {
             let identity = Arc::new(Identity::issued_by(&authority).unwrap());
             let config = GatewayConfig {
@@ -85,7 +95,9 @@ impl Bramble {
                 version: "test".to_owned(),
                 ..config.clone()
             };
-            let gateway = Gateway::new(config, Client::new(identity.clone()));
+            let network = Network::to_cut();
+            let client = Client::new(identity.clone()).over(&network);
+            let gateway = Gateway::new(config, client.clone());
             let public = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let node = Node {
@@ -93,12 +105,23 @@ impl Bramble {
                 gateway: gateway.clone(),
                 public: public.local_addr().unwrap(),
                 address: listener.local_addr().unwrap(),
+                client,
+                network,
+                admits: Arc::new(true.into()),
+                by_hyper: Arc::default(),
                 stop: CancellationToken::new(),
             };
             bramble.routes.nodes.insert(node.id, node.address);
-            tokio::spawn(serve_public(public, gateway.clone(), node.stop.clone()));
+            let clients = listener::serve(public, gateway.clone(), threads.clone(), Handle::current());
+            tokio::spawn(node.stop.clone().run_until_cancelled_owned(clients));
+            let hosts = Hosts {
+                join: None,
+                serial: Some(gateway.serial_host(threads.clone())),
+            };
+            let (admits, by_hyper) = (node.admits.clone(), node.by_hyper.clone());
             let latest = bramble.latest.clone();
             let hops = service_fn(move |request: Request<Incoming>| {
+                by_hyper.fetch_add(1, Ordering::SeqCst);
                 let (gateway, latest) = (gateway.clone(), latest.load_full());
                 async move {
                     if request.uri().path() == ROUTES_PATH {
@@ -113,11 +136,12 @@ impl Bramble {
                     Ok::<_, Infallible>(gateway.invoke_hop(peer, request).await)
                 }
             });
-            tokio::spawn(transport::serve(
+            tokio::spawn(transport::serve_with(
                 listener,
                 identity,
-                |_| true,
+                move |_| admits.load(Ordering::SeqCst),
                 hops,
+                hosts,
                 node.stop.clone(),
             ));
             bramble.nodes.push(node);
@@ -224,32 +248,6 @@ impl Bramble {
 
 pub(crate) fn name(function: &str) -> FunctionName {
     function.parse().unwrap()
-}
-
-async fn serve_public(listener: TcpListener, gateway: Gateway, stop: CancellationToken) {
-    loop {
-        let (socket, client) = tokio::select! {
-            accepted = listener.accept() => accepted.unwrap(),
-            () = stop.cancelled() => return,
-        };
-        socket.set_nodelay(true).unwrap();
-        let gateway = gateway.clone();
-        let service = service_fn(move |request| {
-            let gateway = gateway.clone();
-            async move { Ok::<_, Infallible>(gateway.invoke(request, client).await) }
-        });
-        let connection = hyper::server::conn::http1::Builder::new()
-            .timer(TokioTimer::new())
-            .serve_connection(TokioIo::new(socket), service)
-            .with_upgrades();
-        let stop = stop.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                _ = connection => {}
-                () = stop.cancelled() => {}
-            }
-        });
-    }
 }
 
 /// A complete response.

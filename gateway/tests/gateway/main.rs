@@ -10,3 +10,4 @@ mod counting;
 mod failures;
 mod invoke;
 mod limits;
+mod serial;

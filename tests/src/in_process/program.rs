@@ -80,6 +80,7 @@ pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeE
     let (settings, problems) = settings::read(card);
     assert!(problems.is_empty(), "{problems:?}");
     NodeConfig {
+        invocations: None,
         state: folder.to_owned(),
         program: first_program(folder),
         settings,

@@ -12,7 +12,7 @@ use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
 use tokio::{
     io::AsyncWriteExt as _,
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::Semaphore,
     time::{Instant, sleep, timeout},
 };
@@ -31,6 +31,7 @@ use super::{
 use crate::{
     Identity, IdentityError, NodeKey,
     pending::Pending,
+    read_ahead::ReadAhead,
     server::{HANDSHAKE_LIMIT, HELLO_LIMIT, Hello},
 };
 
@@ -165,7 +166,7 @@ impl JoinHost {
         Ok(Self::new(tls::candidate(key)?, key.self_signed()?, admission))
     }
 
-    /// The join host of a member of a bramble, for [`serve_with_join`](crate::serve_with_join).
+    /// The join host of a member of a bramble, for [`serve_with`](crate::serve_with).
     ///
     /// # Errors
     /// [`IdentityError`] if its key cannot be used.
@@ -199,7 +200,7 @@ impl JoinHost {
     }
 
     /// Handles a connection that began a handshake for the join protocol. Checks the limits before the costly part.
-    pub(crate) async fn converse(&self, begun: StartHandshake<TcpStream>, from: SocketAddr) {
+    pub(crate) async fn converse(&self, begun: StartHandshake<ReadAhead>, from: SocketAddr) {
         if !self.limits(|limits, now| limits.begin(from.ip(), now)) {
             self.turn_away(from, "it tries to join too often");
             return;
@@ -233,7 +234,7 @@ impl JoinHost {
 
     fn open(
         &self,
-        stream: &TlsStream<TcpStream>,
+        stream: &TlsStream<ReadAhead>,
         from: SocketAddr,
     ) -> Result<(NodeId, Host), crate::BoxError> {
         let connection = stream.get_ref().1;
@@ -250,7 +251,7 @@ impl JoinHost {
         &self,
         mut host: Host,
         node: NodeId,
-        stream: &mut TlsStream<TcpStream>,
+        stream: &mut TlsStream<ReadAhead>,
         from: SocketAddr,
     ) -> Option<Box<JoinRequest>> {
         let mut longest = frame::SHORT;
@@ -332,7 +333,7 @@ impl JoinHost {
     async fn settle(
         &self,
         request: &JoinRequest,
-        stream: &mut TlsStream<TcpStream>,
+        stream: &mut TlsStream<ReadAhead>,
         conversation: tokio::sync::OwnedSemaphorePermit,
     ) {
         let mut decision = self.decide(request).await;
@@ -358,7 +359,7 @@ impl JoinHost {
     async fn wait(
         &self,
         request: &JoinRequest,
-        stream: &mut TlsStream<TcpStream>,
+        stream: &mut TlsStream<ReadAhead>,
         mut identify_until: Option<Instant>,
     ) -> Decision {
         let (mut spoken, mut identifies_until) = (None::<Instant>, None);

@@ -169,3 +169,12 @@ async fn requests_that_wait_for_the_same_dead_peer_fail_together() {
     }
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
 }
+
+#[tokio::test]
+async fn a_node_that_serves_no_serial_connections_is_reached_all_the_same() {
+    let authority = Authority::create().unwrap();
+    let listener = listen(node(&authority)).await;
+    let client = Client::new(node(&authority));
+    assert!(client.serial(listener.peer).await.is_none());
+    assert!(client.is_there(listener.peer).await);
+}

@@ -23,12 +23,12 @@ use hyper::{body::Incoming, service::service_fn};
 use tokio::{net::TcpListener, time::sleep};
 use tokio_util::sync::CancellationToken;
 use transport::{
-    Authority, Identity, NodeKey,
+    Authority, Hosts, Identity, NodeKey,
     join::{
         Admission, Attempt, Decision, Grant, HostSelf, Introduction, JoinHost, JoinRequest, JoinSecret,
         Refusal, serve_candidate,
     },
-    serve_with_join,
+    serve_with,
 };
 
 pub(crate) static KEY: LazyLock<Arc<JoinSecret>> =
@@ -189,12 +189,15 @@ pub(crate) async fn controller(secret: Option<&Arc<JoinSecret>>) -> Door {
     };
     let join = JoinHost::of_member(&identity, office.clone()).unwrap();
     let admitted = move |node| !office.removed.lock().unwrap().contains(&node);
-    tokio::spawn(serve_with_join(
+    tokio::spawn(serve_with(
         listener,
         identity,
         admitted,
         service_fn(answer),
-        join,
+        Hosts {
+            join: Some(join),
+            serial: None,
+        },
         door.shutdown.clone(),
     ));
     door

@@ -1,8 +1,8 @@
-//! The client's side of HTTP/1.1, for replicas on this node (docs/decisions/0032-the-invocation-path.md).
+//! The client's side.
 //!
 //! A connection has neither a task nor channels. The call that uses it drives it: first the future that waits for the response,
 //! then the response's body. Both also send what there is of the request's body, since a function may answer while it reads. So an
-//! unread response stops its replica, and a dropped one cuts it off.
+//! unread response stops its sender, and a dropped one cuts it off.
 
 mod framing;
 mod head;
@@ -18,28 +18,30 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use http::Response;
 use http_body::Body;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::io::poll_read_buf;
-use transport::BoxError;
 
+use crate::{BoxError, Response};
 use framing::{Framing, Step};
-pub(crate) use head::{MAX_HEADERS, RequestHead};
+pub use head::{MAX_HEADERS, RequestHead};
 use upload::Upload;
 
 /// Bytes that are read at once: few at first, and more while a long body comes.
 const FIRST_READ: usize = 4 << 10;
-const LONGEST_READ: usize = 128 << 10;
+const LONGEST_READ: usize = 64 << 10;
 
 /// Why an exchange failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     /// The connection had ended before a byte was sent.
     #[error("the connection had ended")]
     Untouched,
-    /// The connection ended without a byte of a response.
-    #[error("the connection ended before a response")]
+    /// The other side closed the connection without a byte of a response. Only with TLS does that say that it meant to.
+    #[error("the connection was closed before a response")]
+    Closed,
+    /// It broke without a byte of a response.
+    #[error("the connection broke before a response")]
     Unanswered,
     /// The connection ended in the middle of the response.
     #[error("the response is incomplete")]
@@ -54,12 +56,13 @@ pub(crate) enum Error {
 
 /// One connection, with the exchange that is under way on it.
 #[derive(Debug)]
-pub(crate) struct Connection<S, B> {
+pub struct Connection<S, B> {
     stream: S,
     upload: Upload<B>,
     /// What has arrived, and was not passed on yet.
     arrived: BytesMut,
     next_read: usize,
+    longest_head: usize,
     /// What is to come of the response's body.
     framing: Framing,
     /// Whether the other side takes another request after this one.
@@ -69,52 +72,60 @@ pub(crate) struct Connection<S, B> {
 impl<S, B> Connection<S, B>
 where
     S: AsyncRead + AsyncWrite + Unpin,
-    B: Body<Data = Bytes, Error = BoxError> + Unpin,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin,
 {
-    pub(crate) fn new(stream: S) -> Self {
+    /// A connection on which nothing was sent yet.
+    pub fn new(stream: S) -> Self {
         Self {
             stream,
             upload: Upload::default(),
             arrived: BytesMut::new(),
             next_read: FIRST_READ,
+            longest_head: head::LONGEST,
             framing: Framing::Length(0),
             is_kept_alive: true,
         }
     }
 
+    /// The same, for responses whose heads have up to so many `bytes`.
+    pub fn with_longest_head(mut self, bytes: usize) -> Self {
+        self.longest_head = bytes;
+        self
+    }
+
+    /// The stream itself, which is neither to be read nor written.
+    pub fn get_mut(&mut self) -> &mut S {
+        &mut self.stream
+    }
+
     /// Sends a request, and returns the head of its response; [`Self::poll_data`] has the rest.
-    pub(crate) async fn exchange(
-        &mut self,
-        request: &RequestHead<'_>,
-        body: B,
-    ) -> Result<Response<()>, Error> {
+    pub async fn exchange(&mut self, request: &RequestHead<'_>, body: B) -> Result<Response<()>, Error> {
         self.is_kept_alive = false;
         self.upload.begin(request, body);
         let (mut is_answered, mut seen) = (false, 0);
         poll_fn(|context| {
             self.upload.go_on(&mut self.stream, context)?;
             loop {
-                if head::may_be_whole(&self.arrived, seen)
-                    && let Some(head) = head::parse(&mut self.arrived, request.method)?
+                if head::may_be_whole(&self.arrived, seen, self.longest_head)
+                    && let Some(head) = head::parse(&mut self.arrived, request.method, self.longest_head)?
                 {
                     (self.framing, self.is_kept_alive) = (head.framing, head.is_kept_alive);
                     return Poll::Ready(Ok(head.response));
                 }
                 seen = self.arrived.len();
-                if !matches!(ready!(self.poll_read(context)), Ok(1..)) {
-                    return Poll::Ready(Err(match is_answered {
-                        true => Error::Incomplete,
-                        false => Error::Unanswered,
-                    }));
+                match ready!(self.poll_read(context)) {
+                    Ok(1..) => is_answered = true,
+                    _ if is_answered => return Poll::Ready(Err(Error::Incomplete)),
+                    Ok(0) => return Poll::Ready(Err(Error::Closed)),
+                    Err(_) => return Poll::Ready(Err(Error::Unanswered)),
                 }
-                is_answered = true;
             }
         })
         .await
     }
 
     /// The next piece of the response's body.
-    pub(crate) fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Error>> {
+    pub fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Error>> {
         self.upload.go_on(&mut self.stream, context)?;
         loop {
             match self.framing.step(&mut self.arrived)? {
@@ -129,8 +140,18 @@ where
         }
     }
 
+    /// Goes on with the request's body without reading the response; ready when all is sent, or the other side takes no more.
+    pub fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        self.upload.go_on(&mut self.stream, context)?;
+        let is_over = self.remaining() == Some(0) && !self.is_kept_alive;
+        match is_over || self.upload.is_done() {
+            true => Poll::Ready(Ok(())),
+            false => Poll::Pending,
+        }
+    }
+
     /// How many bytes of the response's body are left, if that is known.
-    pub(crate) fn remaining(&self) -> Option<u64> {
+    pub fn remaining(&self) -> Option<u64> {
         match self.framing {
             Framing::Length(bytes) => Some(bytes),
             _ => None,
@@ -138,7 +159,7 @@ where
     }
 
     /// Ends the exchange; returns whether another one may follow.
-    pub(crate) fn finish(&mut self) -> bool {
+    pub fn finish(&mut self) -> bool {
         let is_whole = self.remaining() == Some(0) && self.arrived.is_empty() && self.upload.finish();
         if self.next_read > FIRST_READ {
             (self.arrived, self.next_read) = (BytesMut::new(), FIRST_READ);
@@ -147,7 +168,7 @@ where
     }
 
     /// Whether the other side has neither closed an idle connection nor sent anything on it.
-    pub(crate) fn is_quiet(&mut self) -> bool {
+    pub fn is_quiet(&mut self) -> bool {
         self.poll_read(&mut Context::from_waker(Waker::noop()))
             .is_pending()
     }

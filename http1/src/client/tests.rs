@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use http::{HeaderMap, HeaderValue, Method, Request};
+use http::{HeaderMap, Method, Request};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
@@ -10,6 +10,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use super::*;
+use crate::Headers;
 
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
@@ -26,13 +27,13 @@ fn in_pieces(pieces: Vec<Vec<u8>>) -> AnyBody {
 async fn call(
     connection: &mut Connection<DuplexStream, AnyBody>,
     method: Method,
-    headers: &HeaderMap,
+    headers: &Headers,
     body: AnyBody,
 ) -> Result<Response<Vec<u8>>, Error> {
     let head = RequestHead {
         method: &method,
         path: "?a=1",
-        host: &HeaderValue::from_static("replica"),
+        host: b"replica",
         headers,
     };
     let response = connection.exchange(&head, body).await?;
@@ -59,11 +60,11 @@ async fn outcome(method: Method, text: &str) -> String {
         });
         let mut connection = Connection::new(near);
         outcomes.push(
-            match call(&mut connection, method.clone(), &HeaderMap::new(), whole("")).await {
+            match call(&mut connection, method.clone(), &Headers::default(), whole("")).await {
                 Ok(response) => {
                     let kept = if connection.finish() { "kept" } else { "closed" };
-                    let body = String::from_utf8_lossy(response.body());
-                    format!("{} {body:?} {kept}", response.status().as_u16())
+                    let body = String::from_utf8_lossy(&response.body);
+                    format!("{} {body:?} {kept}", response.status.as_u16())
                 }
                 Err(error) => error.to_string(),
             },
@@ -89,7 +90,7 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
         ("HTTP/1.1 304 Not Modified|Content-Length: 9||", r#"304 "" kept"#),
         ("HTTP/1.1 200 OK|Content-Length: 1|Transfer-Encoding: Chunked||2|hi|0||", r#"200 "hi" kept"#),
         (&format!("{chunked}2;a=b|hi|A|0123456789|00|Sum: 1||"), r#"200 "hi0123456789" kept"#),
-        ("", "the connection ended before a response"),
+        ("", "the connection was closed before a response"),
         ("HTTP/1.1 200 OK|Content-Le", "the response is incomplete"),
         ("HTTP/1.1 200 OK|Content-Length: 3||hi", "the response is incomplete"),
         (&format!("{chunked}2|hi|"), "the response is incomplete"),
@@ -110,10 +111,10 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
 
 #[test]
 fn heads_and_lines_between_chunks_have_limits() {
-    let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET);
+    let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, head::LONGEST);
     let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
     let most = parse(with_headers(MAX_HEADERS)).unwrap().unwrap();
-    assert_eq!(most.response.headers().len(), MAX_HEADERS);
+    assert_eq!(most.response.headers.count(), MAX_HEADERS);
     assert!(parse(with_headers(MAX_HEADERS + 1)).is_err());
     assert!(parse(format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(1 << 20))).is_err());
     let endless = format!("1;{}", "a".repeat(1 << 20));
@@ -128,8 +129,8 @@ fn a_post_without_a_body_says_so_and_a_get_does_not() {
         let head = RequestHead {
             method: &method,
             path: "",
-            host: &HeaderValue::from_static("replica"),
-            headers: &HeaderMap::new(),
+            host: b"replica",
+            headers: &Headers::default(),
         };
         let mut written = Vec::new();
         head.write(Some(0), &mut written);
@@ -143,7 +144,7 @@ async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() 
     let (near, mut far) = duplex(1 << 10);
     let mut connection = Connection::new(near);
     far.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
-    call(&mut connection, Method::GET, &HeaderMap::new(), whole(""))
+    call(&mut connection, Method::GET, &Headers::default(), whole(""))
         .await
         .unwrap();
     assert!(connection.finish() && connection.is_quiet());
@@ -160,7 +161,7 @@ async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_
         let echo = service_fn(async |request: Request<Incoming>| {
             assert_eq!(request.uri(), "/?a=1");
             assert!(request.headers().get_all("host").iter().eq(["replica"]));
-            Ok::<_, Infallible>(Response::new(request.into_body()))
+            Ok::<_, Infallible>(http::Response::new(request.into_body()))
         });
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(far), echo));
         let mut connection = Connection::new(near);
@@ -170,7 +171,7 @@ async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_
             ("host", "other"),
         ];
         let wrong = wrong.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        let wrong = HeaderMap::from_iter(wrong);
+        let wrong = Headers::from(&HeaderMap::from_iter(wrong));
         for _ in 0..5 {
             let piece =
                 |random: &mut fastrand::Rng| vec![random.u8(..); random.usize(..3) * random.usize(..9000)];
@@ -182,13 +183,33 @@ async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_
                 in_pieces(pieces)
             };
             let response = call(&mut connection, Method::POST, &wrong, body).await.unwrap();
-            assert!(
-                *response.body() == sent,
-                "{} of {}",
-                response.body().len(),
-                sent.len()
-            );
+            assert!(response.body == sent, "{} of {}", response.body.len(), sent.len());
             assert!(connection.finish());
         }
     }
+}
+
+#[test]
+fn a_request_that_is_called_ordinary_is_one() {
+    let mut headers = Headers::default();
+    headers.append(crate::name::USER_AGENT, "a");
+    let head = RequestHead {
+        method: &Method::OPTIONS,
+        path: "",
+        host: b"node",
+        headers: &headers,
+    };
+    let longest = (0..).take_while(|bytes| head.is_ordinary(*bytes)).last().unwrap();
+    let mut written = Vec::new();
+    head.write(Some(longest as u64), &mut written);
+    assert!((16_000..=crate::server::LONGEST).contains(&(written.len() + longest)));
+    let mut expecting = headers.clone();
+    expecting.append(crate::name::EXPECT, "100-continue");
+    assert!(
+        !RequestHead {
+            headers: &expecting,
+            ..head
+        }
+        .is_ordinary(0)
+    );
 }

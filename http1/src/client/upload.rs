@@ -9,9 +9,9 @@ use std::{
 use bytes::{Buf as _, Bytes};
 use http_body::Body;
 use tokio::io::AsyncWrite;
-use transport::BoxError;
 
 use super::{Error, RequestHead};
+use crate::BoxError;
 
 /// Room for heads that an idle connection keeps.
 const KEPT: usize = 2 << 10;
@@ -30,6 +30,8 @@ pub(super) struct Upload<B> {
     piece: Bytes,
     after: &'static [u8],
     is_begun: bool,
+    /// Whether the stream may still hold some of what was written, as TLS does.
+    is_unflushed: bool,
     /// Whether the other side takes no more. It may have answered all the same.
     is_refused: bool,
 }
@@ -44,12 +46,13 @@ impl<B> Default for Upload<B> {
             piece: Bytes::new(),
             after: b"",
             is_begun: false,
+            is_unflushed: false,
             is_refused: false,
         }
     }
 }
 
-impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
+impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
     /// Begins with a request, after the last one was finished.
     pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B) {
         self.left = if body.is_end_stream() {
@@ -64,11 +67,16 @@ impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
 
     /// Returns whether all was sent.
     pub(super) fn finish(&mut self) -> bool {
-        let is_whole = self.body.is_none() && !self.has_unsent() && !self.is_refused;
+        let is_whole = self.is_done() && !self.is_refused;
         if self.before.capacity() > KEPT {
             self.before = Vec::new();
         }
         is_whole
+    }
+
+    /// Whether nothing more will be sent.
+    pub(super) fn is_done(&self) -> bool {
+        self.body.is_none() && !self.has_unsent() && !self.is_unflushed
     }
 
     fn has_unsent(&self) -> bool {
@@ -86,6 +94,8 @@ impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
                 self.take_piece(context).map_err(Error::Body)?;
             }
             if !self.has_unsent() {
+                // A failure shows when the response is read.
+                self.is_unflushed = self.is_unflushed && Pin::new(stream).poll_flush(context).is_pending();
                 return Ok(());
             }
             let slices = [&self.before[self.written..], &self.piece, self.after].map(IoSlice::new);
@@ -114,7 +124,8 @@ impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
         {
             let is_last = frame.is_none() || body.is_end_stream();
             // Trailers are for one connection only.
-            let piece = frame.transpose()?.and_then(|frame| frame.into_data().ok());
+            let piece = frame.transpose().map_err(Into::into)?;
+            let piece = piece.and_then(|frame| frame.into_data().ok());
             self.piece = piece.unwrap_or_default();
             let bytes = self.piece.len() as u64;
             match &mut self.left {
@@ -136,7 +147,7 @@ impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Upload<B> {
     }
 
     fn sent(&mut self, mut bytes: usize) {
-        self.is_begun = true;
+        (self.is_begun, self.is_unflushed) = (true, true);
         let mut of = |length: usize| {
             let part = bytes.min(length);
             bytes -= part;

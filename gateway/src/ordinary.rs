@@ -1,0 +1,126 @@
+//! Serves connections for as long as they bring ordinary invocations (`http1::server`): those of clients, and the serial ones of
+//! other nodes. hyper sees none of these requests.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{FutureExt as _, future::BoxFuture};
+use http1::{
+    Response,
+    server::{self, Request, Rewound, Service},
+};
+use tokio::{io::AsyncWriteExt as _, time::timeout};
+use tokio_util::task::AbortOnDropHandle;
+use transport::{SerialHost, SerialPeer, Stream};
+
+use crate::{
+    Body, Caller, Gateway, HOP_PREFIX, Threads, gateway::Inner, path::PUBLIC_PREFIX, request::Outgoing,
+};
+
+/// How long a client is waited for: for its handshake, and for the head of each request.
+pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
+
+/// What a listener decides about one connection of a client.
+pub trait Admission: Sync {
+    /// Whether a request for `path`, which begins with `/function/`, goes to the function.
+    fn takes(&self, path: &str) -> bool;
+
+    /// Whether the next response is to be the last one.
+    fn is_leaving(&self) -> bool;
+
+    /// Returns when the connection has to end, with the time that an invocation under way has left.
+    fn ends(&self) -> BoxFuture<'_, Duration>;
+}
+
+impl Gateway {
+    /// Serves the ordinary invocations of `caller`; returns the connection when it brings another request.
+    ///
+    /// Boxed, so that it is compiled here, for speed.
+    pub fn serve<'a>(
+        &'a self,
+        stream: Box<dyn Stream>,
+        caller: &'a Caller,
+        admission: &'a dyn Admission,
+    ) -> BoxFuture<'a, Option<Rewound<Box<dyn Stream>>>> {
+        let service = ForClient {
+            gateway: &self.0,
+            caller,
+            admission,
+        };
+        Box::pin(server::serve(
+            stream,
+            service,
+            Some(IDLE_PATIENCE),
+            admission.ends(),
+        ))
+    }
+
+    /// Serves the hops that come on serial connections, on `threads`.
+    pub fn serial_host(&self, threads: Threads) -> SerialHost {
+        let gateway = self.0.clone();
+        Arc::new(move |stream, peer| {
+            let task = AbortOnDropHandle::new(threads.spawn(serve_hops(gateway.clone(), stream, peer)));
+            Box::pin(async { _ = task.await })
+        })
+    }
+}
+
+async fn serve_hops(gateway: Arc<Inner>, mut stream: Box<dyn Stream>, peer: SerialPeer) {
+    stream.move_here();
+    let service = ForNode {
+        gateway: &gateway,
+        peer: &peer,
+    };
+    if let Some(mut other) = server::serve(stream, service, Some(IDLE_PATIENCE), peer.shutdown()).await {
+        // The peer sends this request again, by HTTP/2.
+        _ = timeout(IDLE_PATIENCE, other.shutdown()).await;
+    }
+}
+
+struct ForClient<'a> {
+    gateway: &'a Inner,
+    caller: &'a Caller,
+    admission: &'a dyn Admission,
+}
+
+impl Service for ForClient<'_> {
+    type Body = Body;
+
+    fn takes(&self, path: &str) -> bool {
+        path.starts_with(PUBLIC_PREFIX) && self.admission.takes(path)
+    }
+
+    fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
+        self.gateway
+            .invoke(Outgoing::from(request), self.caller)
+            .map(|answer| *answer)
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.admission.is_leaving()
+    }
+}
+
+struct ForNode<'a> {
+    gateway: &'a Inner,
+    peer: &'a SerialPeer,
+}
+
+impl Service for ForNode<'_> {
+    type Body = Body;
+
+    fn takes(&self, path: &str) -> bool {
+        // Not by a controller's state, whose lock Raft holds at times. HTTP/2 decides about those that the routes do not have.
+        let is_member = self.gateway.table.load().routes.nodes.contains_key(&self.peer.id);
+        is_member && path.starts_with(HOP_PREFIX)
+    }
+
+    fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
+        self.gateway
+            .invoke_hop(self.peer.id, Outgoing::from(request))
+            .map(|answer| *answer)
+    }
+
+    fn is_leaving(&self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,251 @@
+//! Idle HTTP/1.1 connections to one replica or node.
+
+use std::{
+    collections::VecDeque,
+    io::ErrorKind,
+    net::TcpStream,
+    os::fd::AsFd as _,
+    pin::Pin,
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use http1::client::{Connection, Error, RequestHead};
+use tokio::{
+    runtime::{self, Handle},
+    time::{Instant, sleep},
+};
+use transport::{BoxError, Stream};
+
+use crate::{answers::Answer, request_body::RequestBody};
+
+/// Idle connections that are always kept; each costs this node some 5 kB, and a replica 12.
+const IDLE_FEW: usize = 64;
+
+/// Idle time for which more are kept. Calls that begin together tend to end together: if surplus connections were
+/// closed at once, each wave of calls would have to open them anew.
+const IDLE_MANY: Duration = Duration::from_secs(2);
+
+/// Maximum number of idle connections.
+const IDLE_MOST: usize = 1024;
+
+/// Idle time after which another runtime may take a connection. To move it costs more than a call does.
+const FORSAKEN: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(crate) struct Pool {
+    /// Idle time after which a connection is closed.
+    limit: Duration,
+    /// The last one was used last.
+    idle: Mutex<VecDeque<Idle>>,
+    sweeping: AtomicBool,
+    /// Counts the connections, idle or not, and itself.
+    all: Arc<()>,
+}
+
+/// One connection; always boxed, because it moves often.
+#[derive(Debug)]
+pub(crate) struct Link {
+    connection: Connection<Box<dyn Stream>, RequestBody>,
+    /// The runtime that watches its socket.
+    runtime: runtime::Id,
+    _counted: Arc<()>,
+}
+
+/// Has all that is asked of a connection before it is chosen.
+#[derive(Debug)]
+struct Idle {
+    link: Box<Link>,
+    runtime: runtime::Id,
+    since: Instant,
+}
+
+impl Link {
+    /// Moves it to the present runtime, unless something has arrived: its own runtime may have been too busy to notice.
+    fn move_to(&mut self, here: runtime::Id) -> bool {
+        let stream = self.connection.get_mut();
+        let socket = stream.socket().as_fd().try_clone_to_owned();
+        let arrived = socket.and_then(|socket| TcpStream::from(socket).peek(&mut [0]));
+        let is_quiet = arrived.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+        if is_quiet {
+            stream.move_here();
+            self.runtime = here;
+        }
+        is_quiet
+    }
+}
+
+impl Pool {
+    /// Keeps connections until they have been idle for `limit`.
+    pub(crate) fn new(limit: Duration) -> Arc<Self> {
+        Arc::new(Self {
+            limit,
+            idle: Mutex::default(),
+            sweeping: AtomicBool::new(false),
+            all: Arc::default(),
+        })
+    }
+
+    /// A new connection of this pool, whose socket the present runtime watches.
+    pub(crate) fn link(&self, stream: Box<dyn Stream>) -> Box<Link> {
+        Box::new(Link {
+            connection: Connection::new(stream),
+            runtime: Handle::current().id(),
+            _counted: self.all.clone(),
+        })
+    }
+
+    /// Takes a connection that has been idle for `limit` at most: the one that this runtime used last, so that the others expire.
+    pub(crate) fn take(&self, limit: Duration) -> Option<Box<Link>> {
+        let (now, here) = (Instant::now(), Handle::current().id());
+        let forsaken = now.checked_sub(FORSAKEN);
+        loop {
+            let mut idle = self.idle.lock().expect("no panic while held");
+            // A server that has one connection may be unable to serve a second one.
+            let is_only = Arc::strong_count(&self.all) == 2;
+            let may_move = |one: &Idle| is_only || Some(one.since) <= forsaken;
+            let place = idle.iter().rposition(|one| one.runtime == here || may_move(one));
+            // Those before it have been idle even longer, but may do for another call.
+            let place = place.filter(|place| now - idle[*place].since <= limit)?;
+            let mut link = idle.remove(place)?.link;
+            drop(idle);
+            if link.connection.is_quiet() && (link.runtime == here || link.move_to(here)) {
+                return Some(link);
+            }
+        }
+    }
+
+    /// Sends a request on `link`, which comes here after the response.
+    pub(crate) async fn exchange(
+        self: &Arc<Self>,
+        mut link: Box<Link>,
+        head: &RequestHead<'_>,
+        body: RequestBody,
+    ) -> Result<Answer, Error> {
+        let answer = link.connection.exchange(head, body).await?;
+        let body = PooledBody {
+            link: Some(link),
+            home: self.clone(),
+        };
+        Ok(Box::new(answer.map(|()| body.into())))
+    }
+
+    /// Keeps a connection for the next call.
+    pub(crate) fn put(self: &Arc<Self>, link: Box<Link>) {
+        let (runtime, since) = (link.runtime, Instant::now());
+        let mut idle = self.idle.lock().expect("no panic while held");
+        if idle.len() >= IDLE_MOST {
+            // Drops the oldest. Rejecting this one would keep those that are too old to be trusted, and make each
+            // call open a connection of its own.
+            idle.pop_front();
+        }
+        idle.push_back(Idle { link, runtime, since });
+        drop(idle);
+        if !self.sweeping.load(Ordering::Acquire) && !self.sweeping.swap(true, Ordering::AcqRel) {
+            tokio::spawn(sweep(Arc::downgrade(self)));
+        }
+    }
+}
+
+/// Closes expired connections, until there are none left.
+async fn sweep(pool: Weak<Pool>) {
+    loop {
+        sleep(IDLE_MANY).await;
+        let Some(pool) = pool.upgrade() else { return };
+        let mut idle = pool.idle.lock().expect("no panic while held");
+        let many = idle.len().saturating_sub(IDLE_FEW);
+        let mut number = 0;
+        idle.retain_mut(|Idle { link, since, .. }| {
+            number += 1;
+            let limit = if number <= many { IDLE_MANY } else { pool.limit };
+            since.elapsed() < limit && link.connection.is_quiet()
+        });
+        if idle.is_empty() {
+            // Frees the memory of the last peak as well.
+            *idle = VecDeque::new();
+            pool.sweeping.store(false, Ordering::Release);
+            return;
+        }
+    }
+}
+
+/// The body of a response; drives its connection.
+#[derive(Debug)]
+pub(crate) struct PooledBody {
+    /// `None` only while it is dropped.
+    link: Option<Box<Link>>,
+    home: Arc<Pool>,
+}
+
+impl PooledBody {
+    fn remaining(&self) -> Option<u64> {
+        self.link.as_ref()?.connection.remaining()
+    }
+}
+
+impl Body for PooledBody {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        let Some(link) = &mut self.link else {
+            return Poll::Ready(None);
+        };
+        let piece = ready!(link.connection.poll_data(context))?;
+        Poll::Ready(piece.map(Frame::data).map(Ok))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.remaining() == Some(0)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.remaining().map(SizeHint::with_exact).unwrap_or_default()
+    }
+}
+
+impl Drop for PooledBody {
+    /// Keeps a connection whose response was read to its end, and cuts any other.
+    fn drop(&mut self) {
+        if let Some(mut link) = self.link.take()
+            && link.connection.finish()
+        {
+            self.home.put(link);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::runtime::Builder;
+
+    use super::*;
+
+    #[test]
+    fn a_connection_of_another_runtime_is_taken_unless_it_was_closed_although_that_runtime_has_not_noticed() {
+        for is_closed in [false, true] {
+            let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let pool = Pool::new(Duration::MAX);
+            other.block_on(async {
+                let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
+                pool.put(pool.link(Box::new(stream.await.unwrap())));
+            });
+            let _replica = Some(listener.accept().unwrap()).filter(|_| !is_closed);
+            let taken = this.block_on(async { pool.take(Duration::MAX) });
+            assert_eq!(
+                taken.map(|link| link.runtime),
+                (!is_closed).then(|| this.handle().id())
+            );
+        }
+    }
+}

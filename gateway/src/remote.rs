@@ -1,0 +1,157 @@
+//! Another node, and the serial connections to it (`transport::serial`).
+//!
+//! No call waits for one: while none is idle, calls go by HTTP/2, and when many have done so, one more is opened beside them.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use http1::client::Error;
+use tokio::time::Instant;
+use tracing::debug;
+use transport::{Client, Peer};
+
+use crate::{
+    answers::Answer,
+    pool::Pool,
+    request::{AttemptError, Outgoing},
+};
+
+/// A handshake costs about as much as a serial connection saves in so many calls.
+const WORTH_A_HANDSHAKE: u32 = 32;
+
+/// The time within which they have to come.
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// Most handshakes at once.
+const OPENING: u32 = 4;
+
+/// Idle time after which a connection is closed: below the 30 s after which the other node closes it.
+const IDLE_LIMIT: Duration = Duration::from_secs(25);
+
+/// Pause after a connection could not be opened: the node may be of an older version, or have as many as it serves.
+const PAUSE: Duration = Duration::from_secs(30);
+
+/// Another node.
+#[derive(Debug)]
+pub(crate) struct Remote {
+    pub(crate) peer: Peer,
+    idle: Arc<Pool>,
+    demand: Mutex<Demand>,
+}
+
+/// Decides when another connection is opened. Pure.
+#[derive(Debug, Default)]
+struct Demand {
+    /// How many calls have found no idle connection, and when the first of them did.
+    missed: Option<(u32, Instant)>,
+    opening: u32,
+    paused_until: Option<Instant>,
+}
+
+impl Demand {
+    /// Notes that a call found no idle connection; returns whether one is to be opened now.
+    fn missed(&mut self, now: Instant) -> bool {
+        if self.opening >= OPENING || self.paused_until.is_some_and(|end| now < end) {
+            return false;
+        }
+        let lately = self.missed.filter(|(_, since)| now - *since <= WINDOW);
+        let (calls, since) = lately.map_or((1, now), |(calls, since)| (calls + 1, since));
+        let is_worth_it = calls >= WORTH_A_HANDSHAKE;
+        self.missed = (!is_worth_it).then_some((calls, since));
+        self.opening += u32::from(is_worth_it);
+        is_worth_it
+    }
+
+    /// Notes the end of an attempt to open one.
+    fn tried(&mut self, is_open: bool, now: Instant) {
+        self.opening -= 1;
+        if !is_open {
+            self.paused_until = Some(now + PAUSE);
+        }
+    }
+}
+
+impl Remote {
+    pub(crate) fn new(peer: Peer) -> Self {
+        Self {
+            peer,
+            idle: Pool::new(IDLE_LIMIT),
+            demand: Mutex::default(),
+        }
+    }
+
+    /// Sends the request for `path` on a serial connection; `None` if none has taken it.
+    pub(crate) async fn send(
+        self: &Arc<Self>,
+        client: &Client,
+        outgoing: &Outgoing,
+        path: &str,
+    ) -> Option<Result<Answer, AttemptError>> {
+        let head = outgoing.head(path, b"node");
+        if outgoing.upgrade.is_some() || !head.is_ordinary(outgoing.source.whole_length()?) {
+            return None;
+        }
+        let Some(link) = self.idle.take(IDLE_LIMIT) else {
+            if self.demand().missed(Instant::now()) {
+                self.open(client);
+            }
+            return None;
+        };
+        match self.idle.exchange(link, &head, outgoing.source.reader()?).await {
+            Ok(answer) => Some(Ok(answer)),
+            Err(Error::Untouched | Error::Closed) => None,
+            Err(error) => {
+                debug!(%error, "a hop failed");
+                Some(Err(AttemptError::Broken))
+            }
+        }
+    }
+
+    /// Begins to open one more connection.
+    fn open(self: &Arc<Self>, client: &Client) {
+        let (this, client) = (self.clone(), client.clone());
+        tokio::spawn(async move {
+            let opened = client.serial(this.peer).await;
+            this.demand().tried(opened.is_some(), Instant::now());
+            if let Some(mut stream) = opened {
+                stream.move_here();
+                this.idle.put(this.idle.link(stream));
+            }
+        });
+    }
+
+    fn demand(&self) -> MutexGuard<'_, Demand> {
+        self.demand.lock().expect("no panic while held")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many of 500 calls from `start` on, one in so many milliseconds, begin to open a connection.
+    fn opened(demand: &mut Demand, start: Instant, every_ms: u64) -> usize {
+        let times = (0..500).map(|call| start + Duration::from_millis(call * every_ms));
+        times.filter(|now| demand.missed(*now)).count()
+    }
+
+    #[test]
+    fn only_frequent_calls_open_connections_and_only_a_few_at_a_time() {
+        let (mut demand, start) = (Demand::default(), Instant::now());
+        assert_eq!(opened(&mut demand, start, 100), 0);
+        assert_eq!(opened(&mut demand, start + 2 * PAUSE, 10), 4);
+        demand.tried(true, start + 3 * PAUSE);
+        assert_eq!(opened(&mut demand, start + 3 * PAUSE, 10), 1);
+    }
+
+    #[test]
+    fn a_node_that_took_no_connection_is_left_alone_for_a_while() {
+        let (mut demand, start) = (Demand::default(), Instant::now());
+        opened(&mut demand, start, 0);
+        demand.tried(false, start);
+        assert_eq!(opened(&mut demand, start, 10), 0);
+        assert_eq!(opened(&mut demand, start + PAUSE, 10), 1);
+    }
+}

@@ -1,0 +1,82 @@
+//! The threads for ordinary invocations.
+//!
+//! An invocation only waits and copies. Each of these threads has a runtime of its own, and a connection stays on one, so that a
+//! request wakes no other thread, and neither holds up Raft nor waits for a page of the portal.
+
+use std::{future::pending, io, sync::Arc, thread};
+
+use tokio::{
+    runtime::{Builder, Handle},
+    task::JoinHandle,
+};
+
+/// Two carry what a Pi's network can, and leave two cores to its functions.
+const COUNT: usize = 2;
+
+/// The runtimes on which ordinary invocations are served. Clones are the same ones.
+#[derive(Clone, Debug)]
+pub struct Threads(Arc<[Arc<Handle>]>);
+
+impl Threads {
+    /// Starts threads that run until the program ends.
+    ///
+    /// # Errors
+    /// If the system has no threads or file descriptors to spare.
+    pub fn start() -> io::Result<Self> {
+        let start = |_| {
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let handle = Arc::new(runtime.handle().clone());
+            let thread = thread::Builder::new().name("invocations".to_owned());
+            thread.spawn(move || runtime.block_on(pending::<()>()))?;
+            Ok(handle)
+        };
+        (0..COUNT).map(start).collect::<io::Result<_>>().map(Self)
+    }
+
+    /// None of their own: the present runtime serves invocations, too.
+    pub fn current() -> Self {
+        Self([Arc::new(Handle::current())].into())
+    }
+
+    /// Where listeners belong: it gets a connection unless another one has fewer.
+    pub fn first(&self) -> &Handle {
+        &self.0[0]
+    }
+
+    /// Runs what serves one connection on the thread that has the fewest. It has to move its stream there.
+    pub fn spawn(&self, connection: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+        // Each connection holds a reference to its thread.
+        let fewest = self.0.iter().min_by_key(|thread| Arc::strong_count(thread));
+        let thread = fewest.expect("there is at least one");
+        let (held, connection) = (thread.clone(), Box::pin(connection));
+        thread.spawn(async move {
+            connection.await;
+            drop(held);
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_goes_to_the_thread_that_has_the_fewest_and_one_alone_to_the_first() {
+        let threads = Threads::start().unwrap();
+        let connect = async || {
+            let (tell, told) = oneshot::channel();
+            let task = threads.spawn(async {
+                _ = tell.send(Handle::current().id());
+                pending().await
+            });
+            (told.await.unwrap() == threads.first().id(), task)
+        };
+        let (first, second, third) = (connect().await, connect().await, connect().await);
+        assert_eq!([first.0, second.0, third.0], [true, false, true]);
+        second.1.abort();
+        _ = second.1.await;
+        assert!(!connect().await.0 && !connect().await.0);
+    }
+}

@@ -1,0 +1,185 @@
+//! Tests hops on serial connections: opened when a node is called often, and no less safe than HTTP/2.
+
+use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Duration};
+
+use bytes::Bytes;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use tokio::{
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+use crate::common::{Answer, Bramble, Replica, ask, send};
+
+/// Three nodes, of which the second has the only replica.
+async fn bramble() -> (Bramble, Replica) {
+    let mut bramble = Bramble::of(3).await;
+    let replica = Replica::start("far").await;
+    bramble.place("env", 1, 1, replica.address);
+    (bramble, replica)
+}
+
+fn post(path: &str, body: impl Into<Bytes>) -> Request<Bytes> {
+    Request::post(format!("/function/env{path}"))
+        .body(body.into())
+        .unwrap()
+}
+
+/// How many calls the second node has got by HTTP/2, once any thread of the first may take an idle connection.
+async fn by_hyper(bramble: &Bramble) -> u32 {
+    sleep(Duration::from_millis(150)).await;
+    bramble.nodes[1].by_hyper.load(SeqCst)
+}
+
+/// Asks the first node; returns the answer, and whether the second node got the call on a serial connection.
+async fn by_serial(bramble: &Bramble, request: Request<Bytes>) -> (Answer, bool) {
+    let before = by_hyper(bramble).await;
+    let answer = bramble.ask(0, request).await;
+    (answer, bramble.nodes[1].by_hyper.load(SeqCst) == before)
+}
+
+/// The same bramble, whose first node has an idle serial connection to the second.
+async fn busy_bramble() -> (Bramble, Replica) {
+    let (bramble, replica) = bramble().await;
+    for _ in 0..50 {
+        // Many at once, so that they are within a second on a slow machine, too.
+        let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
+        futures_util::future::join_all(calls).await;
+        if by_serial(&bramble, post("/name", "")).await.1 {
+            return (bramble, replica);
+        }
+    }
+    panic!("no serial connection was opened");
+}
+
+/// A call that is under way on a serial connection.
+async fn under_way(bramble: &Bramble, replica: &Replica, path: &str) -> JoinHandle<Answer> {
+    replica.until_busy(0).await;
+    let before = by_hyper(bramble).await;
+    let call = tokio::spawn(ask(bramble.nodes[0].public, post(path, "once")));
+    replica.until_busy(1).await;
+    assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), before);
+    call
+}
+
+#[tokio::test]
+async fn a_function_and_its_client_see_the_same_whichever_way_the_hop_takes() {
+    let requests = || {
+        let head = Request::head("/function/env/name").body(Bytes::new()).unwrap();
+        let mut all = vec![
+            head,
+            post("/drip", ""),
+            post("/status/204", ""),
+            post("?h=x-a:1", "body"),
+        ];
+        for request in &mut all {
+            request.headers_mut().insert("x-call-id", "mine".parse().unwrap());
+        }
+        all
+    };
+    let seen = |mut answer: Answer| {
+        let changing = ["date", "x-start-time", "x-forwarded-for", "host"];
+        let text = answer.text();
+        let lines = text
+            .lines()
+            .filter(|line| !changing.iter().any(|name| line.starts_with(name)));
+        let lines: BTreeSet<_> = lines.map(str::to_owned).collect();
+        changing.iter().for_each(|name| _ = answer.headers.remove(*name));
+        // That of the last answer depends on the ports that it names.
+        let length = answer
+            .headers
+            .remove("content-length")
+            .filter(|_| lines.len() < 2);
+        (answer.status, answer.headers, length, lines)
+    };
+    let ((quiet, _replica), (busy, _other)) = (bramble().await, busy_bramble().await);
+    for (one, other) in requests().into_iter().zip(requests()) {
+        let (usual, serial) = (by_serial(&quiet, one).await, by_serial(&busy, other).await);
+        assert_eq!((usual.1, serial.1), (false, true));
+        assert_eq!(seen(usual.0), seen(serial.0));
+    }
+}
+
+#[tokio::test]
+async fn a_request_of_any_length_arrives_and_the_long_ones_take_no_serial_connection() {
+    let (bramble, _replica) = busy_bramble().await;
+    let mut ways = Vec::new();
+    for length in (15_500..17_000).step_by(100) {
+        let (answer, is_serial) = by_serial(&bramble, post("/echo", vec![7; length])).await;
+        assert_eq!(answer.body.len(), length);
+        ways.push(is_serial);
+    }
+    ways.dedup();
+    assert_eq!(ways, [true, false]);
+    assert!(by_serial(&bramble, post("/name", "")).await.1);
+}
+
+#[tokio::test]
+async fn a_path_that_is_too_long_for_the_hop_is_refused_in_words() {
+    let (bramble, _replica) = bramble().await;
+    let answer = bramble
+        .ask(0, post(&format!("/{}", "a".repeat(65_515)), ""))
+        .await;
+    assert_eq!(answer.status, StatusCode::URI_TOO_LONG);
+    assert!(answer.text().contains("in the body"), "{}", answer.text());
+}
+
+#[tokio::test]
+async fn a_client_that_leaves_ends_its_call_on_the_other_node() {
+    let (bramble, replica) = busy_bramble().await;
+    under_way(&bramble, &replica, "/hang").await.abort();
+    replica.until_busy(0).await;
+}
+
+#[tokio::test]
+async fn a_node_that_stops_finishes_its_call() {
+    let (bramble, replica) = busy_bramble().await;
+    let call = under_way(&bramble, &replica, "/drip").await;
+    bramble.nodes[1].stop.cancel();
+    assert_eq!(call.await.unwrap().text(), "onetwothree");
+}
+
+#[tokio::test]
+async fn a_post_that_a_serial_connection_does_not_take_goes_by_http_2_and_is_made_once() {
+    let (bramble, replica) = busy_bramble().await;
+    let mut routes = (*bramble.nodes[1].gateway.routes()).clone();
+    routes.nodes.remove(&bramble.nodes[0].id);
+    bramble.nodes[1].gateway.set_routes(routes);
+    let before = replica.calls();
+    let (answer, is_serial) = by_serial(&bramble, post("/echo", "once")).await;
+    assert_eq!((answer.text().as_str(), is_serial), ("once", false));
+    assert_eq!(replica.calls(), before + 1);
+}
+
+#[tokio::test]
+async fn a_pulled_plug_is_noticed_and_the_call_is_not_made_again() {
+    let (mut bramble, replica) = busy_bramble().await;
+    let call = under_way(&bramble, &replica, "/hang").await;
+    let other = Replica::start("other").await;
+    bramble.place("env", 2, 2, other.address);
+    bramble.nodes[0]
+        .network
+        .cut_off([bramble.nodes[1].address].into());
+    // Its time limit would make it 504.
+    assert_eq!(call.await.unwrap().status, StatusCode::BAD_GATEWAY);
+    assert_eq!(other.calls(), 0);
+}
+
+#[tokio::test]
+async fn a_download_is_cut_when_either_node_shuts_the_other_out() {
+    for is_near in [true, false] {
+        let (bramble, _replica) = busy_bramble().await;
+        let before = by_hyper(&bramble).await;
+        let answer = send(bramble.nodes[0].public, post("/endless", "").map(Full::new)).await;
+        assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), before);
+        match is_near {
+            true => bramble.nodes[0].client.block(&[bramble.nodes[1].id].into()),
+            false => bramble.nodes[1].admits.store(false, SeqCst),
+        }
+        let mut body = answer.into_body();
+        let cut = async { while body.frame().await.unwrap().is_ok() {} };
+        // Before the near node would give up by itself.
+        timeout(Duration::from_secs(4), cut).await.unwrap();
+    }
+}

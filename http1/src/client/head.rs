@@ -1,0 +1,181 @@
+//! Writes the head of a request, and reads that of a response. Pure.
+
+use std::mem::MaybeUninit;
+
+use bytes::{Buf as _, BytesMut};
+use http::{Method, StatusCode};
+use httparse::{ParserConfig, Status};
+use hyper::ext::ReasonPhrase;
+
+use super::{Error, framing::Framing};
+use crate::{
+    Headers, Response,
+    headers::{decimal, write_line},
+    name::{CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING},
+    server,
+};
+
+/// Most headers of a response.
+pub const MAX_HEADERS: usize = 1024;
+
+/// How many are usual.
+const USUAL_HEADERS: usize = 64;
+
+/// Longest head of a response, unless a connection allows more.
+pub(super) const LONGEST: usize = 512 << 10;
+
+/// A request without its body.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestHead<'a> {
+    /// Its method.
+    pub method: &'a Method,
+    /// With the query; the slash at its beginning may be missing.
+    pub path: &'a str,
+    /// The value of `Host`.
+    pub host: &'a [u8],
+    /// Its other headers.
+    pub headers: &'a Headers,
+}
+
+impl RequestHead<'_> {
+    /// Whether a [`server`] takes it, with a body of so many `bytes`, as an ordinary request.
+    pub fn is_ordinary(&self, bytes: usize) -> bool {
+        // For the rest of the first line, the lines of the host and of the length, and the empty one.
+        const AROUND: usize = 64;
+        let head = self.path.len() + self.host.len() + self.headers.bytes() + AROUND;
+        head.saturating_add(bytes) <= server::LONGEST
+            && self.headers.count() + 2 <= server::MOST_HEADERS
+            && !self.headers.contains(EXPECT)
+    }
+
+    /// Appends it to `out`, for a body of this `length`, or else for one in chunks. What the headers say of that does not count.
+    pub(super) fn write(&self, length: Option<u64>, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.method.as_str().as_bytes());
+        out.extend_from_slice(b" /");
+        out.extend_from_slice(self.path.strip_prefix('/').unwrap_or(self.path).as_bytes());
+        out.extend_from_slice(b" HTTP/1.1\r\n");
+        write_line(HOST, self.host, out);
+        self.headers
+            .write(&[CONTENT_LENGTH, TRANSFER_ENCODING, HOST], out);
+        // Some servers insist on a length where a method is meant to have a body.
+        let has_body = matches!(*self.method, Method::POST | Method::PUT | Method::PATCH);
+        match length {
+            Some(0) if !has_body && !self.headers.contains(CONTENT_LENGTH) => {}
+            Some(length) => write_line(CONTENT_LENGTH, itoa::Buffer::new().format(length).as_bytes(), out),
+            None => write_line(TRANSFER_ENCODING, b"chunked", out),
+        }
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// The head of a response, and what it says of the connection.
+#[derive(Debug)]
+pub(super) struct ResponseHead {
+    pub(super) response: Response<()>,
+    pub(super) framing: Framing,
+    pub(super) is_kept_alive: bool,
+}
+
+/// Whether it is worth parsing `arrived` again, of which so many bytes have been `seen`. A head may come byte by byte.
+pub(super) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
+    let new = &arrived[seen.saturating_sub(2)..];
+    let has_empty_line = || {
+        let mut lines = new.split_inclusive(|byte| *byte == b'\n').skip(1);
+        lines.any(|line| matches!(line, b"\n" | b"\r\n"))
+    };
+    seen == 0 || arrived.len() >= longest || has_empty_line()
+}
+
+/// Takes the head of the response to a request with `method` out of `arrived`, once all of it is there. Informational responses
+/// before it are dropped.
+pub(super) fn parse(
+    arrived: &mut BytesMut,
+    method: &Method,
+    longest: usize,
+) -> Result<Option<ResponseHead>, Error> {
+    while !arrived.is_empty() {
+        let mut usual = [MaybeUninit::uninit(); USUAL_HEADERS];
+        let mut many;
+        let mut parsed = httparse::Response::new(&mut []);
+        let parser = ParserConfig::default();
+        let mut status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut usual);
+        if status == Err(httparse::Error::TooManyHeaders) {
+            many = vec![MaybeUninit::uninit(); MAX_HEADERS];
+            status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut many);
+        }
+        let length = match status {
+            Ok(Status::Complete(length)) => length,
+            Ok(Status::Partial) if arrived.len() < longest => break,
+            Ok(Status::Partial) => return Err(Error::Invalid("too long a head")),
+            Err(_) => return Err(Error::Invalid("a head that is not HTTP/1.1, or too many headers")),
+        };
+        let head = match parsed.code.and_then(|code| StatusCode::from_u16(code).ok()) {
+            None | Some(StatusCode::SWITCHING_PROTOCOLS) => return Err(Error::Invalid("a wrong status")),
+            Some(status) if status.is_informational() => None,
+            Some(status) => Some(read(&parsed, status, &arrived[..length], method)?),
+        };
+        arrived.advance(length);
+        if head.is_some() {
+            return Ok(head);
+        }
+    }
+    Ok(None)
+}
+
+/// The head that was `parsed` from `text`.
+fn read(
+    parsed: &httparse::Response<'_, '_>,
+    status: StatusCode,
+    text: &[u8],
+    method: &Method,
+) -> Result<ResponseHead, Error> {
+    let mut headers = Headers::parsed(parsed.headers, text);
+    let is_modern = parsed.version == Some(1);
+    let length = length(&mut headers)?;
+    let coding = headers.words(TRANSFER_ENCODING).next_back();
+    let is_chunked = coding.map(|last| last.eq_ignore_ascii_case(b"chunked"));
+    if is_chunked.is_some() {
+        headers.remove(&[CONTENT_LENGTH, TRANSFER_ENCODING]);
+    }
+    let has_no_body =
+        method == Method::HEAD || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
+    let framing = match (is_chunked, length) {
+        _ if has_no_body => Framing::Length(0),
+        (Some(_), _) if !is_modern => return Err(Error::Invalid("a Transfer-Encoding in HTTP/1.0")),
+        (Some(true), _) => Framing::ChunkSize,
+        (None, Some(length)) => Framing::Length(length),
+        _ => Framing::UntilClosed,
+    };
+    let is_kept_alive = (is_modern || headers.has_word(CONNECTION, "keep-alive"))
+        && !headers.has_word(CONNECTION, "close")
+        && framing != Framing::UntilClosed;
+    let mut response = Response::new(status, ());
+    response.headers = headers;
+    let reason = parsed
+        .reason
+        .filter(|reason| Some(*reason) != status.canonical_reason());
+    if let Some(Ok(reason)) = reason.map(|reason| ReasonPhrase::try_from(reason.as_bytes())) {
+        response.extensions.insert(reason);
+    }
+    Ok(ResponseHead {
+        response,
+        framing,
+        is_kept_alive,
+    })
+}
+
+/// The length that `headers` give a body. One that they repeat is left there once.
+fn length(headers: &mut Headers) -> Result<Option<u64>, Error> {
+    if let Some(length) = headers.content_length() {
+        return Ok(Some(length));
+    }
+    let mut length = None;
+    for word in headers.words(CONTENT_LENGTH) {
+        let number = decimal(word).filter(|number| length.is_none_or(|known| known == *number));
+        length = Some(number.ok_or(Error::Invalid("a wrong Content-Length"))?);
+    }
+    if let Some(length) = length {
+        headers.insert(CONTENT_LENGTH, itoa::Buffer::new().format(length));
+    }
+    Ok(length)
+}

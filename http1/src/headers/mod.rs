@@ -1,0 +1,371 @@
+//! The headers of one message, kept as the lines that are sent. Pure.
+//!
+//! A proxy asks for some thirty names in each message, of which nearly none is there, and passes the rest on. So each name has one
+//! of 64 bits, which says at once that it is missing; only where that bit is set are the lines searched.
+
+pub mod name;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, fmt, ops::Range};
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use name::{CONNECTION, CONTENT_LENGTH, HOP_BY_HOP};
+
+/// Room for the lines that proxies add, and for their bytes.
+const ADDED_LINES: usize = 6;
+const ADDED_BYTES: usize = 256;
+
+/// The name of a header that a program knows.
+#[derive(Clone, Copy, Debug)]
+pub struct Name {
+    text: &'static str,
+    bit: u64,
+}
+
+impl Name {
+    /// `text` is a name in lower case.
+    pub const fn new(text: &'static str) -> Self {
+        Self {
+            text,
+            bit: bit_of(text.as_bytes()),
+        }
+    }
+
+    /// The name, in lower case.
+    pub const fn as_str(self) -> &'static str {
+        self.text
+    }
+}
+
+const fn bit_of(name: &[u8]) -> u64 {
+    let (length, Some(last)) = (name.len(), name.last()) else {
+        return 1;
+    };
+    1 << ((5 * length + *last as usize + 3 * name[length / 2] as usize) % 64)
+}
+
+/// Headers in the order in which they came, with names in lower case.
+#[derive(Clone, Default)]
+pub struct Headers {
+    /// `name: value\r\n` for each of the lines, and between them what was removed or replaced.
+    text: Vec<u8>,
+    lines: Vec<Line>,
+    /// The bits of all their names, and of those that were removed.
+    bits: u64,
+}
+
+/// Where one header is in the text.
+#[derive(Clone, Copy)]
+struct Line {
+    bit: u64,
+    start: usize,
+    colon: usize,
+    end: usize,
+}
+
+impl Line {
+    fn name(&self) -> Range<usize> {
+        self.start..self.colon
+    }
+
+    fn value(&self) -> Range<usize> {
+        self.colon + 2..self.end - 2
+    }
+
+    #[inline]
+    fn is(&self, name: Name, text: &[u8]) -> bool {
+        self.bit == name.bit && text[self.name()] == *name.text.as_bytes()
+    }
+
+    fn is_among(&self, names: &[Name], text: &[u8]) -> bool {
+        names.iter().any(|name| self.is(*name, text))
+    }
+}
+
+#[inline]
+fn bits_of(names: &[Name]) -> u64 {
+    names.iter().fold(0, |bits, name| bits | name.bit)
+}
+
+impl Headers {
+    fn with_room(lines: usize, bytes: usize) -> Self {
+        Self {
+            text: Vec::with_capacity(bytes + ADDED_BYTES),
+            lines: Vec::with_capacity(lines + ADDED_LINES),
+            bits: 0,
+        }
+    }
+
+    /// Those that httparse has `found` in `head`.
+    pub(crate) fn parsed(found: &[httparse::Header<'_>], head: &[u8]) -> Self {
+        let place = |part: &[u8]| part.as_ptr().addr().wrapping_sub(head.as_ptr().addr());
+        let first = found
+            .first()
+            .map_or(head.len(), |first| place(first.name.as_bytes()));
+        let lines = &head[first..];
+        let mut headers = Self::with_room(found.len(), lines.len());
+        headers.text.extend_from_slice(lines);
+        for &httparse::Header { name, value } in found {
+            let start = place(name.as_bytes()) - first;
+            let colon = start + name.len();
+            let end = colon + 2 + value.len() + 2;
+            // Nearly every line is as it would be written.
+            if place(value) == first + colon + 2
+                && lines[colon + 1] == b' '
+                && lines.get(end - 2..end) == Some(b"\r\n")
+            {
+                headers.index(start, colon, end);
+            } else {
+                headers.push(name, value);
+            }
+        }
+        headers
+    }
+
+    fn push(&mut self, name: &str, value: &[u8]) {
+        let start = self.text.len();
+        for part in [name.as_bytes(), b": ", value, b"\r\n"] {
+            self.text.extend_from_slice(part);
+        }
+        self.index(start, start + name.len(), self.text.len());
+    }
+
+    /// Takes in a line of the text whose name may be in any case.
+    #[inline(always)]
+    fn index(&mut self, start: usize, colon: usize, end: usize) {
+        let name = &mut self.text[start..colon];
+        // Eight letters at a time cost as much as one.
+        match name.last_chunk_mut::<8>() {
+            Some(last) => last.make_ascii_lowercase(),
+            None => name.make_ascii_lowercase(),
+        }
+        for letters in name.as_chunks_mut::<8>().0 {
+            letters.make_ascii_lowercase();
+        }
+        let bit = bit_of(name);
+        self.note(Line {
+            bit,
+            start,
+            colon,
+            end,
+        });
+    }
+
+    /// Adds a line with this name, whose value is what `write` appends to the text.
+    #[inline(always)]
+    fn add(&mut self, name: Name, write: impl FnOnce(&mut Vec<u8>)) {
+        let start = self.text.len();
+        self.text.extend_from_slice(name.text.as_bytes());
+        self.text.extend_from_slice(b": ");
+        write(&mut self.text);
+        self.text.extend_from_slice(b"\r\n");
+        self.note(Line {
+            bit: name.bit,
+            start,
+            colon: start + name.text.len(),
+            end: self.text.len(),
+        });
+    }
+
+    #[inline]
+    fn note(&mut self, line: Line) {
+        self.lines.push(line);
+        self.bits |= line.bit;
+    }
+
+    /// Adds a header behind the others. `value` has no line breaks: it is another header's, or the program's own.
+    #[inline(always)]
+    pub fn append(&mut self, name: Name, value: impl AsRef<[u8]>) {
+        debug_assert!(HeaderValue::from_bytes(value.as_ref()).is_ok());
+        self.add(name, |text| text.extend_from_slice(value.as_ref()));
+    }
+
+    /// The same, in place of those with this name.
+    #[inline(always)]
+    pub fn insert(&mut self, name: Name, value: impl AsRef<[u8]>) {
+        self.remove(&[name]);
+        self.append(name, value);
+    }
+
+    /// Adds a header `to` with the first value of `from`; returns `false` if there is none.
+    pub fn copy(&mut self, from: Name, to: Name) -> bool {
+        let value = self.lines(from).next().map(Line::value);
+        let copied = value.map(|value| self.add(to, |text| text.extend_from_within(value)));
+        copied.is_some()
+    }
+
+    #[inline]
+    fn lines(&self, name: Name) -> impl DoubleEndedIterator<Item = &Line> {
+        let searched = if self.bits & name.bit == 0 {
+            &[][..]
+        } else {
+            &self.lines
+        };
+        searched.iter().filter(move |line| line.is(name, &self.text))
+    }
+
+    /// The values of the headers with this name.
+    #[inline]
+    pub fn all(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
+        self.lines(name).map(|line| &self.text[line.value()])
+    }
+
+    /// The first of them.
+    #[inline]
+    pub fn get(&self, name: Name) -> Option<&[u8]> {
+        self.all(name).next()
+    }
+
+    /// Whether there is a header with this name.
+    #[inline]
+    pub fn contains(&self, name: Name) -> bool {
+        self.lines(name).next().is_some()
+    }
+
+    /// The members of the list that the headers with this name make up.
+    pub fn words(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
+        let words = self.all(name).flat_map(|value| value.split(|byte| *byte == b','));
+        words.map(<[u8]>::trim_ascii)
+    }
+
+    /// Whether that list has `word`, in any case.
+    #[inline]
+    pub fn has_word(&self, name: Name, word: &str) -> bool {
+        self.contains(name)
+            && self
+                .words(name)
+                .any(|its| its.eq_ignore_ascii_case(word.as_bytes()))
+    }
+
+    /// The length of the body, if there is exactly one header for it, and that is a number.
+    pub(crate) fn content_length(&self) -> Option<u64> {
+        let mut lengths = self.all(CONTENT_LENGTH);
+        decimal(lengths.next()?).filter(|_| lengths.next().is_none())
+    }
+
+    /// Removes all headers with these names.
+    #[inline]
+    pub fn remove(&mut self, names: &[Name]) {
+        if self.bits & bits_of(names) != 0 {
+            self.remove_present(names);
+        }
+    }
+
+    fn remove_present(&mut self, names: &[Name]) {
+        let (bits, text) = (bits_of(names), &self.text);
+        self.lines
+            .retain(|line| line.bit & bits == 0 || !line.is_among(names, text));
+    }
+
+    /// Removes the headers with this name whose values are `unwanted`.
+    #[inline]
+    pub fn remove_if(&mut self, name: Name, unwanted: impl Fn(&[u8]) -> bool) {
+        if self.bits & name.bit != 0 {
+            let text = &self.text;
+            self.lines
+                .retain(|line| !(line.is(name, text) && unwanted(&text[line.value()])));
+        }
+    }
+
+    /// Removes headers that concern the connection only, including those listed in `Connection`.
+    pub fn remove_hop_by_hop(&mut self) {
+        let is_usual =
+            |word: &&[u8]| word.eq_ignore_ascii_case(b"keep-alive") || word.eq_ignore_ascii_case(b"close");
+        if self.all(CONNECTION).any(|value| !is_usual(&value)) {
+            let named = self.words(CONNECTION).filter(|word| !is_usual(word));
+            let named: BTreeSet<_> = named.map(<[u8]>::to_ascii_lowercase).collect();
+            let text = &self.text;
+            self.lines.retain(|line| !named.contains(&text[line.name()]));
+        }
+        self.remove(&HOP_BY_HOP);
+    }
+
+    /// How many there are.
+    pub(crate) fn count(&self) -> usize {
+        self.lines.len()
+    }
+
+    /// How many bytes they take at most when they are written.
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Appends their lines to `out`, but for those with these names.
+    #[inline]
+    pub(crate) fn write(&self, except: &[Name], out: &mut Vec<u8>) {
+        let bits = bits_of(except);
+        // Lines that follow each other are copied at once.
+        let mut run = 0..0;
+        for line in &self.lines {
+            if line.bit & bits != 0 && line.is_among(except, &self.text) {
+                continue;
+            }
+            if line.start != run.end {
+                out.extend_from_slice(&self.text[run]);
+                run = line.start..line.start;
+            }
+            run.end = line.end;
+        }
+        out.extend_from_slice(&self.text[run]);
+    }
+}
+
+/// A number of nothing but digits, which leaves room for what hyper marks with the largest ones.
+pub(crate) fn decimal(word: &[u8]) -> Option<u64> {
+    let is_number = (1..=18).contains(&word.len()) && word.iter().all(u8::is_ascii_digit);
+    is_number.then(|| {
+        word.iter()
+            .fold(0, |sum, digit| 10 * sum + u64::from(digit - b'0'))
+    })
+}
+
+/// Appends one header's line to `out`.
+#[inline(always)]
+pub(crate) fn write_line(name: Name, value: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(name.text.as_bytes());
+    out.extend_from_slice(b": ");
+    out.extend_from_slice(value);
+    out.extend_from_slice(b"\r\n");
+}
+
+impl fmt::Debug for Headers {
+    /// Only the names: values may be secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = self.lines.iter().map(|line| &self.text[line.name()]);
+        f.debug_list()
+            .entries(names.map(String::from_utf8_lossy))
+            .finish()
+    }
+}
+
+impl From<&HeaderMap> for Headers {
+    fn from(map: &HeaderMap) -> Self {
+        let bytes = map
+            .iter()
+            .map(|(name, value)| name.as_str().len() + value.len() + 4);
+        let mut headers = Self::with_room(map.len(), bytes.sum());
+        for (name, value) in map {
+            headers.push(name.as_str(), value.as_bytes());
+        }
+        headers
+    }
+}
+
+impl From<Headers> for HeaderMap {
+    /// Without those that a map cannot hold: names of more than 64 KiB, and more than 32,768 of them.
+    fn from(headers: Headers) -> Self {
+        let text = Bytes::from(headers.text);
+        let mut map = Self::try_with_capacity(headers.lines.len() + 2).unwrap_or_default();
+        for line in headers.lines {
+            if let Ok(name) = HeaderName::from_lowercase(&text[line.name()])
+                && let Ok(value) = HeaderValue::from_maybe_shared(text.slice(line.value()))
+            {
+                _ = map.try_append(name, value);
+            }
+        }
+        map
+    }
+}

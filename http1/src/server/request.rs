@@ -1,0 +1,98 @@
+//! Reads an ordinary request, and knows any other. Pure.
+
+use std::mem::MaybeUninit;
+
+use bytes::Bytes;
+use http::{Method, uri::PathAndQuery};
+use httparse::Status;
+
+use crate::{
+    Headers,
+    name::{CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING, UPGRADE},
+};
+
+/// Most bytes of an ordinary request, with its body.
+pub(crate) const LONGEST: usize = 16 << 10;
+
+/// Most headers of one.
+pub(crate) const MOST_HEADERS: usize = 64;
+
+/// An ordinary request, all of it.
+#[derive(Debug)]
+pub struct Request {
+    /// Its method.
+    pub method: Method,
+    /// Its path and query.
+    pub target: PathAndQuery,
+    /// Its headers.
+    pub headers: Headers,
+    /// Its body.
+    pub body: Bytes,
+}
+
+/// What has arrived of a request.
+#[derive(Debug)]
+pub(super) enum Parsed {
+    /// An ordinary one, of so many bytes.
+    Whole(Request, usize),
+    /// The beginning of what may be one.
+    Partial,
+    Other,
+}
+
+/// Reads the request at the beginning of `arrived`. One for a path that is not `taken` is not ordinary.
+pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str) -> bool) -> Parsed {
+    let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
+    let mut parsed = httparse::Request::new(&mut []);
+    match parsed.parse_with_uninit_headers(arrived, &mut room) {
+        Ok(Status::Complete(head)) => read(&parsed, head, arrived, takes).unwrap_or(Parsed::Other),
+        Ok(Status::Partial) if arrived.len() < LONGEST => Parsed::Partial,
+        _ => Parsed::Other,
+    }
+}
+
+/// The request whose head was `parsed` from the first `head` bytes of `arrived`; `None` if it is not ordinary.
+fn read(
+    parsed: &httparse::Request<'_, '_>,
+    head: usize,
+    arrived: &[u8],
+    takes: impl Fn(&str) -> bool,
+) -> Option<Parsed> {
+    let method = match parsed.method.filter(|_| parsed.version == Some(1))? {
+        "GET" => Method::GET,
+        "POST" => Method::POST,
+        "PUT" => Method::PUT,
+        "PATCH" => Method::PATCH,
+        "DELETE" => Method::DELETE,
+        "OPTIONS" => Method::OPTIONS,
+        "HEAD" => Method::HEAD,
+        _ => return None,
+    };
+    let target = parsed.path.filter(|target| target.starts_with('/'))?;
+    let target = PathAndQuery::try_from(target).ok()?;
+    if !takes(target.path()) {
+        return None;
+    }
+    let headers = Headers::parsed(parsed.headers, &arrived[..head]);
+    if headers.contains(TRANSFER_ENCODING) || headers.contains(EXPECT) || headers.contains(UPGRADE) {
+        return None;
+    }
+    let body = match headers.contains(CONTENT_LENGTH) {
+        true => usize::try_from(headers.content_length()?).ok()?,
+        false => 0,
+    };
+    let length = head.checked_add(body).filter(|length| *length <= LONGEST)?;
+    let Some(body) = arrived.get(head..length) else {
+        return Some(Parsed::Partial);
+    };
+    let request = Request {
+        method,
+        target,
+        headers,
+        body: match body.is_empty() {
+            true => Bytes::new(),
+            false => Bytes::copy_from_slice(body),
+        },
+    };
+    Some(Parsed::Whole(request, length))
+}

@@ -1,0 +1,306 @@
+//! Clients on a pipe in memory, on a clock that jumps.
+
+use std::{convert::Infallible, future::pending};
+
+use futures_util::{StreamExt as _, stream};
+use http::StatusCode;
+use http_body::Frame;
+use http_body_util::{BodyExt as _, Full, StreamBody, combinators::BoxBody};
+use hyper::{body::Incoming, ext::ReasonPhrase, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex},
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
+
+use super::*;
+use crate::{
+    Headers, Name,
+    name::{CONTENT_LENGTH, DATE},
+};
+
+const IDLE: Duration = Duration::from_secs(30);
+
+type AnyBody = BoxBody<Bytes, &'static str>;
+
+/// Answers as the path says, else with all that it was asked. Takes everything but `/other`.
+struct Echo;
+
+fn whole(bytes: impl Into<Bytes>) -> AnyBody {
+    Full::new(bytes.into()).map_err(|never| match never {}).boxed()
+}
+
+fn in_pieces(pieces: Vec<Result<Vec<u8>, &'static str>>, never_ends: bool) -> AnyBody {
+    let frames = pieces.into_iter().map(|piece| Ok(Frame::data(piece?.into())));
+    let frames = stream::iter(frames).chain(stream::pending().take(never_ends.into()));
+    http_body_util::BodyExt::boxed(StreamBody::new(frames))
+}
+
+/// Pieces of all sizes around those at which they are gathered.
+fn long_pieces() -> Vec<Vec<u8>> {
+    let mut random = fastrand::Rng::with_seed(21);
+    let piece = |_| vec![random.alphabetic() as u8; random.usize(..3) * random.usize(..20_000)];
+    (0..40).map(piece).collect()
+}
+
+impl Service for Echo {
+    type Body = AnyBody;
+
+    fn takes(&self, path: &str) -> bool {
+        path != "/other"
+    }
+
+    async fn answer(&self, request: Request) -> Response<AnyBody> {
+        let hi = || Ok(b"hi".to_vec());
+        let body = match request.target.path() {
+            "/never" => pending().await,
+            "/slow" => {
+                sleep(Duration::from_secs(2)).await;
+                whole("late")
+            }
+            "/empty" => whole(""),
+            "/pieces" => in_pieces(vec![hi(), Ok(Vec::new()), hi()], false),
+            "/long" => in_pieces(long_pieces().into_iter().map(Ok).collect(), false),
+            "/broken" => in_pieces(vec![hi(), Err("it broke")], false),
+            "/endless" => in_pieces(vec![hi()], true),
+            _ => {
+                let mut lines = Vec::new();
+                let map = http::HeaderMap::from(request.headers.clone());
+                Headers::from(&map).write(&[], &mut lines);
+                let first = format!("{} {} ", request.method, request.target);
+                whole([first.as_bytes(), &lines, &request.body].concat())
+            }
+        };
+        let status = request.headers.get(Name::new("status")).unwrap_or(b"200");
+        let mut response = Response::new(StatusCode::from_bytes(status).unwrap(), body);
+        response.headers.append(DATE, "today");
+        if let Some(length) = request.headers.get(Name::new("length")) {
+            response.headers.append(CONTENT_LENGTH, length);
+        }
+        if let Some(reason) = request.headers.get(Name::new("reason")) {
+            response
+                .extensions
+                .insert(ReasonPhrase::try_from(reason).unwrap());
+        }
+        response
+    }
+
+    fn is_leaving(&self) -> bool {
+        false
+    }
+}
+
+async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let echo = service_fn(async |request: http::Request<Incoming>| {
+        let (head, body) = request.into_parts();
+        let request = Request {
+            method: head.method,
+            target: head
+                .uri
+                .path_and_query()
+                .map_or("/", |it| it.as_str())
+                .parse()
+                .unwrap(),
+            headers: Headers::from(&head.headers),
+            body: body.collect().await.map(|all| all.to_bytes()).unwrap_or_default(),
+        };
+        Ok::<_, Infallible>(http::Response::from(Echo.answer(request).await))
+    });
+    let mut builder = http1::Builder::new();
+    _ = builder
+        .auto_date_header(false)
+        .serve_connection(TokioIo::new(stream), echo)
+        .await;
+}
+
+/// A client, and the server, which returns whether hyper had to take over. It has to end after `ends`, with 5 s of patience.
+fn connect(at_once: usize, ends: Duration) -> (DuplexStream, JoinHandle<bool>) {
+    let (near, far) = duplex(at_once);
+    let ends = async move {
+        sleep(ends).await;
+        Duration::from_secs(5)
+    };
+    let server = async {
+        let Some(rest) = serve(far, Echo, Some(IDLE), ends).await else {
+            return false;
+        };
+        by_hyper(rest).await;
+        true
+    };
+    (near, tokio::spawn(server))
+}
+
+/// Sends `text`, in which `|` ends a line; returns all that comes until the connection ends or has been quiet for long.
+async fn talk(stream: DuplexStream, text: &str) -> String {
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let (text, mut all) = (text.replace('|', "\r\n"), Vec::new());
+    let both = async { tokio::join!(writer.write_all(text.as_bytes()), reader.read_to_end(&mut all)) };
+    let end = timeout(IDLE / 2, both).await.map_or("", |_| "END");
+    String::from_utf8_lossy(&all).replace("\r\n", "|") + end
+}
+
+/// What comes of `text`, and whether hyper had to take over; the same however it is cut into pieces.
+async fn outcome(text: &str) -> (String, bool) {
+    let mut outcomes = Vec::new();
+    for at_once in [13, 1000, 1 << 20] {
+        let (client, server) = connect(at_once, 10 * IDLE);
+        outcomes.push((talk(client, text).await, server.await.unwrap()));
+    }
+    outcomes.dedup();
+    assert_eq!(outcomes.len(), 1, "{outcomes:?}");
+    outcomes.remove(0)
+}
+
+#[tokio::test(start_paused = true)]
+#[rustfmt::skip] // One line each.
+async fn a_response_is_framed_as_its_body_and_status_and_the_method_require() {
+    for (request, response) in [
+        ("POST /?a HTTP/1.1|Content-Length: 2||hi", "200 OK|date: today|content-length: 30||POST /?a content-length: 2|hi"),
+        ("GET /empty HTTP/1.1|length: 9||", "200 OK|date: today|content-length: 0||"),
+        ("GET /empty HTTP/1.1|status: 418|reason: Tea||", "418 Tea|date: today|content-length: 0||"),
+        ("GET /empty HTTP/1.1|Connection: x, Close||", "200 OK|date: today|content-length: 0|connection: close||END"),
+        ("GET /pieces HTTP/1.1||", "200 OK|date: today|transfer-encoding: chunked||2|hi|2|hi|0||"),
+        ("GET /pieces HTTP/1.1|length: 4||", "200 OK|date: today|content-length: 4||hihi"),
+        ("GET /pieces HTTP/1.1|length: 3||", "200 OK|date: today|content-length: 3||hiEND"),
+        ("GET /pieces HTTP/1.1|length: 5||", "200 OK|date: today|content-length: 5||hihiEND"),
+        ("GET /broken HTTP/1.1||", "200 OK|date: today|transfer-encoding: chunked||2|hi|END"),
+        ("GET /endless HTTP/1.1||", "200 OK|date: today|transfer-encoding: chunked||2|hi|"),
+        ("GET /pieces HTTP/1.1|status: 204||", "204 No Content|date: today||"),
+        ("GET /pieces HTTP/1.1|status: 304|length: 4||", "304 Not Modified|date: today||"),
+        ("HEAD /empty HTTP/1.1|length: 9||", "200 OK|date: today|content-length: 9||"),
+        ("HEAD /pieces HTTP/1.1||", "200 OK|date: today||"),
+    ] {
+        assert_eq!(outcome(request).await, (format!("HTTP/1.1 {response}"), false), "{request}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_body_arrives_whole_with_a_length_and_in_chunks() {
+    let sent = String::from_utf8(long_pieces().concat()).unwrap();
+    let (with_length, _) = outcome(&format!("GET /long HTTP/1.1|length: {}||", sent.len())).await;
+    assert!(with_length.ends_with(&format!("||{sent}")));
+    let (in_chunks, _) = outcome("GET /long HTTP/1.1||").await;
+    let pieces = long_pieces().into_iter().filter(|piece| !piece.is_empty());
+    let chunks = pieces.map(|piece| format!("{:x}|{}|", piece.len(), String::from_utf8_lossy(&piece)));
+    assert!(in_chunks.ends_with(&format!("||{}0||", chunks.collect::<String>())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn whatever_is_not_ordinary_goes_to_hyper_unread_and_what_came_before_is_answered_first() {
+    let post = |length: usize| format!("POST / HTTP/1.1|content-length: {length}||{}", "a".repeat(length));
+    let with_headers = |count| format!("GET / HTTP/1.1|{}|", "a: b|".repeat(count));
+    for ordinary in [post(LONGEST - 42), with_headers(MOST_HEADERS)] {
+        assert!(!outcome(&ordinary).await.1);
+    }
+    for other in [
+        &post(LONGEST - 41),
+        &with_headers(MOST_HEADERS + 1),
+        &format!("GET / HTTP/1.1|a: {}||", "b".repeat(LONGEST)),
+        "GET /other HTTP/1.1||",
+        "GET / HTTP/1.0||",
+        "TRACE / HTTP/1.1||",
+        "GET http://host/ HTTP/1.1||",
+        "GET / HTTP/1.1|Upgrade: websocket||",
+        "POST / HTTP/1.1|Expect: 100-continue|Content-Length: 2||",
+        "POST / HTTP/1.1|Transfer-Encoding: chunked||2|hi|0||",
+        "POST / HTTP/1.1|Content-Length: 1|Transfer-Encoding: chunked||2|hi|0||",
+        "POST / HTTP/1.1|Content-Length: 2|Content-Length: 3||hi!",
+        "POST / HTTP/1.1|Content-Length: +2||hi",
+        "POST / HTTP/1.1|Content-Length: 99999999999999999||",
+        "POST / HTTP/1.1|Content-Length : 2||hi",
+        "POST / HTTP/1.1|Content-Length: 3||hi",
+        "GET / HTTP/1.1|a: b| folded||",
+        "GET / HTTP/1.1|a",
+        "\u{16}\u{3}\u{1}",
+    ] {
+        let (alone, far) = duplex(1 << 20);
+        tokio::spawn(by_hyper(far));
+        let first = "HTTP/1.1 200 OK|date: today|content-length: 0||";
+        let expected = (format!("{first}{}", talk(alone, other).await), true);
+        let both = format!("GET /empty HTTP/1.1||{other}");
+        assert_eq!(outcome(&both).await, expected, "{other}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_with_any_small_damage_are_understood_as_hyper_understands_them() {
+    let mut random = fastrand::Rng::with_seed(21);
+    let requests =
+        "POST /a?b=c HTTP/1.1|Host: h|Content-Length: 19||GET /in HTTP/1.1||\nGET /d HTTP/1.1|E: f||";
+    let damage = [
+        " ", "\t", "\r", "\n", "|", ":", ",", "#", "0", "-", "\0", "ä", "\"", "%", "<", "",
+    ];
+    let mut ordinary = 0;
+    for _ in 0..600 {
+        let mut text = requests.to_owned();
+        let at = random.usize(..text.len() - 1);
+        text.replace_range(at..at + random.usize(..2), damage[random.usize(..damage.len())]);
+        let (alone, far) = duplex(1 << 20);
+        tokio::spawn(by_hyper(far));
+        let (client, server) = connect(1 << 20, 10 * IDLE);
+        assert_eq!(talk(client, &text).await, talk(alone, &text).await, "{text:?}");
+        ordinary += u32::from(!server.await.unwrap());
+    }
+    assert!(ordinary > 50, "only {ordinary} did without hyper");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_that_follows_its_head_a_moment_later_is_ordinary() {
+    let (mut client, server) = connect(1000, 10 * IDLE);
+    client
+        .write_all(b"PUT / HTTP/1.1\r\ncontent-length: 2\r\n\r\n")
+        .await
+        .unwrap();
+    sleep(Duration::from_millis(50)).await;
+    assert!(talk(client, "hi").await.ends_with("|hi"));
+    assert!(!server.await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_leaves_ends_its_call_before_the_response_and_within_it() {
+    for path in ["/never", "/endless"] {
+        let (client, server) = connect(1000, 10 * IDLE);
+        talk(client, &format!("GET {path} HTTP/1.1||")).await;
+        assert!(timeout(Duration::from_secs(1), server).await.is_ok(), "{path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_ends_when_it_has_been_idle_since_its_last_response_for_too_long() {
+    let (mut client, server) = connect(1000, 10 * IDLE);
+    sleep(IDLE - Duration::from_secs(1)).await;
+    client.write_all(b"GET /slow HTTP/1.1\r\n\r\n").await.unwrap();
+    let asked = Instant::now();
+    server.await.unwrap();
+    assert_eq!(asked.elapsed().as_secs(), 2 + IDLE.as_secs());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_has_to_end_finishes_its_request_if_that_does_not_take_too_long() {
+    let late = "HTTP/1.1 200 OK|date: today|content-length: 4|connection: close||lateEND";
+    for (text, expected, seconds) in [
+        ("", "END", 1),
+        ("GET /slow HTTP/1.1||", late, 2),
+        ("GET /never HTTP/1.1||", "END", 6),
+    ] {
+        let (began, (client, _server)) = (Instant::now(), connect(1000, Duration::from_secs(1)));
+        assert_eq!(talk(client, text).await, expected);
+        assert_eq!(began.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_has_begun_to_arrive_when_its_connection_has_to_end_is_answered() {
+    let (mut client, _server) = connect(1000, Duration::from_millis(20));
+    client
+        .write_all(b"PUT / HTTP/1.1\r\ncontent-length: 2\r\n\r\n")
+        .await
+        .unwrap();
+    sleep(Duration::from_millis(50)).await;
+    assert!(
+        talk(client, "hi")
+            .await
+            .ends_with("connection: close||PUT / content-length: 2|hiEND")
+    );
+}

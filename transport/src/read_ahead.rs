@@ -1,0 +1,143 @@
+//! A socket beneath TLS. rustls asks for 4 KiB at a time, which would make a system call of each.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+};
+
+use bytes::{Buf as _, BytesMut};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+};
+use tokio_util::io::poll_read_buf;
+
+use crate::Stream;
+
+/// How many bytes are read at once while more comes than is asked for.
+const AHEAD: usize = 64 << 10;
+
+/// A socket that has a buffer only while much is coming.
+#[derive(Debug)]
+pub(crate) struct ReadAhead {
+    socket: TcpStream,
+    ahead: BytesMut,
+    /// Whether the socket had at least as much as was asked for when it was last read.
+    is_busy: bool,
+}
+
+impl From<TcpStream> for ReadAhead {
+    fn from(socket: TcpStream) -> Self {
+        Self {
+            socket,
+            ahead: BytesMut::new(),
+            is_busy: false,
+        }
+    }
+}
+
+impl Stream for ReadAhead {
+    fn socket(&mut self) -> &mut TcpStream {
+        &mut self.socket
+    }
+}
+
+impl AsyncRead for ReadAhead {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = &mut *self;
+        if this.ahead.is_empty() {
+            let socket = Pin::new(&mut this.socket);
+            if !this.is_busy {
+                ready!(socket.poll_read(context, buffer))?;
+                this.is_busy = buffer.remaining() == 0;
+                return Poll::Ready(Ok(()));
+            }
+            this.ahead.reserve(AHEAD);
+            let Poll::Ready(bytes) = poll_read_buf(socket, context, &mut this.ahead)? else {
+                this.ahead = BytesMut::new();
+                return Poll::Pending;
+            };
+            this.is_busy = bytes >= buffer.remaining();
+        }
+        let bytes = this.ahead.len().min(buffer.remaining());
+        buffer.put_slice(&this.ahead[..bytes]);
+        this.ahead.advance(bytes);
+        if !this.is_busy {
+            this.ahead = BytesMut::new();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for ReadAhead {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.socket).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        pieces: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let socket = Pin::new(&mut self.socket);
+        match pieces {
+            // Quicker in the kernel.
+            [only] => socket.poll_write(context, only),
+            _ => socket.poll_write_vectored(context, pieces),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.socket.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn all_arrives_in_its_order_and_the_buffer_is_gone_when_little_comes() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut sender = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut socket = ReadAhead::from(listener.accept().await.unwrap().0);
+        let mut most = 0;
+        for length in [10, 4096, 1_000_000, 4097, 10] {
+            let sent: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let receive = async {
+                let (mut all, mut piece) = (Vec::<u8>::new(), [0; 4096]);
+                while all.len() < length {
+                    let bytes = socket.read(&mut piece).await.unwrap();
+                    all.extend(&piece[..bytes]);
+                    most = most.max(socket.ahead.len());
+                }
+                all
+            };
+            assert!(tokio::join!(sender.write_all(&sent), receive).1 == sent);
+        }
+        assert!(most > 4096);
+        assert_eq!(socket.ahead.capacity(), 0);
+    }
+}

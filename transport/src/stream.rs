@@ -1,0 +1,77 @@
+//! A connection of any kind, which can go from one runtime to another.
+
+use std::{fmt::Debug, os::fd::AsFd as _};
+
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+use tokio_rustls::{client, server};
+
+/// A TCP connection, plain or with TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
+    /// The socket beneath it, which is neither to be read nor written.
+    fn socket(&mut self) -> &mut TcpStream;
+
+    /// Has the present runtime watch the socket. As long as another one does, each event wakes two threads; that stays so if there
+    /// is no file descriptor to spare for a moment.
+    fn move_here(&mut self) {
+        let socket = self.socket();
+        let copy = socket.as_fd().try_clone_to_owned();
+        if let Ok(moved) = copy.and_then(|copy| TcpStream::from_std(copy.into())) {
+            *socket = moved;
+        }
+    }
+}
+
+impl Stream for TcpStream {
+    fn socket(&mut self) -> &mut TcpStream {
+        self
+    }
+}
+
+impl<S: Stream> Stream for client::TlsStream<S> {
+    fn socket(&mut self) -> &mut TcpStream {
+        self.get_mut().0.socket()
+    }
+}
+
+impl<S: Stream> Stream for server::TlsStream<S> {
+    fn socket(&mut self) -> &mut TcpStream {
+        self.get_mut().0.socket()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+        runtime::Builder,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_connection_that_was_moved_has_lost_nothing_and_needs_its_old_runtime_no_more() {
+        let [old, new] = [(); 2].map(|()| Builder::new_current_thread().enable_io().build().unwrap());
+        let mut stream = old.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            listener
+                .accept()
+                .await
+                .unwrap()
+                .0
+                .write_all(b"hello")
+                .await
+                .unwrap();
+            stream
+        });
+        new.block_on(async { stream.move_here() });
+        drop(old);
+        let mut text = String::new();
+        new.block_on(stream.read_to_string(&mut text)).unwrap();
+        assert_eq!(text, "hello");
+    }
+}
