@@ -33,8 +33,13 @@ const LOOK: Duration = Duration::from_millis(100);
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// Makes the C library return large blocks of memory as soon as they are free: checking a password takes 19 MiB for a
-/// moment, which would otherwise stay with the process for good. Few arenas, since a node has few threads.
-const ALLOCATOR: [(&str, &str); 2] = [("MALLOC_MMAP_THRESHOLD_", "262144"), ("MALLOC_ARENA_MAX", "2")];
+/// moment, which would otherwise stay with the process for good. Few arenas, since a node has few threads. The megabyte through
+/// which an upload passes stays: to give it back and fetch it again all the time costs a fifth of its speed.
+const ALLOCATOR: [(&str, &str); 3] = [
+    ("MALLOC_MMAP_THRESHOLD_", "262144"),
+    ("MALLOC_TRIM_THRESHOLD_", "1048576"),
+    ("MALLOC_ARENA_MAX", "2"),
+];
 
 /// One virtual Pi.
 #[derive(Clone, Debug)]

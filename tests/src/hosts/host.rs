@@ -78,7 +78,11 @@ impl Host {
         let mut command = self.machine.command(program());
         command
             // As the appliance's unit and the demo start it.
-            .envs([("MALLOC_MMAP_THRESHOLD_", "262144"), ("MALLOC_ARENA_MAX", "2")])
+            .envs([
+                ("MALLOC_MMAP_THRESHOLD_", "262144"),
+                ("MALLOC_TRIM_THRESHOLD_", "1048576"),
+                ("MALLOC_ARENA_MAX", "2"),
+            ])
             .args(["node", "--until-stdin-ends", "--state"])
             .arg(self.folder.join("state"))
             .arg("--settings")
