@@ -4,18 +4,20 @@
 //! wrk ──► fwatchdog ──► function     http: a server of this executable, forked by the watchdog
 //!                                    serializing, streaming: `cat` with five bytes, one process per request
 //!                                    static: a file of 1 KB
+//! wrk ──► nginx ──────► function     the same server as in http mode; one worker, no log
 //! ```
 //!
 //! CPU per request is the watchdog's own (user and system, from `/proc/PID/stat`), without the function's. Memory is
-//! the resident size at rest, and again some seconds after the load. `at most` are the targets. Needs `wrk` (`apt-get
-//! install wrk`). `BENCH_SECONDS` (3) is the length of a run. The measured program is `BENCH_WATCHDOG` if that is set,
-//! else `target/builtin/fwatchdog`, the static file that images carry, as `make builtin` last made it, else the one
-//! that Cargo just built.
+//! the resident size at rest, and again some seconds after the load. `at most` are the targets. Needs `apt-get
+//! install wrk nginx-light`. `BENCH_SECONDS` (3) is the length of a run. The measured program is `BENCH_WATCHDOG` if
+//! that is set, else `target/builtin/fwatchdog`, the static file that images carry, as `make builtin` last made it, else
+//! the one that Cargo just built.
 
 #![expect(clippy::print_stdout, reason = "figures are what it is for")]
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::fmt;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
@@ -46,8 +48,8 @@ struct Way {
     mode: &'static str,
     /// Whether requests carry a body.
     posts: bool,
-    /// Targets: microseconds of CPU per request at each of [`LOADS`], and MiB resident after load. A third of
-    /// of-watchdog's in http mode, and no more than classic-watchdog's per process.
+    /// Targets: microseconds of CPU per request at each of [`LOADS`], and MiB resident after load. Less than a third
+    /// of of-watchdog's in http mode, and no more than classic-watchdog's per process.
     cpu_us: [f64; LOADS.len()],
     after_mib: f64,
 }
@@ -56,7 +58,7 @@ const WAYS: [Way; 4] = [
     Way {
         mode: "http",
         posts: false,
-        cpu_us: [55.0, 21.0],
+        cpu_us: [55.0, 20.0],
         after_mib: 4.0,
     },
     Way {
@@ -143,21 +145,28 @@ fn bench() -> Result<()> {
     for way in &WAYS {
         let watchdog = Watchdog::start(&binary, way, folder.path())?;
         let at_rest = watchdog.resident_mib()?;
+        let nginx = (way.mode == "http").then(|| Nginx::start(watchdog.upstream, folder.path()));
+        let nginx = nginx.transpose()?;
         for (connections, cpu_us) in LOADS.into_iter().zip(way.cpu_us) {
-            let figures = watchdog.load(way, connections, length, folder.path())?;
+            let load = |child, port| load(child, port, way, connections, length, folder.path());
+            let figures = load(&watchdog.child, watchdog.port)?;
+            let of_nginx = nginx.as_ref().map(|nginx| load(&nginx.child, nginx.port));
             thread::sleep(SETTLED);
             println!(
-                "{:<12} {connections:>5} {:>9.0} {:>8.3} {:>8.3} {:>12.1} {:>8.0} {:>10} {:>11.2} {:>10}",
+                "{:<12} {connections:>5} {figures} {:>8.0} {:>10} {:>11.2} {:>10}",
                 way.mode,
-                figures.per_second,
-                figures.p50_ms,
-                figures.p99_ms,
-                figures.cpu_us,
                 cpu_us,
                 format!("{at_rest:.2}/{AT_REST_MIB:.0}"),
                 watchdog.resident_mib()?,
                 way.after_mib,
             );
+            if let Some(of_nginx) = of_nginx.transpose()? {
+                println!(
+                    "  nginx      {connections:>5} {of_nginx}   fwatchdog: {:.0} % of its rate, {:.0} % of its CPU",
+                    100.0 * figures.per_second / of_nginx.per_second,
+                    100.0 * figures.cpu_us / of_nginx.cpu_us,
+                );
+            }
         }
     }
     Ok(())
@@ -175,6 +184,8 @@ fn binary() -> PathBuf {
 struct Watchdog {
     child: Child,
     port: u16,
+    /// Where its function listens in http mode.
+    upstream: SocketAddr,
 }
 
 impl Drop for Watchdog {
@@ -185,12 +196,64 @@ impl Drop for Watchdog {
     }
 }
 
+/// nginx as a plain proxy, in one process; ends with its guard.
+struct Nginx {
+    child: Child,
+    port: u16,
+}
+
+impl Nginx {
+    fn start(upstream: SocketAddr, folder: &Path) -> Result<Self> {
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let config = format!(
+            "master_process off; daemon off; pid pid; error_log stderr; events {{}}
+             http {{
+               access_log off; keepalive_requests 1000000; client_body_temp_path a; proxy_temp_path a;
+               fastcgi_temp_path a; uwsgi_temp_path a; scgi_temp_path a;
+               upstream function {{ server {upstream}; keepalive 256; keepalive_requests 1000000; }}
+               server {{
+                 listen {address};
+                 location / {{ proxy_pass http://function; proxy_http_version 1.1; proxy_set_header Connection ''; }}
+               }}
+             }}"
+        );
+        fs::write(folder.join("nginx.conf"), config)?;
+        // It listens long before its turn comes.
+        let child = Command::new("nginx")
+            .args(["-c", "nginx.conf", "-p"])
+            .arg(folder)
+            .spawn();
+        Ok(Self {
+            child: child
+                .map_err(|error| format!("cannot run `nginx` (apt-get install nginx-light): {error}"))?,
+            port: address.port(),
+        })
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        _ = self.child.kill();
+        _ = self.child.wait();
+    }
+}
+
 /// One measurement.
 struct Figures {
     per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
     cpu_us: f64,
+}
+
+impl fmt::Display for Figures {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "{:>9.0} {:>8.3} {:>8.3} {:>12.1}",
+            self.per_second, self.p50_ms, self.p99_ms, self.cpu_us
+        )
+    }
 }
 
 impl Watchdog {
@@ -215,7 +278,11 @@ impl Watchdog {
             .stderr(Stdio::piped())
             .spawn()?;
         let mut log = BufReader::new(child.stderr.take().ok_or("its log is piped")?);
-        let mut watchdog = Self { child, port: 0 };
+        let mut watchdog = Self {
+            child,
+            port: 0,
+            upstream,
+        };
         let mut line = String::new();
         while watchdog.port == 0 {
             line.clear();
@@ -233,52 +300,6 @@ impl Watchdog {
         Ok(watchdog)
     }
 
-    fn load(&self, way: &Way, connections: u32, length: Duration, folder: &Path) -> Result<Figures> {
-        let mut wrk = Command::new("wrk");
-        wrk.args(["-t1", "--latency", &format!("-c{connections}")])
-            .arg(format!("-d{}s", length.as_secs()));
-        if way.posts {
-            wrk.arg("-s").arg(folder.join("post.lua"));
-        }
-        let before = self.ticks()?;
-        let output = wrk
-            .arg(format!("http://127.0.0.1:{}/", self.port))
-            .output()
-            .map_err(|error| format!("cannot run `wrk` (apt-get install wrk): {error}"))?;
-        let ticks = self.ticks()? - before;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        if text.contains("Non-2xx") || text.contains("Socket errors") {
-            return Err(format!("{}: some requests failed:\n{text}", way.mode).into());
-        }
-        let requests: f64 = text
-            .lines()
-            .find_map(|line| line.split_once(" requests in "))
-            .ok_or_else(|| text.clone())?
-            .0
-            .trim()
-            .parse()?;
-        let after = |label: &str| {
-            text.lines()
-                .find_map(|line| line.trim().strip_prefix(label))
-                .map(str::trim)
-                .ok_or_else(|| text.clone())
-        };
-        Ok(Figures {
-            per_second: after("Requests/sec:")?.parse()?,
-            p50_ms: milliseconds(after("50%")?)?,
-            p99_ms: milliseconds(after("99%")?)?,
-            cpu_us: ticks * 10_000.0 / requests,
-        })
-    }
-
-    /// User and system time of the watchdog alone, in ticks of 10 ms.
-    fn ticks(&self) -> Result<f64> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        let (_, fields) = stat.rsplit_once(") ").ok_or("a stat without a name")?;
-        let times = fields.split(' ').skip(11).take(2).map(str::parse::<f64>);
-        Ok(times.sum::<std::result::Result<f64, _>>()?)
-    }
-
     fn resident_mib(&self) -> Result<f64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -288,6 +309,60 @@ impl Watchdog {
             .trim_end_matches(" kB");
         Ok(kib.parse::<f64>()? / 1024.0)
     }
+}
+
+/// Loads the process `child`, which listens at `port`.
+fn load(
+    child: &Child,
+    port: u16,
+    way: &Way,
+    connections: u32,
+    length: Duration,
+    folder: &Path,
+) -> Result<Figures> {
+    let mut wrk = Command::new("wrk");
+    wrk.args(["-t1", "--latency", &format!("-c{connections}")])
+        .arg(format!("-d{}s", length.as_secs()));
+    if way.posts {
+        wrk.arg("-s").arg(folder.join("post.lua"));
+    }
+    let before = ticks(child)?;
+    let output = wrk
+        .arg(format!("http://127.0.0.1:{port}/"))
+        .output()
+        .map_err(|error| format!("cannot run `wrk` (apt-get install wrk): {error}"))?;
+    let ticks = ticks(child)? - before;
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    if text.contains("Non-2xx") || text.contains("Socket errors") {
+        return Err(format!("{}: some requests failed:\n{text}", way.mode).into());
+    }
+    let requests: f64 = text
+        .lines()
+        .find_map(|line| line.split_once(" requests in "))
+        .ok_or_else(|| text.clone())?
+        .0
+        .trim()
+        .parse()?;
+    let after = |label: &str| {
+        text.lines()
+            .find_map(|line| line.trim().strip_prefix(label))
+            .map(str::trim)
+            .ok_or_else(|| text.clone())
+    };
+    Ok(Figures {
+        per_second: after("Requests/sec:")?.parse()?,
+        p50_ms: milliseconds(after("50%")?)?,
+        p99_ms: milliseconds(after("99%")?)?,
+        cpu_us: ticks * 10_000.0 / requests,
+    })
+}
+
+/// User and system time of one process alone, in ticks of 10 ms.
+fn ticks(child: &Child) -> Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
+    let (_, fields) = stat.rsplit_once(") ").ok_or("a stat without a name")?;
+    let times = fields.split(' ').skip(11).take(2).map(str::parse::<f64>);
+    Ok(times.sum::<std::result::Result<f64, _>>()?)
 }
 
 /// Reads wrk's `12.34us`, `1.2ms` or `3.4s`.

@@ -8,21 +8,19 @@ use std::io::{self, Read};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
-use hyper::header::HeaderValue;
-use hyper::http::uri::PathAndQuery;
+use http1::BoxError;
 use hyper::{Method, StatusCode};
 
 use crate::deadline::{Deadline, Limit};
-use crate::duration::Seconds;
+use crate::duration::append_seconds;
 use crate::limit::Permit;
-use crate::log::{HumanSize, log};
+use crate::log::{self, HumanSize};
 use crate::metrics::Metrics;
-use crate::mode::{BufferedAnswer, Lease, Output};
+use crate::mode::{BufferedAnswer, Output, Reply};
 
 /// The content of an answer, as a mode produced it.
 pub(crate) enum Content {
@@ -31,11 +29,7 @@ pub(crate) enum Content {
     /// The same, but large.
     BufferedAnswer(BufferedAnswer),
     /// Passed on as it comes.
-    Streamed {
-        body: Incoming,
-        limit: Option<Limit>,
-        lease: Option<Lease>,
-    },
+    Streamed { body: Reply, limit: Option<Limit> },
     /// A process's output, as it is written.
     Output(Box<Output>),
     /// The next `left` bytes of a file.
@@ -68,7 +62,7 @@ impl Content {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
     #[error("the function broke off its answer")]
-    Broken(#[source] hyper::Error),
+    Broken(#[source] BoxError),
     #[error("cannot read the answer")]
     Unreadable(#[source] io::Error),
 }
@@ -76,10 +70,10 @@ pub(crate) enum AnswerError {
 /// One invocation, from its head to the end of its answer.
 pub(crate) struct Call {
     pub(crate) method: Method,
-    pub(crate) target: Option<PathAndQuery>,
+    pub(crate) target: String,
     pub(crate) started: Instant,
     /// Set when the log is to show it.
-    pub(crate) id: Option<HeaderValue>,
+    pub(crate) id: Option<String>,
     /// Readiness probes are not logged.
     pub(crate) logged: bool,
     pub(crate) status: StatusCode,
@@ -103,31 +97,33 @@ impl Drop for Call {
         if let Some(metrics) = &self.metrics {
             metrics.record(status, &self.method, took);
         }
-        if !self.logged {
-            return;
+        if self.logged {
+            let status = if self.failed {
+                StatusCode::INTERNAL_SERVER_ERROR
+            } else {
+                status
+            };
+            log::batched(|line| self.describe(status, took, line));
         }
-        let target = self.target.as_ref().map_or("/", PathAndQuery::as_str);
-        let id = self
-            .id
-            .as_ref()
-            .map(|id| format!(" [{}]", String::from_utf8_lossy(id.as_bytes())));
-        let status = if self.failed {
-            StatusCode::INTERNAL_SERVER_ERROR
-        } else {
-            status
-        };
+    }
+}
+
+impl Call {
+    /// Appends `GET /path - 200 OK - ContentLength: 6B (0.0012s) [id]` to `line`, without the cost of `format!`.
+    fn describe(&self, status: StatusCode, took: Duration, line: &mut String) {
+        line.extend([self.method.as_str(), " ", &self.target, " - ", status.as_str()]);
         // A function's own status code has no name; the code alone identifies it.
-        let name = status.canonical_reason();
-        log!(
-            "{} {target} - {}{}{} - ContentLength: {} ({}s){}",
-            self.method,
-            status.as_u16(),
-            name.map_or("", |_| " "),
-            name.unwrap_or_default(),
-            HumanSize(self.sent),
-            Seconds::<4>(took),
-            id.unwrap_or_default(),
-        );
+        if let Some(name) = status.canonical_reason() {
+            line.extend([" ", name]);
+        }
+        line.push_str(" - ContentLength: ");
+        HumanSize(self.sent).append_to(line);
+        line.push_str(" (");
+        append_seconds::<4>(took, line);
+        line.push_str("s)");
+        if let Some(id) = &self.id {
+            line.extend([" [", id, "]"]);
+        }
     }
 }
 
@@ -135,11 +131,11 @@ impl Drop for Call {
 pub(crate) struct Answer {
     content: Content,
     /// `None` for answers of the watchdog itself, and once the call is over.
-    call: Option<Call>,
+    call: Option<Box<Call>>,
 }
 
 impl Answer {
-    pub(crate) fn new(content: Content, call: Option<Call>) -> Self {
+    pub(crate) fn new(content: Content, call: Option<Box<Call>>) -> Self {
         Self { content, call }
     }
 
@@ -163,13 +159,8 @@ impl Answer {
         }
     }
 
-    /// The content ended well: its connection can serve other requests, and the call is over.
+    /// The content ended well, and the call is over.
     fn complete(&mut self) {
-        if let Content::Streamed { lease, .. } = &mut self.content
-            && let Some(lease) = lease.take()
-        {
-            lease.give_back();
-        }
         if let (Content::Output(output), Some(call)) = (&self.content, &mut self.call) {
             call.failed = output.failed();
         }
@@ -242,7 +233,7 @@ impl Body for Answer {
 
 impl Drop for Answer {
     fn drop(&mut self) {
-        // A body without content is never polled; its connection is as good as new all the same.
+        // A body without content is never polled.
         if self.is_end_stream() {
             self.complete();
         }

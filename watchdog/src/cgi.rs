@@ -5,14 +5,16 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
-use hyper::header::{self, HeaderName};
-use hyper::http::request;
+use hyper::header::{self, HeaderMap, HeaderName};
+
+use crate::request::Head;
 
 /// The variables for one request, to be added to the watchdog's own in this order: a later one of the same name wins.
-pub(crate) fn variables(head: &request::Parts) -> Vec<(String, OsString)> {
-    let mut variables = Vec::with_capacity(head.headers.len() + 3);
-    for name in head.headers.keys().filter(|name| **name != header::HOST) {
-        if let Some(first) = head.headers.get(name) {
+pub(crate) fn variables(head: &Head) -> Vec<(String, OsString)> {
+    let headers = HeaderMap::from(head.headers.clone());
+    let mut variables = Vec::with_capacity(headers.len() + 3);
+    for name in headers.keys().filter(|name| **name != header::HOST) {
+        if let Some(first) = headers.get(name) {
             variables.push((
                 variable_name(name),
                 OsStr::from_bytes(first.as_bytes()).to_owned(),
@@ -20,14 +22,11 @@ pub(crate) fn variables(head: &request::Parts) -> Vec<(String, OsString)> {
         }
     }
     variables.push(("Http_Method".to_owned(), head.method.as_str().into()));
-    if let Some(query) = head.uri.query().filter(|query| !query.is_empty()) {
+    if let Some(query) = head.query().filter(|query| !query.is_empty()) {
         variables.push(("Http_Query".to_owned(), query.into()));
     }
-    if !head.uri.path().is_empty() {
-        variables.push((
-            "Http_Path".to_owned(),
-            OsString::from_vec(decoded(head.uri.path())),
-        ));
+    if !head.path().is_empty() {
+        variables.push(("Http_Path".to_owned(), OsString::from_vec(decoded(head.path()))));
     }
     variables
 }
@@ -76,9 +75,10 @@ fn hex(digit: &u8) -> Option<u8> {
 mod tests {
     use super::*;
     use hyper::Request;
+    use hyper::http::request;
 
     fn variables_of(request: request::Builder) -> Vec<(String, OsString)> {
-        variables(&request.body(()).unwrap().into_parts().0)
+        variables(&request.body(()).unwrap().into_parts().0.into())
     }
 
     fn value(variables: &[(String, OsString)], name: &str) -> Option<String> {

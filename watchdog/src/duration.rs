@@ -22,20 +22,13 @@ impl fmt::Display for GoDuration {
     }
 }
 
-/// Shows a duration as seconds with this many decimals (at most nine), cut and not rounded. Twice per request, so it
-/// goes without floating point.
-pub(crate) struct Seconds<const DECIMALS: u32>(pub(crate) Duration);
-
-impl<const DECIMALS: u32> fmt::Display for Seconds<DECIMALS> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fraction = self.0.subsec_nanos() / 10_u32.pow(9 - DECIMALS);
-        write!(
-            out,
-            "{}.{fraction:0width$}",
-            self.0.as_secs(),
-            width = DECIMALS as usize
-        )
-    }
+/// Appends a duration as seconds with this many decimals (at most nine), cut and not rounded. Twice per request, so it
+/// goes without floating point and `format!`.
+pub(crate) fn append_seconds<const DECIMALS: usize>(duration: Duration, out: &mut String) {
+    out.push_str(itoa::Buffer::new().format(duration.as_secs()));
+    out.push('.');
+    // The leading 1 keeps the zeros behind it.
+    out.push_str(&itoa::Buffer::new().format(1_000_000_000 + duration.subsec_nanos())[1..=DECIMALS]);
 }
 
 #[cfg(test)]
@@ -45,10 +38,15 @@ mod tests {
     #[test]
     fn seconds_have_as_many_decimals_as_asked_for() {
         let time = Duration::from_nanos(12_034_567_891);
+        let shown = |append: fn(Duration, &mut String), time| {
+            let mut text = String::new();
+            append(time, &mut text);
+            text
+        };
 
-        assert_eq!(Seconds::<4>(time).to_string(), "12.0345");
-        assert_eq!(Seconds::<6>(time).to_string(), "12.034567");
-        assert_eq!(Seconds::<6>(Duration::ZERO).to_string(), "0.000000");
+        assert_eq!(shown(append_seconds::<4>, time), "12.0345");
+        assert_eq!(shown(append_seconds::<6>, time), "12.034567");
+        assert_eq!(shown(append_seconds::<6>, Duration::ZERO), "0.000000");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! process is passed on line by line, each with date and stream name (`prefix_logs=true`); without prefixes the process
 //! simply inherits our streams and nothing passes through here. Writing the lines out is [`crate::log_sink`]'s task.
 
+use std::cell::RefCell;
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,7 +16,26 @@ use crate::log_sink::{self, Stream};
 pub(crate) fn line(text: std::fmt::Arguments<'_>) {
     let date = Date::now();
     // One write per line, also when the function writes to the same stream.
-    log_sink::write(Stream::Stderr, format!("{date} {text}\n").into_bytes());
+    log_sink::write(Stream::Stderr, format!("{date} {text}\n").as_bytes());
+}
+
+/// Writes the line of a request, which `describe` appends, together with those of others that end at the same time.
+pub(crate) fn batched(describe: impl FnOnce(&mut String)) {
+    thread_local! {
+        /// The last date, and its text.
+        static LAST: RefCell<(Option<Date>, String)> = const { RefCell::new((None, String::new())) };
+    }
+    let now = Date::now();
+    LAST.with_borrow_mut(|(date, text)| {
+        if date.replace(now) != Some(now) {
+            *text = format!("{now} ");
+        }
+        log_sink::batch(|lines| {
+            lines.push_str(text);
+            describe(lines);
+            lines.push('\n');
+        });
+    });
 }
 
 /// `log!("…{}…", x)`: one line of the watchdog's own log.
@@ -71,10 +91,11 @@ fn pass_on(piece: &[u8], stream: Stream) {
     let mut text = format!("{} {name}: ", Date::now()).into_bytes();
     text.extend_from_slice(piece);
     text.push(b'\n');
-    log_sink::write(stream, text);
+    log_sink::write(stream, &text);
 }
 
 /// A moment, shown as `2026/07/02 10:31:07` in UTC.
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Date {
     unix_seconds: u64,
 }
@@ -114,8 +135,11 @@ impl std::fmt::Display for Date {
 #[derive(Debug)]
 pub(crate) struct HumanSize(pub(crate) u64);
 
-impl std::fmt::Display for HumanSize {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl HumanSize {
+    pub(crate) fn append_to(&self, out: &mut String) {
+        if self.0 < 1000 {
+            return out.extend([itoa::Buffer::new().format(self.0), "B"]);
+        }
         let mut size = self.0 as f64;
         let mut units = ["B", "kB", "MB", "GB", "TB", "PB"].into_iter();
         let mut unit = units.next().unwrap_or_default();
@@ -131,11 +155,15 @@ impl std::fmt::Display for HumanSize {
             3
         };
         let figures = format!("{size:.decimals$}");
-        write!(
-            out,
-            "{}{unit}",
-            figures.trim_end_matches('0').trim_end_matches('.')
-        )
+        out.extend([figures.trim_end_matches('0').trim_end_matches('.'), unit]);
+    }
+}
+
+impl std::fmt::Display for HumanSize {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut text = String::new();
+        self.append_to(&mut text);
+        out.write_str(&text)
     }
 }
 

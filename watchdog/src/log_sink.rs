@@ -4,11 +4,15 @@
 //! would block, lines queue for a thread of their own, which is started when it is first needed. The queue is bounded:
 //! lines that do not fit are dropped and counted, and a line reports the count when there is room again. The order of
 //! lines is always kept.
+//!
+//! The lines of requests that end in one turn of the event loop are one write, since each write wakes the reader.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::io::IoSlice;
 use std::os::fd::BorrowedFd;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags};
@@ -27,8 +31,13 @@ const LOOK: Duration = Duration::from_millis(5);
 /// How long the end of the program waits for the queue.
 const LAST_LINES: Duration = Duration::from_secs(1);
 
+/// Most bytes of a batch: a pipe mixes no other writer's bytes into so many (`PIPE_BUF`).
+const BATCH: usize = 4096;
+
 static OUTLET: LogSink = LogSink {
     state: Mutex::new(State {
+        batch: String::new(),
+        batch_writer: None,
         queue: Queue::new(),
         is_busy: false,
         has_writer: false,
@@ -56,25 +65,36 @@ impl Stream {
 
 /// Writes a line, its end included, now or later. One whose stream is gone is dropped: the program still has work to
 /// do.
-pub(crate) fn write(stream: Stream, mut text: Vec<u8>) {
+pub(crate) fn write(stream: Stream, text: &[u8]) {
     let mut state = OUTLET.state();
-    if !state.is_busy {
-        let written = state.write_now(stream, &text);
-        if written == text.len() {
-            return;
-        }
-        text.drain(..written);
+    state.write_batch();
+    state.write(stream, text);
+}
+
+/// Writes the line that `append` appends to standard error, once the tasks that are ready now have run.
+pub(crate) fn batch(append: impl FnOnce(&mut String)) {
+    let mut state = OUTLET.state();
+    let before = state.batch.len();
+    append(&mut state.batch);
+    if state.batch.len() > BATCH {
+        let line = state.batch.split_off(before);
+        state.write_batch();
+        state.batch = line;
     }
-    let text = text.into_boxed_slice();
-    state.queue.add(Line { stream, text });
-    state.is_busy = true;
-    if state.has_writer {
-        OUTLET.more.notify_one();
-    } else {
-        // If no thread can be started now, the next line tries again.
-        let writer = std::thread::Builder::new().name("log".to_owned());
-        state.has_writer = writer.stack_size(64 * 1024).spawn(write_on).is_ok();
+    if let Some(writer) = state.batch_writer.take() {
+        writer.wake();
     }
+}
+
+/// The task that writes batches.
+pub(crate) async fn write_batches() {
+    poll_fn(|context| {
+        let mut state = OUTLET.state();
+        state.write_batch();
+        state.batch_writer = Some(context.waker().clone());
+        Poll::Pending
+    })
+    .await
 }
 
 /// Returns when the queue has room for a burst, or when there is clearly no reader.
@@ -91,6 +111,7 @@ pub(crate) async fn room() {
 
 /// Before the end: waits until everything is written, but not for an absent reader.
 pub(crate) fn finish() {
+    OUTLET.state().write_batch();
     let waited = OUTLET
         .done
         .wait_timeout_while(OUTLET.state(), LAST_LINES, |state| state.is_busy);
@@ -111,6 +132,9 @@ impl LogSink {
 }
 
 struct State {
+    /// Lines for standard error that come before any further one, and the task that writes them, while it sleeps.
+    batch: String,
+    batch_writer: Option<Waker>,
     queue: Queue,
     /// Whether a line is queued or being written by the thread, so that no other caller may write.
     is_busy: bool,
@@ -120,6 +144,36 @@ struct State {
 }
 
 impl State {
+    fn write_batch(&mut self) {
+        let mut batch = std::mem::take(&mut self.batch);
+        self.write(Stream::Stderr, batch.as_bytes());
+        batch.clear();
+        batch.shrink_to(2 * BATCH);
+        self.batch = batch;
+    }
+
+    /// Writes lines at once, as far as that is possible, and queues the rest.
+    fn write(&mut self, stream: Stream, mut lines: &[u8]) {
+        if !self.is_busy && !lines.is_empty() {
+            lines = &lines[self.write_now(stream, lines)..];
+        }
+        if lines.is_empty() {
+            return;
+        }
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            let text = line.into();
+            self.queue.add(Line { stream, text });
+        }
+        self.is_busy = true;
+        if self.has_writer {
+            OUTLET.more.notify_one();
+        } else {
+            // If no thread can be started now, the next line tries again.
+            let writer = std::thread::Builder::new().name("log".to_owned());
+            self.has_writer = writer.stack_size(64 * 1024).spawn(write_on).is_ok();
+        }
+    }
+
     /// Writes as much as is possible without blocking; returns how much that was.
     fn write_now(&mut self, stream: Stream, text: &[u8]) -> usize {
         let must_wait = &mut self.must_wait[stream as usize];

@@ -12,6 +12,8 @@
 //!                                          static: files, no function)
 //! ```
 //!
+//! `http1` reads ordinary requests, and hyper any other; behind them there is one path.
+//!
 //! `config` alone reads the environment, `children` alone starts, collects and kills processes.
 //!
 //! Three variables are ours: `bramble_exit_with_stdin=true` ends the watchdog and its processes when its standard
@@ -36,6 +38,7 @@ mod log;
 mod log_sink;
 mod metrics;
 mod mode;
+mod request;
 mod server;
 mod service;
 mod upload;
@@ -110,9 +113,11 @@ fn main() -> ExitCode {
     // The remaining processes were started for requests that will not be answered any more.
     children.kill_all();
     let code = ended.unwrap_or_else(|why| {
-        log_sink::write(Stream::Stderr, format!("fwatchdog: {why}\n").into_bytes());
+        log_sink::write(Stream::Stderr, format!("fwatchdog: {why}\n").as_bytes());
         ExitCode::FAILURE
     });
+    // Calls that end with it are logged.
+    drop(runtime);
     log_sink::finish();
     code
 }
@@ -143,6 +148,7 @@ async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
     for doubt in &config.doubts {
         log!("{doubt}");
     }
+    spawn_local(log_sink::write_batches());
     // Before the first process starts, so that no end is missed.
     let mut signals = Signals::new(config)?;
     let when_child_ends = signal(SignalKind::child())?;

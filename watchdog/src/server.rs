@@ -1,4 +1,6 @@
 //! Connections: accepts them, cuts late ones, and stops listening at the end.
+//!
+//! `http1` serves a connection for as long as its requests are ordinary; at the first other one it goes to hyper.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -9,9 +11,11 @@ use std::rc::Rc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
+use http1::Response;
+use http1::name::CONNECTION;
+use http1::server::Rewound;
 use hyper::StatusCode;
-use hyper::header::{CONNECTION, HeaderValue};
-use hyper::server::conn::http1;
+use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
@@ -19,16 +23,19 @@ use tokio::sync::watch;
 use tokio::task::spawn_local;
 use tokio::time::{Sleep, sleep, timeout};
 
+use crate::answer::Answer;
 use crate::config::Config;
 use crate::deadline::{Deadline, Reason};
 use crate::log::log;
+use crate::request::Request;
 use crate::service::{ListenerKind, Service};
 
 /// Pause after a failed accept: retrying at once does not help when file descriptors run out.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 
 /// Most headers of one message, and most bytes of them: 1 MB and a little, as upstream. It does not count headers; here
-/// they are parsed into a list of this length, of 64 bytes each, which is there for a moment of every request.
+/// they are parsed into a list of this length, of 64 bytes each, which is there for a moment of every request that
+/// hyper reads.
 pub(crate) const MOST_HEADERS: usize = 1024;
 pub(crate) const MOST_HEADER_BYTES: usize = (1 << 20) + 4096;
 
@@ -90,6 +97,7 @@ impl Server {
             door: self.door,
             closing: self.closing.subscribe(),
             leaving: self.leaving.clone(),
+            deadline: Rc::default(),
             read_timeout: self.read_timeout,
             write_timeout: self.write_timeout,
         };
@@ -117,29 +125,51 @@ struct Connection {
     door: ListenerKind,
     closing: watch::Receiver<bool>,
     leaving: Rc<Cell<bool>>,
+    deadline: Rc<Deadline>,
     read_timeout: Option<Duration>,
     write_timeout: Duration,
 }
 
 impl Connection {
-    async fn run(mut self, stream: TcpStream) {
+    async fn run(self, stream: TcpStream) {
         // Answers are small and written whole: waiting to fill a packet only delays them.
         _ = stream.set_nodelay(true);
-        let deadline = Rc::new(Deadline::default());
-        let answering = service_fn(|request| {
-            let answer = self.service.answer(request, self.door, deadline.clone());
-            let leaving = self.leaving.clone();
-            async move {
-                let mut answer = answer.await;
-                if leaving.get() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-                    let close = HeaderValue::from_static("close");
-                    answer.headers_mut().insert(CONNECTION, close);
-                }
-                Ok::<_, Infallible>(answer)
+        let served = pin!(async {
+            if let Some(stream) =
+                http1::server::serve(stream, &self, self.read_timeout, self.told_to_end()).await
+            {
+                Box::pin(self.serve_others(stream)).await;
             }
         });
+        // One timer per connection, not per request. Returning drops the connection, and with it the call and its
+        // processes.
+        let check = pin!(sleep(self.write_timeout));
+        tokio::select! {
+            biased;
+            () = served => {}
+            why = too_late(&self.deadline, check, self.write_timeout) => log!("Connection cut: {why}"),
+        }
+    }
+
+    /// Resolves when the connection is to end, with the time that its call has left: only the deadline limits that.
+    async fn told_to_end(&self) -> Duration {
+        // Fails only when the server is gone, and then the process is ending.
+        _ = self.closing.clone().wait_for(|closing| *closing).await;
+        Duration::MAX
+    }
+
+    /// Has hyper serve the rest of the connection.
+    async fn serve_others(&self, stream: Rewound<TcpStream>) {
+        let answering = service_fn(|request| async {
+            let request = Request::other(request, self.read_timeout);
+            let mut answer = self.service.answer(request, self.door, &self.deadline).await;
+            if self.leaving.get() && answer.status != StatusCode::SWITCHING_PROTOCOLS {
+                answer.headers.insert(CONNECTION, "close");
+            }
+            Ok::<_, Infallible>(hyper::Response::from(answer))
+        });
         let mut connection = pin!(
-            http1::Builder::new()
+            Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(self.read_timeout)
                 .max_headers(MOST_HEADERS)
@@ -148,26 +178,31 @@ impl Connection {
                 .serve_connection(TokioIo::new(stream), answering)
                 .with_upgrades()
         );
-        // One timer per connection, not per request. Returning drops the connection, and with it the call and its
-        // processes.
-        let mut check = pin!(sleep(self.write_timeout));
-        let mut told = false;
-        loop {
-            tokio::select! {
-                biased;
-                // Whatever the error, the client is gone or did not speak HTTP.
-                _ = connection.as_mut() => return,
-                why = too_late(&deadline, check.as_mut(), self.write_timeout) => {
-                    log!("Connection cut: {why}");
-                    return;
-                }
-                // Fails only when the server is gone, and then the process is ending.
-                _ = self.closing.wait_for(|closing| *closing), if !told => {
-                    told = true;
-                    connection.as_mut().graceful_shutdown();
-                }
-            }
+        tokio::select! {
+            biased;
+            // Whatever the error, the client is gone or did not speak HTTP.
+            _ = connection.as_mut() => return,
+            _ = self.told_to_end() => connection.as_mut().graceful_shutdown(),
         }
+        _ = connection.await;
+    }
+}
+
+impl http1::server::Service for &Connection {
+    type Body = Answer;
+
+    /// The last requests go to hyper, which still answers one whose body is on its way when connections are told to end.
+    fn takes(&self, _: &str) -> bool {
+        !self.leaving.get()
+    }
+
+    fn answer(&self, request: http1::server::Request) -> impl Future<Output = Response<Answer>> {
+        self.service
+            .answer(Request::ordinary(request), self.door, &self.deadline)
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.leaving.get()
     }
 }
 

@@ -1,12 +1,13 @@
 //! Answers each request: with health, readiness, "too many", or the function's answer.
 
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hyper::body::Incoming;
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, USER_AGENT};
-use hyper::http::uri::{PathAndQuery, Uri};
-use hyper::{Method, Request, Response, StatusCode};
+use http1::name::{CONTENT_TYPE, USER_AGENT};
+use http1::{Name, Response};
+use hyper::http::uri::PathAndQuery;
+use hyper::{Method, StatusCode};
 
 use crate::answer::{Answer, Call, Content};
 use crate::config::Config;
@@ -15,9 +16,11 @@ use crate::limit::{Limiter, Permit};
 use crate::lock::Lock;
 use crate::metrics::Metrics;
 use crate::mode::{INTERNAL, Runner};
+use crate::request::{Head, Request};
 use crate::upload::Upload;
 
-const CALL_ID: HeaderName = HeaderName::from_static("x-call-id");
+const ALLOW: Name = Name::new("allow");
+const CALL_ID: Name = Name::new("x-call-id");
 
 /// The listener that a request came through.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +35,6 @@ pub(crate) struct Service {
     pub(crate) lock: Lock,
     pub(crate) limiter: Limiter,
     metrics: Rc<Metrics>,
-    read_timeout: Option<Duration>,
     write_timeout: Duration,
     ready_path: Option<PathAndQuery>,
     log_call_id: bool,
@@ -45,7 +47,6 @@ impl Service {
             lock: Lock::new(config.lock_path.clone()),
             limiter: Limiter::new(config.max_inflight),
             metrics: Rc::default(),
-            read_timeout: config.read_timeout,
             write_timeout: config.write_timeout,
             ready_path: config.ready_path.clone(),
             log_call_id: config.log_call_id,
@@ -55,106 +56,98 @@ impl Service {
     /// Answers one request. `deadline` tells the connection when to cut it.
     pub(crate) async fn answer(
         &self,
-        request: Request<Incoming>,
+        mut request: Request,
         door: ListenerKind,
-        deadline: Rc<Deadline>,
+        deadline: &Rc<Deadline>,
     ) -> Response<Answer> {
+        let head = &mut request.head;
         if door == ListenerKind::Metrics {
-            return own(self.figures(request.method(), request.uri().path()));
+            return own(self.figures(&head.method, head.path()));
         }
-        match request.uri().path() {
-            "/_/health" => own(self.health(request.method())),
-            "/_/ready" => self.ready(request, deadline).await,
-            _ => match self.limiter.admit() {
-                Some(permit) => {
-                    let request = request.map(|body| Upload::new(body, self.read_timeout));
-                    self.invoke(request, permit, Some(self.metrics.clone()), deadline)
-                        .await
-                }
-                None => {
-                    let status = StatusCode::TOO_MANY_REQUESTS;
-                    self.metrics.record(status, request.method(), Duration::ZERO);
-                    drop(Upload::new(request.into_body(), self.read_timeout));
-                    own(self.too_many())
+        let (permit, metrics) = match head.path() {
+            "/_/health" => return own(self.health(&head.method)),
+            "/_/ready" => match self.ready(&head.method) {
+                ControlFlow::Break(known) => return own(status(known)),
+                ControlFlow::Continue(path) => {
+                    head.target = Some(path.clone());
+                    request.body = Upload::empty();
+                    (self.limiter.count(), None)
                 }
             },
-        }
+            _ => match self.limiter.admit() {
+                Some(permit) => (permit, Some(self.metrics.clone())),
+                None => {
+                    let status = StatusCode::TOO_MANY_REQUESTS;
+                    self.metrics.record(status, &head.method, Duration::ZERO);
+                    return own(self.too_many());
+                }
+            },
+        };
+        let mut call = self.begin(head, permit, metrics, deadline);
+        let response = self.runner.call(request, call.started, &call.permit).await;
+        call.status = response.status;
+        call.deadline.add(response.body.limit());
+        response.map(|content| Answer::new(content, Some(call)))
     }
 
     fn health(&self, method: &Method) -> Response<Content> {
         match (method, self.lock.is_healthy()) {
-            (&Method::GET, true) => Response::new(Content::text("OK".to_owned())),
+            (&Method::GET, true) => Response::new(StatusCode::OK, Content::text("OK".to_owned())),
             (&Method::GET, false) => status(StatusCode::SERVICE_UNAVAILABLE),
             _ => status(StatusCode::METHOD_NOT_ALLOWED),
         }
     }
 
-    async fn ready(&self, request: Request<Incoming>, deadline: Rc<Deadline>) -> Response<Answer> {
-        if request.method() != Method::GET {
-            return own(status(StatusCode::METHOD_NOT_ALLOWED));
-        }
-        if !self.lock.is_healthy() {
-            return own(status(StatusCode::SERVICE_UNAVAILABLE));
-        }
-        if self.limiter.is_met() {
-            return own(status(StatusCode::TOO_MANY_REQUESTS));
-        }
-        let Some(path) = &self.ready_path else {
-            return own(status(StatusCode::OK));
-        };
-        let mut request = request.map(|_| Upload::empty());
-        *request.uri_mut() = Uri::from(path.clone());
-        self.invoke(request, self.limiter.count(), None, deadline).await
+    /// The status of `/_/ready`, or the path at which the function is to be asked for it.
+    fn ready(&self, method: &Method) -> ControlFlow<StatusCode, &PathAndQuery> {
+        ControlFlow::Break(match &self.ready_path {
+            _ if method != Method::GET => StatusCode::METHOD_NOT_ALLOWED,
+            _ if !self.lock.is_healthy() => StatusCode::SERVICE_UNAVAILABLE,
+            _ if self.limiter.is_met() => StatusCode::TOO_MANY_REQUESTS,
+            Some(path) => return ControlFlow::Continue(path),
+            None => StatusCode::OK,
+        })
     }
 
-    async fn invoke(
+    /// Begins an invocation. Boxed, because it moves with its answer.
+    fn begin(
         &self,
-        request: Request<Upload>,
+        head: &Head,
         permit: Permit,
         metrics: Option<Rc<Metrics>>,
-        deadline: Rc<Deadline>,
-    ) -> Response<Answer> {
+        deadline: &Rc<Deadline>,
+    ) -> Box<Call> {
         let started = Instant::now();
         deadline.add(Limit::new(started, self.write_timeout, Reason::Answer));
-        let is_probe = request
-            .headers()
-            .get(USER_AGENT)
-            .is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe"));
-        let mut call = Call {
-            method: request.method().clone(),
-            target: request.uri().path_and_query().cloned(),
+        let agent = head.headers.get(USER_AGENT);
+        let is_probe = agent.is_some_and(|agent| agent.starts_with(b"kube-probe"));
+        let id = self.log_call_id.then(|| head.headers.get(CALL_ID)).flatten();
+        Box::new(Call {
+            method: head.method.clone(),
+            target: head.path_and_query().to_owned(),
             started,
-            id: self
-                .log_call_id
-                .then(|| request.headers().get(CALL_ID).cloned())
-                .flatten(),
+            id: id.map(|id| String::from_utf8_lossy(id).into_owned()),
             logged: !is_probe,
             status: StatusCode::INTERNAL_SERVER_ERROR,
             failed: false,
             sent: 0,
-            deadline,
+            deadline: deadline.clone(),
             permit,
             metrics,
-        };
-        let response = self.runner.call(request, started, &call.permit).await;
-        call.status = response.status();
-        call.deadline.add(response.body().limit());
-        response.map(|content| Answer::new(content, Some(call)))
+        })
     }
 
     fn figures(&self, method: &Method, path: &str) -> Response<Content> {
         match (path, method) {
             ("/metrics", &Method::GET | &Method::HEAD) => {
                 let text = self.metrics.text(self.limiter.under_way());
-                let mut response = Response::new(Content::text(text));
-                let kind = HeaderValue::from_static(text::metrics::CONTENT_TYPE);
-                response.headers_mut().insert(CONTENT_TYPE, kind);
+                let mut response = Response::new(StatusCode::OK, Content::text(text));
+                response.headers.append(CONTENT_TYPE, text::metrics::CONTENT_TYPE);
                 response
             }
             ("/metrics", _) => {
                 let mut response = status(StatusCode::METHOD_NOT_ALLOWED);
-                let allowed = HeaderValue::from_static("GET, HEAD");
-                response.headers_mut().insert(ALLOW, allowed);
+                response.headers.append(ALLOW, "GET, HEAD");
                 response
             }
             _ => status(StatusCode::NOT_FOUND),
@@ -164,11 +157,9 @@ impl Service {
     fn too_many(&self) -> Response<Content> {
         let most = self.limiter.most();
         let text = format!("Concurrent request limit exceeded. Max concurrent requests: {most}\n");
-        let mut response = Response::new(Content::text(text));
-        *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
-        headers.insert(INTERNAL, HeaderValue::from_static("faas-middleware"));
+        let mut response = Response::new(StatusCode::TOO_MANY_REQUESTS, Content::text(text));
+        response.headers.append(CONTENT_TYPE, "text/plain");
+        response.headers.append(INTERNAL, "faas-middleware");
         response
     }
 }
@@ -179,7 +170,5 @@ fn own(response: Response<Content>) -> Response<Answer> {
 }
 
 fn status(status: StatusCode) -> Response<Content> {
-    let mut response = Response::new(Content::empty());
-    *response.status_mut() = status;
-    response
+    Response::new(status, Content::empty())
 }

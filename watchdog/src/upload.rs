@@ -16,8 +16,10 @@ use tokio::time::{Sleep, sleep};
 
 /// A request's body. Ends in an error when the sender pauses longer than `read_timeout`, if that is set, or goes away.
 pub(crate) struct Upload {
-    /// `None` once the body has ended.
-    rest: Option<UnreadBody>,
+    /// All that is left of a body which came whole.
+    whole: Bytes,
+    /// Or the part that is still to come.
+    rest: Option<Box<UnreadBody>>,
 }
 
 /// The unread part.
@@ -39,16 +41,28 @@ pub(crate) enum UploadError {
 
 impl Upload {
     pub(crate) fn new(body: Incoming, read_timeout: Option<Duration>) -> Self {
-        let rest = (!body.is_end_stream()).then_some(UnreadBody {
-            body,
-            read_timeout,
-            pause: None,
+        let rest = (!body.is_end_stream()).then(|| {
+            Box::new(UnreadBody {
+                body,
+                read_timeout,
+                pause: None,
+            })
         });
-        Self { rest }
+        let whole = Bytes::new();
+        Self { whole, rest }
+    }
+
+    pub(crate) fn whole(whole: Bytes) -> Self {
+        Self { whole, rest: None }
     }
 
     pub(crate) fn empty() -> Self {
-        Self { rest: None }
+        Self::whole(Bytes::new())
+    }
+
+    /// Leaves an empty one in its place.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::empty())
     }
 }
 
@@ -82,7 +96,8 @@ impl Body for Upload {
     ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
         let this = self.get_mut();
         let Some(rest) = &mut this.rest else {
-            return Poll::Ready(None);
+            let whole = std::mem::take(&mut this.whole);
+            return Poll::Ready((!whole.is_empty()).then(|| Ok(Frame::data(whole))));
         };
         let frame = ready!(rest.poll_frame(context));
         if !matches!(frame, Some(Ok(_))) || rest.body.is_end_stream() {
@@ -92,13 +107,13 @@ impl Body for Upload {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_none()
+        self.rest.is_none() && self.whole.is_empty()
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.rest {
             Some(rest) => rest.body.size_hint(),
-            None => SizeHint::with_exact(0),
+            None => SizeHint::with_exact(self.whole.len() as u64),
         }
     }
 }

@@ -12,15 +12,24 @@ use std::io::{self, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode, Uri};
+use http1::name::CONTENT_TYPE;
+use http1::{Name, Response};
+use hyper::{Method, StatusCode};
 
 use super::range::Range;
 use super::{failed_with, media};
 use crate::answer::Content;
 use crate::cgi;
 use crate::log::log;
-use crate::upload::Upload;
+use crate::request::Head;
+
+const ACCEPT_RANGES: Name = Name::new("accept-ranges");
+const CONTENT_RANGE: Name = Name::new("content-range");
+const IF_MODIFIED_SINCE: Name = Name::new("if-modified-since");
+const IF_RANGE: Name = Name::new("if-range");
+const LAST_MODIFIED: Name = Name::new("last-modified");
+const LOCATION: Name = Name::new("location");
+const RANGE: Name = Name::new("range");
 
 /// The file that is served for its folder.
 const INDEX: &str = "index.html";
@@ -62,11 +71,10 @@ impl Files {
         Ok(Self { root: canonical })
     }
 
-    pub(crate) fn call(&self, request: Request<Upload>) -> Response<Content> {
-        let (head, _) = request.into_parts();
-        let answered = match self.find(head.uri.path()) {
-            Ok(Found::File(file)) => file.answer(&head.method, &head.headers),
-            Ok(Found::Folder) => Ok(to_folder(&head.uri)),
+    pub(crate) fn call(&self, head: &Head) -> Response<Content> {
+        let answered = match self.find(head.path()) {
+            Ok(Found::File(file)) => file.answer(head),
+            Ok(Found::Folder) => Ok(to_folder(head)),
             Err(error) => Err(error),
         };
         answered.unwrap_or_else(|error| match error.kind() {
@@ -125,44 +133,38 @@ fn inner_path(path: &str) -> Option<PathBuf> {
 }
 
 /// Relative, because the caller knows the function by another path than we do.
-fn to_folder(uri: &Uri) -> Response<Content> {
-    let name = uri.path().rsplit('/').next().unwrap_or_default();
-    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let mut response = Response::new(Content::empty());
-    if let Ok(location) = HeaderValue::try_from(format!("./{name}/{query}")) {
-        *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
-        response.headers_mut().insert(header::LOCATION, location);
-    }
+fn to_folder(head: &Head) -> Response<Content> {
+    let name = head.path().rsplit('/').next().unwrap_or_default();
+    let query = head.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut response = Response::new(StatusCode::MOVED_PERMANENTLY, Content::empty());
+    response.headers.append(LOCATION, format!("./{name}/{query}"));
     response
 }
 
 impl OpenFile {
     /// The answer to a request that may be for a range, or conditional.
-    fn answer(mut self, method: &Method, asked: &HeaderMap) -> io::Result<Response<Content>> {
-        let reads = matches!(*method, Method::GET | Method::HEAD);
+    fn answer(mut self, asked: &Head) -> io::Result<Response<Content>> {
+        let reads = matches!(asked.method, Method::GET | Method::HEAD);
 
-        let mut response = Response::new(Content::empty());
-        let headers = response.headers_mut();
+        let mut response = Response::new(StatusCode::OK, Content::empty());
+        let headers = &mut response.headers;
         if let Some(modified) = self.modified {
-            let date = HeaderValue::try_from(httpdate::fmt_http_date(modified)).map_err(io::Error::other)?;
-            headers.insert(header::LAST_MODIFIED, date);
-            let is_old_news =
-                date_in(asked, &header::IF_MODIFIED_SINCE).is_some_and(|known| modified <= known);
+            headers.append(LAST_MODIFIED, httpdate::fmt_http_date(modified));
+            let is_old_news = date_in(asked, IF_MODIFIED_SINCE).is_some_and(|known| modified <= known);
             if reads && is_old_news {
-                *response.status_mut() = StatusCode::NOT_MODIFIED;
+                response.status = StatusCode::NOT_MODIFIED;
                 return Ok(response);
             }
         }
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(self.kind));
-        headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+        headers.append(CONTENT_TYPE, self.kind);
+        headers.append(ACCEPT_RANGES, "bytes");
 
         // A range of the present file is of no use to a client that has the rest of an older one.
-        let is_same = !asked.contains_key(header::IF_RANGE)
+        let is_same = !asked.headers.contains(IF_RANGE)
             || self
                 .modified
-                .is_some_and(|modified| date_in(asked, &header::IF_RANGE) == Some(modified));
-        let range = asked.get(header::RANGE).and_then(|value| value.to_str().ok());
-        let range = match range.filter(|_| reads && is_same) {
+                .is_some_and(|modified| date_in(asked, IF_RANGE) == Some(modified));
+        let range = match asked.text(RANGE).filter(|_| reads && is_same) {
             Some(text) => Range::parse(text, self.length),
             None => Range::Whole,
         };
@@ -170,20 +172,19 @@ impl OpenFile {
             Range::Whole => self.length,
             Range::Part { first, last } => {
                 self.file.seek(SeekFrom::Start(first))?;
-                let part = HeaderValue::try_from(format!("bytes {first}-{last}/{}", self.length));
-                headers.insert(header::CONTENT_RANGE, part.map_err(io::Error::other)?);
-                *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+                headers.append(CONTENT_RANGE, format!("bytes {first}-{last}/{}", self.length));
+                response.status = StatusCode::PARTIAL_CONTENT;
                 last - first + 1
             }
             Range::Outside => {
                 let mut refused = failed_with(StatusCode::RANGE_NOT_SATISFIABLE, "416 Range Not Satisfiable");
-                let whole =
-                    HeaderValue::try_from(format!("bytes */{}", self.length)).map_err(io::Error::other)?;
-                refused.headers_mut().insert(header::CONTENT_RANGE, whole);
+                refused
+                    .headers
+                    .append(CONTENT_RANGE, format!("bytes */{}", self.length));
                 return Ok(refused);
             }
         };
-        *response.body_mut() = Content::File {
+        response.body = Content::File {
             file: self.file,
             left,
         };
@@ -191,8 +192,8 @@ impl OpenFile {
     }
 }
 
-fn date_in(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
-    httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()
+fn date_in(head: &Head, name: Name) -> Option<SystemTime> {
+    httpdate::parse_http_date(head.text(name)?).ok()
 }
 
 /// A file's date as a header can express it; `None` where it cannot.

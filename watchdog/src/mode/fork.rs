@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use http_body::Body;
 use http_body_util::BodyExt;
-use hyper::Request;
-use hyper::header::{EXPECT, HeaderMap, HeaderValue};
+use http1::Headers;
+use http1::name::EXPECT;
+use hyper::header::HeaderValue;
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
@@ -26,6 +27,7 @@ use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, relay};
 use crate::log_sink::Stream;
+use crate::request::Request;
 use crate::upload::{Upload, UploadError};
 
 /// The settings for a request's process.
@@ -84,13 +86,13 @@ impl Fork {
     ///
     /// # Errors
     /// When its program cannot be started.
-    pub(super) fn start(&self, request: Request<Upload>) -> Result<Running, Failure> {
+    pub(super) fn start(&self, request: Request) -> Result<Running, Failure> {
         self.spawn(request)
             .map_err(|error| Failure::NotStarted(self.fprocess.program.clone(), error))
     }
 
-    fn spawn(&self, request: Request<Upload>) -> io::Result<Running> {
-        let (head, upload) = request.into_parts();
+    fn spawn(&self, request: Request) -> io::Result<Running> {
+        let (head, upload) = (request.head, request.body);
         let mut command = Command::new(&self.fprocess.program);
         command
             .args(&self.fprocess.arguments)
@@ -139,10 +141,9 @@ impl Fork {
 
 /// Whether the sender of this body waits for a `100 Continue`, which is sent when the body is read and no answer has
 /// begun.
-fn waits_for_continue(headers: &HeaderMap, upload: &Upload) -> bool {
+fn waits_for_continue(headers: &Headers, upload: &Upload) -> bool {
     let expected = headers.get(EXPECT);
-    !upload.is_end_stream()
-        && expected.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
+    !upload.is_end_stream() && expected.is_some_and(|value| value.eq_ignore_ascii_case(b"100-continue"))
 }
 
 /// Writes the body to the process. Outlives the call where the process ends early: the rest of the body is then read

@@ -1,9 +1,10 @@
 //! `mode=http`: the function is a server of its own, started once; requests are passed on to it.
 //!
-//! Bodies stream both ways. A request that asks to switch protocols (WebSocket) gets a connection of its own and, once
-//! the server agrees, a tunnel. [`super::pool`] selects the connection for a request.
+//! Bodies stream both ways. [`super::pool`] selects the connection for a request; one that asks to switch protocols is
+//! [`super::tunnel`]'s.
 
-use std::error::Error;
+use std::borrow::Cow;
+use std::error::Error as _;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
@@ -11,20 +12,19 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use http_body::Body;
-use http_body_util::{BodyExt, Either, Full};
-use hyper::body::Incoming;
-use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
-use hyper::http::uri::{PathAndQuery, Uri};
-use hyper::upgrade::OnUpgrade;
-use hyper::{Method, Request, Response, StatusCode, Version};
-use hyper_util::rt::TokioIo;
+use http_body_util::BodyExt;
+use http1::client::{Error, RequestHead};
+use http1::name::{CONNECTION, EXPECT, HOST, UPGRADE};
+use http1::{Headers, Name, Response};
+use hyper::{Method, StatusCode};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-use super::pool::{Lease, Outgoing, Pool};
-use super::{DURATION, INTERNAL, duration_value, failure};
+use super::pool::Pool;
+use super::reply::Reply;
+use super::{INTERNAL, failure, set_duration, tunnel};
 use crate::answer::Content;
 use crate::children::{Children, Ended, Group};
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT};
@@ -33,25 +33,15 @@ use crate::duration::GoDuration;
 use crate::limit::Permit;
 use crate::log::{log, relay};
 use crate::log_sink::Stream;
+use crate::request::{Head, Request};
 use crate::upload::{Upload, UploadError};
 use crate::upstream::Upstream;
 
-/// Headers that belong to one connection and are not passed on (RFC 9110, 7.6.1), and `Expect`, which the watchdog
-/// itself has already answered when it reads the body.
-const HOP_BY_HOP: [HeaderName; 9] = [
-    header::CONNECTION,
-    HeaderName::from_static("keep-alive"),
-    HeaderName::from_static("proxy-connection"),
-    header::PROXY_AUTHENTICATE,
-    header::TE,
-    header::TRAILER,
-    header::TRANSFER_ENCODING,
-    header::UPGRADE,
-    header::EXPECT,
-];
+const ACCEPT: Name = Name::new("accept");
+const PROXY_AUTHORIZATION: Name = Name::new("proxy-authorization");
 
 /// The caller's own limit, if shorter than `exec_timeout`.
-const X_TIMEOUT: HeaderName = HeaderName::from_static("x-timeout");
+const X_TIMEOUT: Name = Name::new("x-timeout");
 
 /// How often and for how long a starting server is probed before the function counts as ready. After that it counts as
 /// ready anyway, as upstream's does at once: it may not listen before it is called.
@@ -140,7 +130,18 @@ enum Failure {
 
 impl Failure {
     /// The failure of a request that was sent, at least in part.
-    fn of_exchange(error: &hyper::Error) -> Self {
+    fn of_exchange(error: Error) -> Self {
+        // The same words as for a request that hyper sends.
+        Self::NoAnswer(match error {
+            Error::Body(cause) => return Self::NoBody(cause.to_string()),
+            Error::Closed | Error::Incomplete => "connection closed before message completed".to_owned(),
+            Error::Untouched | Error::Unanswered => "connection error".to_owned(),
+            Error::Invalid(_) => error.to_string(),
+        })
+    }
+
+    /// The same for one that hyper sent.
+    fn of_hyper(error: &hyper::Error) -> Self {
         let cause = error.source().and_then(|cause| cause.downcast_ref());
         match cause {
             Some(broken) => Self::of_body(broken),
@@ -169,8 +170,8 @@ impl Http {
         let patience = Instant::now() + START_PATIENCE;
         loop {
             let left = patience.saturating_duration_since(Instant::now());
-            let why = match timeout(left, self.pool.is_listening()).await {
-                Ok(Ok(())) => return,
+            let why = match timeout(left, self.pool.reach()).await {
+                Ok(Ok(_)) => return,
                 Ok(Err(why)) => why,
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
@@ -188,15 +189,27 @@ impl Http {
 
     pub(crate) async fn call(
         &self,
-        request: Request<Upload>,
+        mut request: Request,
         started: Instant,
         permit: &Permit,
     ) -> Response<Content> {
-        let limit = time_limit(request.headers(), self.exec_timeout);
-        match self.answer(request, started, limit, permit).await {
+        let limit = time_limit(&request.head, self.exec_timeout);
+        // A stream of events may last as long as the connection may; only its beginning has to come in time.
+        let body_limit = limit.filter(|_| !wants_stream(&request.head));
+        let answered = match limit {
+            Some(limit) => timeout(limit, self.send(&mut request, permit))
+                .await
+                .unwrap_or(Err(Failure::TooLong(GoDuration(limit)))),
+            None => self.send(&mut request, permit).await,
+        };
+        match answered {
             Ok(mut response) => {
-                response.headers_mut().insert(DURATION, duration_value(started));
-                response
+                let is_switch = response.status == StatusCode::SWITCHING_PROTOCOLS;
+                keep_end_to_end(&mut response.headers, is_switch);
+                set_duration(&mut response.headers, started);
+                let limit =
+                    body_limit.and_then(|most| Limit::new(started, most, Reason::Server(GoDuration(most))));
+                response.map(|body| Content::Streamed { body, limit })
             }
             Err(why) => {
                 log!("Upstream HTTP request error: {why}");
@@ -205,224 +218,148 @@ impl Http {
                     _ => StatusCode::INTERNAL_SERVER_ERROR,
                 };
                 let mut response = failure(status, why, started);
-                response
-                    .headers_mut()
-                    .insert(INTERNAL, HeaderValue::from_static("of-watchdog"));
+                response.headers.append(INTERNAL, "of-watchdog");
                 response
             }
         }
     }
 
-    async fn answer(
-        &self,
-        request: Request<Upload>,
-        started: Instant,
-        limit: Option<Duration>,
-        permit: &Permit,
-    ) -> Result<Response<Content>, Failure> {
-        // A stream of events may last as long as the connection may; only its beginning has to come in time.
-        let is_stream = wants_stream(request.headers());
-        let answered = self.head(request, permit);
-        let (mut response, lease) = match limit {
-            Some(limit) => timeout(limit, answered)
-                .await
-                .map_err(|_| Failure::TooLong(GoDuration(limit)))??,
-            None => answered.await?,
-        };
-        let is_switch = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        remove_hop_by_hop(response.headers_mut(), is_switch);
-        let limit = limit
-            .filter(|_| !is_stream)
-            .and_then(|limit| Limit::new(started, limit, Reason::Server(GoDuration(limit))));
-        Ok(response.map(|body| Content::Streamed { body, limit, lease }))
-    }
-
-    /// Sends the request and waits for the head of the answer.
-    async fn head(
-        &self,
-        mut request: Request<Upload>,
-        permit: &Permit,
-    ) -> Result<(Response<Incoming>, Option<Lease>), Failure> {
-        let upgrade = asks_for_upgrade(request.headers()).then(|| hyper::upgrade::on(&mut request));
-        let request = self.outgoing(request, upgrade.is_some()).await?;
-        let Some(client) = upgrade else {
-            return self.send(request).await;
-        };
-
-        let mut sender = self.reached(self.pool.connect_upgradable().await)?;
-        let mut response = sender
-            .send_request(request)
-            .await
-            .map_err(|error| Failure::of_exchange(&error))?;
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            spawn_local(tunnel(client, hyper::upgrade::on(&mut response), permit.share()));
-        }
-        Ok((response, None))
-    }
-
-    /// Sends over an idle connection, or a new one when none is left.
+    /// Sends the request over an idle connection, or a new one when none is left, and waits for the head of the answer.
     ///
     /// A server may close an idle connection at the very moment it is used again. Whether it processed anything then
-    /// cannot be known, so only idempotent requests are sent again, and only once.
-    async fn send(
-        &self,
-        mut request: Request<Outgoing>,
-    ) -> Result<(Response<Incoming>, Option<Lease>), Failure> {
-        while let Some(mut lease) = self.pool.take() {
-            let copy = copy_of_harmless(&request);
-            match lease.sender().try_send_request(request).await {
-                Ok(response) => return Ok((response, Some(lease))),
-                Err(mut error) => match (error.take_message(), copy) {
-                    // Closed before any of the request was written: nothing was processed.
-                    (Some(unsent), _) => request = unsent,
-                    (None, Some(copy)) if !lease.heard() => {
-                        request = copy;
-                        break;
-                    }
-                    (None, _) => return Err(Failure::of_exchange(error.error())),
-                },
+    /// cannot be known, so only requests that change nothing and have no body are sent again, and only once.
+    async fn send(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
+        let is_upgrade = asks_for_upgrade(&request.head.headers);
+        keep_end_to_end(&mut request.head.headers, is_upgrade);
+        if self.buffer_requests && !request.body.is_end_stream() {
+            let whole = Box::pin((&mut request.body).collect()).await;
+            request.body = Upload::whole(whole.map_err(|error| Failure::of_body(&error))?.to_bytes());
+        }
+        // `http1` sends only paths, and `OPTIONS *` has none.
+        if is_upgrade || request.head.path() == "*" {
+            return Box::pin(self.send_apart(request, permit)).await;
+        }
+        let Request { head, body, .. } = request;
+        let is_harmless = matches!(
+            head.method,
+            Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE
+        ) && body.is_end_stream();
+        let path = self.path(head);
+        let head = RequestHead {
+            method: &head.method,
+            path: &path,
+            host: self.host(head),
+            headers: &head.headers,
+        };
+        let mut idle = self.pool.take();
+        loop {
+            let may_repeat = is_harmless && idle.is_some();
+            let mut lease = match idle.take() {
+                Some(lease) => lease,
+                None => self.reached(Box::pin(self.pool.connect()).await)?,
+            };
+            match lease.connection().exchange(&head, body.take()).await {
+                Ok(response) => {
+                    let body = Reply::new(lease).map_err(Failure::of_exchange)?;
+                    return Ok(response.map(|()| body));
+                }
+                Err(Error::Untouched | Error::Closed | Error::Unanswered) if may_repeat => {}
+                Err(error) => return Err(Failure::of_exchange(error)),
             }
         }
-        let mut lease = self.reached(self.pool.connect().await)?;
-        let answered = lease.sender().send_request(request).await;
-        Ok((
-            answered.map_err(|error| Failure::of_exchange(&error))?,
-            Some(lease),
-        ))
+    }
+
+    /// Has hyper send the request, over a connection of its own.
+    async fn send_apart(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
+        let head = &request.head;
+        let mut headers = head.headers.clone();
+        headers.insert(HOST, self.host(head));
+        let outgoing = hyper::Request::builder()
+            .method(&head.method)
+            .uri(&*self.path(head));
+        let mut outgoing = outgoing.body(request.body.take()).map_err(Failure::Unsendable)?;
+        *outgoing.headers_mut() = headers.into();
+        let stream = self.reached(self.pool.reach().await)?;
+        let answered = tunnel::send(stream, outgoing, request.upgrade.take(), permit).await;
+        answered.map_err(|error| Failure::of_hyper(&error))
     }
 
     fn reached<T>(&self, connected: io::Result<T>) -> Result<T, Failure> {
         connected.map_err(|error| Failure::Unreachable(self.authority(), error))
     }
 
-    /// The request for the server: with its own path and Host, without the headers of our connection.
-    async fn outgoing(
-        &self,
-        request: Request<Upload>,
-        keep_upgrade: bool,
-    ) -> Result<Request<Outgoing>, Failure> {
-        let (mut head, body) = request.into_parts();
-        let target = head.uri.path_and_query();
-        head.uri = if self.upstream.base_path.is_empty() {
-            target.cloned().map_or_else(Uri::default, Uri::from)
-        } else {
-            let target = target.map_or("/", PathAndQuery::as_str);
-            let uri = Uri::try_from(format!("{}{target}", self.upstream.base_path));
-            uri.map_err(|error| Failure::Unsendable(error.into()))?
-        };
-        head.version = Version::HTTP_11;
-        remove_hop_by_hop(&mut head.headers, keep_upgrade);
+    /// The path and query of a request, for the server.
+    fn path<'a>(&self, head: &'a Head) -> Cow<'a, str> {
+        match self.upstream.base_path.as_str() {
+            "" => head.path_and_query().into(),
+            base => [base, head.path_and_query()].concat().into(),
+        }
+    }
+
+    /// Its `Host`, or else the server's own.
+    fn host<'a>(&'a self, head: &'a Head) -> &'a [u8] {
         head.headers
-            .entry(header::HOST)
-            .or_insert_with(|| self.upstream.authority.clone());
-        let body = if self.buffer_requests && !body.is_end_stream() {
-            let whole = body.collect().await.map_err(|error| Failure::of_body(&error))?;
-            Either::Right(Full::new(whole.to_bytes()))
-        } else {
-            Either::Left(body)
-        };
-        Ok(Request::from_parts(head, body))
+            .get(HOST)
+            .unwrap_or(self.upstream.authority.as_bytes())
     }
 }
 
 /// `exec_timeout`, or the caller's own limit where that is shorter and can be kept.
-pub(super) fn time_limit(headers: &HeaderMap, exec_timeout: Option<Duration>) -> Option<Duration> {
-    let asked = headers
-        .get(X_TIMEOUT)
-        .and_then(|value| text::duration::parse(value.to_str().ok()?))
-        .filter(|limit| !limit.is_zero());
+pub(super) fn time_limit(head: &Head, exec_timeout: Option<Duration>) -> Option<Duration> {
+    let asked = head.text(X_TIMEOUT).and_then(text::duration::parse);
+    let asked = asked.filter(|limit| !limit.is_zero());
     match (asked, exec_timeout) {
         (Some(asked), Some(most)) => Some(asked.min(most)),
         (asked, most) => asked.or(most),
     }
 }
 
-/// A second copy of a request that may be repeated: without body, and of a method that changes nothing.
-fn copy_of_harmless(request: &Request<Outgoing>) -> Option<Request<Outgoing>> {
-    let is_safe = matches!(
-        *request.method(),
-        Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE
-    );
-    if !is_safe || !request.body().is_end_stream() {
-        return None;
-    }
-    let mut copy = Request::new(Either::Left(Upload::empty()));
-    *copy.method_mut() = request.method().clone();
-    *copy.uri_mut() = request.uri().clone();
-    *copy.headers_mut() = request.headers().clone();
-    Some(copy)
-}
-
-fn wants_stream(headers: &HeaderMap) -> bool {
-    let accepted = headers
-        .get(header::ACCEPT)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default();
-    accepted.contains("text/event-stream") || accepted.contains("application/x-ndjson")
+fn wants_stream(head: &Head) -> bool {
+    head.text(ACCEPT).is_some_and(|accepted| {
+        accepted.contains("text/event-stream") || accepted.contains("application/x-ndjson")
+    })
 }
 
 /// `Connection: Upgrade` together with `Upgrade: …`.
-fn asks_for_upgrade(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::UPGRADE)
-        && named_by_connection(headers).any(|name| name.eq_ignore_ascii_case("upgrade"))
+fn asks_for_upgrade(headers: &Headers) -> bool {
+    headers.contains(UPGRADE) && headers.has_word(CONNECTION, "upgrade")
 }
 
-fn named_by_connection(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let values = headers
-        .get_all(header::CONNECTION)
-        .into_iter()
-        .filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',').map(str::trim))
-}
-
-/// Removes the headers of a single connection. `keep_upgrade` keeps (only) the request to switch protocols.
-pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap, keep_upgrade: bool) {
-    if let Some(connection) = headers.get(header::CONNECTION)
-        && !connection.as_bytes().eq_ignore_ascii_case(b"keep-alive")
-        && !connection.as_bytes().eq_ignore_ascii_case(b"close")
-    {
-        let named: Vec<HeaderName> = named_by_connection(headers)
-            .filter_map(|name| name.parse().ok())
-            .collect();
-        for name in named
-            .into_iter()
-            .filter(|name| !(keep_upgrade && *name == header::UPGRADE))
-        {
-            headers.remove(name);
-        }
-    }
-    // Looking through the few headers is cheaper than looking up each of these.
-    while let Some(name) = headers
-        .keys()
-        .find(|name| HOP_BY_HOP.contains(name) && !(keep_upgrade && **name == header::UPGRADE))
-    {
-        let name = name.clone();
-        headers.remove(name);
+/// Removes the headers of a single connection, and `Expect`, which the watchdog itself answers when it reads the body.
+/// `Proxy-Authorization` stays, since it is not meant for the watchdog, and with `keep_upgrade` the wish to switch
+/// protocols.
+pub(super) fn keep_end_to_end(headers: &mut Headers, keep_upgrade: bool) {
+    let before = (keep_upgrade || headers.contains(PROXY_AUTHORIZATION)).then(|| headers.clone());
+    headers.remove_hop_by_hop();
+    headers.remove(&[EXPECT]);
+    let Some(before) = before else { return };
+    for value in before.all(PROXY_AUTHORIZATION) {
+        headers.append(PROXY_AUTHORIZATION, value);
     }
     if keep_upgrade {
-        headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+        before
+            .all(UPGRADE)
+            .for_each(|value| headers.append(UPGRADE, value));
+        headers.append(CONNECTION, "upgrade");
     }
-}
-
-/// Copies bytes both ways until either side closes. It counts as an invocation under way for that long.
-async fn tunnel(client: OnUpgrade, server: OnUpgrade, permit: Permit) {
-    if let (Ok(client), Ok(server)) = tokio::join!(client, server) {
-        let (mut client, mut server) = (TokioIo::new(client), TokioIo::new(server));
-        // Either side may break off at any time; there is nothing left to report.
-        _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
-    }
-    drop(permit);
 }
 
 #[cfg(test)]
 mod tests {
+    use hyper::header::{HeaderMap, HeaderName};
+
     use super::*;
 
-    fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
-        pairs
-            .iter()
-            .map(|(name, value)| (name.parse().unwrap(), HeaderValue::from_static(value)))
-            .collect()
+    fn head(pairs: &[(&str, &str)]) -> Head {
+        let mut request = hyper::Request::builder();
+        for (name, value) in pairs {
+            request = request.header(*name, *value);
+        }
+        request.body(()).unwrap().into_parts().0.into()
+    }
+
+    fn headers(pairs: &[(&str, &str)]) -> Headers {
+        head(pairs).headers
     }
 
     #[test]
@@ -434,14 +371,16 @@ mod tests {
             ("upgrade", "h2c"),
             ("expect", "100-continue"),
             ("authorization", "Bearer x"),
+            ("proxy-authorization", "Basic x"),
             ("host", "pi"),
         ]);
 
-        remove_hop_by_hop(&mut headers, false);
+        keep_end_to_end(&mut headers, false);
 
+        let headers = HeaderMap::from(headers);
         let mut names: Vec<_> = headers.keys().map(HeaderName::as_str).collect();
         names.sort_unstable();
-        assert_eq!(names, ["authorization", "host"]);
+        assert_eq!(names, ["authorization", "host", "proxy-authorization"]);
     }
 
     #[test]
@@ -449,10 +388,10 @@ mod tests {
         let mut headers = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         assert!(asks_for_upgrade(&headers));
 
-        remove_hop_by_hop(&mut headers, true);
+        keep_end_to_end(&mut headers, true);
 
-        assert_eq!(headers.get("upgrade").unwrap(), "websocket");
-        assert_eq!(headers.get("connection").unwrap(), "upgrade");
+        assert_eq!(headers.get(UPGRADE).unwrap(), b"websocket");
+        assert_eq!(headers.get(CONNECTION).unwrap(), b"upgrade");
     }
 
     #[test]
@@ -464,7 +403,7 @@ mod tests {
     fn a_caller_can_shorten_the_limit_but_not_lengthen_it() {
         let seconds = |seconds| Some(Duration::from_secs(seconds));
 
-        let asked = |text| headers(&[("x-timeout", text)]);
+        let asked = |text| head(&[("x-timeout", text)]);
         assert_eq!(time_limit(&asked("2s"), seconds(10)), seconds(2));
         assert_eq!(time_limit(&asked("20s"), seconds(10)), seconds(10));
         for unusable in ["soon", "0", "0s", "-1s", ""] {
@@ -475,6 +414,6 @@ mod tests {
             );
         }
         assert_eq!(time_limit(&asked("2s"), None), seconds(2));
-        assert_eq!(time_limit(&headers(&[]), None), None);
+        assert_eq!(time_limit(&head(&[]), None), None);
     }
 }

@@ -6,14 +6,15 @@
 mod buffered;
 mod files;
 mod fork;
-mod hearing;
 mod http;
 mod media;
 mod pool;
 mod range;
+mod reply;
 mod serializing;
 mod source;
 mod streaming;
+mod tunnel;
 
 use std::fmt::Display;
 use std::io;
@@ -21,23 +22,24 @@ use std::process::Stdio;
 use std::rc::Rc;
 use std::time::Instant;
 
-use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{Request, Response, StatusCode};
+use http1::name::CONTENT_TYPE;
+use http1::{Headers, Name, Response};
+use hyper::StatusCode;
 
 pub(crate) use self::buffered::BufferedAnswer;
 pub(crate) use self::http::Forked;
-pub(crate) use self::pool::Lease;
+pub(crate) use self::reply::Reply;
 pub(crate) use self::streaming::Output;
 use crate::answer::Content;
 use crate::children::Children;
 use crate::config::{Config, Mode};
-use crate::duration::Seconds;
+use crate::duration::append_seconds;
 use crate::limit::Permit;
-use crate::upload::Upload;
+use crate::request::Request;
 
 /// Names the part of the platform that caused an error, so that callers know it is not the function's.
-pub(crate) const INTERNAL: HeaderName = HeaderName::from_static("x-openfaas-internal");
-const DURATION: HeaderName = HeaderName::from_static("x-duration-seconds");
+pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
+const DURATION: Name = Name::new("x-duration-seconds");
 
 /// The mode in use.
 pub(crate) enum Runner {
@@ -84,40 +86,38 @@ impl Runner {
     /// Runs one invocation up to the head of its answer. Dropping the future ends its processes.
     pub(crate) async fn call(
         &self,
-        request: Request<Upload>,
+        request: Request,
         started: Instant,
         permit: &Permit,
     ) -> Response<Content> {
+        // Boxed where a call costs much anyway, so that the others need no room for those.
         match self {
-            Self::Streaming(mode) => mode.call(request, started).await,
-            Self::Serializing(mode) => mode.call(request, started).await,
+            Self::Streaming(mode) => Box::pin(mode.call(request, started)).await,
+            Self::Serializing(mode) => Box::pin(mode.call(request, started)).await,
             Self::Http(mode) => mode.call(request, started, permit).await,
-            Self::Source(mode) => mode.call(request, started).await,
-            Self::Static(mode) => mode.call(request),
+            Self::Source(mode) => Box::pin(mode.call(request, started)).await,
+            Self::Static(mode) => mode.call(&request.head),
         }
     }
 }
 
-/// Seconds since `started` with six decimals, the format of `X-Duration-Seconds`.
-fn duration_value(started: Instant) -> HeaderValue {
-    let text = Seconds::<6>(started.elapsed()).to_string();
-    HeaderValue::try_from(text).expect("digits and a dot are a valid header value")
+/// Sets `X-Duration-Seconds`: the time since `started`, with six decimals.
+fn set_duration(headers: &mut Headers, started: Instant) {
+    let mut text = String::with_capacity(16);
+    append_seconds::<6>(started.elapsed(), &mut text);
+    headers.insert(DURATION, text);
 }
 
 /// An error message, with its duration.
 fn failure(status: StatusCode, why: impl Display, started: Instant) -> Response<Content> {
     let mut response = failed_with(status, why);
-    response.headers_mut().insert(DURATION, duration_value(started));
+    set_duration(&mut response.headers, started);
     response
 }
 
 /// An error message.
 fn failed_with(status: StatusCode, why: impl Display) -> Response<Content> {
-    let mut response = Response::new(Content::text(format!("{why}\n")));
-    *response.status_mut() = status;
-    response.headers_mut().insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("text/plain; charset=utf-8"),
-    );
+    let mut response = Response::new(status, Content::text(format!("{why}\n")));
+    response.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");
     response
 }

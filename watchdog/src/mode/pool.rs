@@ -1,7 +1,7 @@
 //! Connections to the forked server of http mode, kept for the next request.
 //!
 //! One server, one thread, HTTP/1.1: a list and no locks. A connection comes back when the answer it carried has
-//! been read to its end ([`Lease::give_back`]); one whose answer was abandoned is closed by being dropped.
+//! been read to its end; one whose answer was abandoned is closed.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -9,25 +9,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http_body_util::{Either, Full};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
+use http1::client::Connection;
 use names::Names;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::task::{AbortHandle, spawn_local};
+use tokio::task::spawn_local;
 
-use super::hearing::Hearing;
-use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
+use crate::server::MOST_HEADER_BYTES;
 use crate::upload::Upload;
 use crate::upstream::Host;
 
-/// A request's body as sent to the server: passed on as it comes, or collected first.
-pub(super) type Outgoing = Either<Upload, Full<Bytes>>;
-
-/// The task of a connection.
-type Driver<S> = http1::Connection<TokioIo<S>, Outgoing>;
+/// A connection. Boxed wherever it is kept, because it moves often.
+type Link = Connection<TcpStream, Upload>;
 
 /// How long an idle connection is kept. Shorter than the keep-alive time of any server that we know (gunicorn: 2 s),
 /// because a request sent into a connection that the server is just closing is lost.
@@ -55,71 +47,34 @@ pub(super) struct Pool {
 }
 
 struct Idle {
-    link: Link,
+    link: Box<Link>,
     since: Instant,
 }
 
-/// A connection.
-struct Link {
-    sender: SendRequest<Outgoing>,
-    driver: AbortHandle,
-    /// Whether the server sent anything since the last request.
-    heard: Rc<Cell<bool>>,
-}
-
-/// A connection in use. Dropped before its answer has been read, it is closed, even while a request is being written
-/// that the server does not read: that would last as long as the server does.
+/// A connection in use.
 pub(crate) struct Lease {
     pool: Rc<Pool>,
-    /// `None` once it was given back.
-    link: Option<Link>,
+    /// `None` only while it is dropped.
+    link: Option<Box<Link>>,
 }
 
 impl Lease {
-    fn new(pool: &Rc<Pool>, link: Link) -> Self {
-        Self {
-            pool: pool.clone(),
-            link: Some(link),
-        }
+    pub(super) fn connection(&mut self) -> &mut Link {
+        self.link.as_mut().expect("it is there until it is dropped")
     }
 
-    /// Sends the next request.
-    pub(super) fn sender(&mut self) -> &mut SendRequest<Outgoing> {
-        let link = self.link.as_mut().expect("giving it back consumes the lease");
-        link.heard.set(false);
-        &mut link.sender
-    }
-
-    /// Whether the server has sent anything since then.
-    pub(super) fn heard(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.heard.get())
-    }
-
-    /// The answer was read to its end: the connection can serve another request.
-    pub(crate) fn give_back(mut self) {
-        let Some(link) = self.link.take() else { return };
-        let mut idle = self.pool.idle.borrow_mut();
-        if link.sender.is_closed() {
-            return;
-        }
-        if idle.len() >= MOST_IDLE {
-            // The oldest is closed: rejecting this one would keep those that are too old to be used.
-            idle.remove(0);
-        }
-        if !self.pool.swept.replace(true) {
-            spawn_local(sweep(self.pool.clone()));
-        }
-        idle.push(Idle {
-            link,
-            since: Instant::now(),
-        });
+    /// How many bytes of the answer's body are to come, if that is known.
+    pub(super) fn remaining(&self) -> Option<u64> {
+        self.link.as_ref()?.remaining()
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        if let Some(link) = &self.link {
-            link.driver.abort();
+        if let Some(mut link) = self.link.take()
+            && link.finish()
+        {
+            self.pool.put(link);
         }
     }
 }
@@ -136,18 +91,39 @@ impl Pool {
         }
     }
 
-    /// The idle connection used last, if one is ready.
+    fn lease(self: &Rc<Self>, link: Box<Link>) -> Lease {
+        Lease {
+            pool: self.clone(),
+            link: Some(link),
+        }
+    }
+
+    /// The idle connection used last, of those that the server has not closed.
     pub(super) fn take(self: &Rc<Self>) -> Option<Lease> {
         let mut idle = self.idle.borrow_mut();
-        // One that just came back may need its task to run once before it is ready: such ones are skipped. All
-        // connections behind one that is too old are too old as well.
-        let (ready, _) = idle
-            .iter()
-            .enumerate()
-            .rev()
-            .take_while(|(_, one)| one.since.elapsed() < IDLE)
-            .find(|(_, one)| one.link.sender.is_ready())?;
-        Some(Lease::new(self, idle.remove(ready).link))
+        // All connections behind one that is too old are too old as well.
+        while let Some(mut last) = idle.pop_if(|last| last.since.elapsed() < IDLE) {
+            if last.link.is_quiet() {
+                return Some(self.lease(last.link));
+            }
+        }
+        None
+    }
+
+    /// Keeps a connection for the next request.
+    fn put(self: &Rc<Self>, link: Box<Link>) {
+        let mut idle = self.idle.borrow_mut();
+        if idle.len() >= MOST_IDLE {
+            // The oldest is closed: rejecting this one would keep those that are too old to be used.
+            idle.remove(0);
+        }
+        if !self.swept.replace(true) {
+            spawn_local(sweep(self.clone()));
+        }
+        idle.push(Idle {
+            link,
+            since: Instant::now(),
+        });
     }
 
     /// A new connection.
@@ -155,35 +131,15 @@ impl Pool {
     /// # Errors
     /// When the server does not listen, or its name is not known.
     pub(super) async fn connect(self: &Rc<Self>) -> io::Result<Lease> {
-        let stream = Hearing::new(self.reach().await?);
-        let heard = stream.heard();
-        let (sender, connection) = handshake(stream).await?;
-        // Its errors reach the task that waits for the answer.
-        let driver = spawn_local(async { _ = connection.await }).abort_handle();
-        let link = Link {
-            sender,
-            driver,
-            heard,
-        };
-        Ok(Lease::new(self, link))
+        let link = Connection::new(self.reach().await?).with_longest_head(MOST_HEADER_BYTES);
+        Ok(self.lease(Box::new(link)))
     }
 
-    /// A new connection that can turn into a tunnel.
+    /// A new connection that is not kept.
     ///
     /// # Errors
     /// As [`Self::connect`].
-    pub(super) async fn connect_upgradable(&self) -> io::Result<SendRequest<Outgoing>> {
-        let (sender, connection) = handshake(self.reach().await?).await?;
-        spawn_local(async { _ = connection.with_upgrades().await });
-        Ok(sender)
-    }
-
-    /// Whether the server accepts connections, and if not, why.
-    pub(super) async fn is_listening(&self) -> io::Result<()> {
-        self.reach().await.map(drop)
-    }
-
-    async fn reach(&self) -> io::Result<TcpStream> {
+    pub(super) async fn reach(&self) -> io::Result<TcpStream> {
         let stream = match &self.host {
             Host::Addresses(hosts) => TcpStream::connect(self.at(hosts).as_slice()).await,
             Host::Name(name) => {
@@ -214,24 +170,12 @@ impl Pool {
     }
 }
 
-async fn handshake<S>(stream: S) -> io::Result<(SendRequest<Outgoing>, Driver<S>)>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    http1::Builder::new()
-        .max_headers(MOST_HEADERS)
-        .max_buf_size(MOST_HEADER_BYTES)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(io::Error::other)
-}
-
 /// Closes connections that were idle too long, until none is left: at rest the pool costs nothing.
 async fn sweep(pool: Rc<Pool>) {
     loop {
         tokio::time::sleep(IDLE).await;
         let mut idle = pool.idle.borrow_mut();
-        idle.retain(|one| one.since.elapsed() < IDLE && !one.link.sender.is_closed());
+        idle.retain_mut(|one| one.since.elapsed() < IDLE && one.link.is_quiet());
         if idle.is_empty() {
             // The memory of the last burst is freed as well.
             *idle = Vec::new();

@@ -5,21 +5,22 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use hyper::header::CONTENT_TYPE;
-use hyper::{Request, Response, StatusCode};
+use http1::Response;
+use http1::name::CONTENT_TYPE;
+use hyper::StatusCode;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 
 use super::buffered::{BufferBudget, BufferError, BufferedAnswer};
 use super::fork::{Failure, Fork, Running};
-use super::{DURATION, duration_value, failure};
+use super::{failure, set_duration};
 use crate::answer::Content;
 use crate::children::{Children, Ended, Group};
 use crate::config::{Config, Fprocess};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, log};
-use crate::upload::Upload;
+use crate::request::Request;
 
 /// Sizes of the first buffer for output, and of the next. Most answers are small; a pipe holds 64 KiB. Longer ones are
 /// [`BufferedAnswer`].
@@ -39,14 +40,12 @@ impl Serializing {
         }
     }
 
-    pub(crate) async fn call(&self, request: Request<Upload>, started: Instant) -> Response<Content> {
+    pub(crate) async fn call(&self, request: Request, started: Instant) -> Response<Content> {
         match self.output(request).await {
             Ok(content) => {
-                let mut response = Response::new(content);
-                response
-                    .headers_mut()
-                    .insert(CONTENT_TYPE, self.fork.content_type.clone());
-                response.headers_mut().insert(DURATION, duration_value(started));
+                let mut response = Response::new(StatusCode::OK, content);
+                response.headers.append(CONTENT_TYPE, &self.fork.content_type);
+                set_duration(&mut response.headers, started);
                 response
             }
             Err(why) => {
@@ -61,7 +60,7 @@ impl Serializing {
     }
 
     /// The complete output of the process. The process and its helpers are killed when this is dropped before its end.
-    async fn output(&self, request: Request<Upload>) -> Result<Content, Failure> {
+    async fn output(&self, request: Request) -> Result<Content, Failure> {
         let Running {
             stdout,
             group,

@@ -13,8 +13,9 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use hyper::header::CONTENT_TYPE;
-use hyper::{Method, Request, Response, StatusCode};
+use http1::Response;
+use http1::name::CONTENT_TYPE;
+use hyper::{Method, StatusCode};
 use tokio::time::timeout;
 
 use super::failure;
@@ -25,7 +26,7 @@ use crate::config::{Config, Fprocess};
 use crate::deadline::{Limit, Reason};
 use crate::duration::GoDuration;
 use crate::log::log;
-use crate::upload::Upload;
+use crate::request::Request;
 
 /// Largest piece passed on at once. A new buffer is begun when less than an eighth of it is left.
 const PIECE: usize = 16 * 1024;
@@ -41,8 +42,8 @@ impl Streaming {
         }
     }
 
-    pub(crate) async fn call(&self, request: Request<Upload>, started: Instant) -> Response<Content> {
-        let wants_body = request.method() != Method::HEAD;
+    pub(crate) async fn call(&self, request: Request, started: Instant) -> Response<Content> {
+        let wants_body = request.head.method != Method::HEAD;
         let mut running = match self.fork.start(request) {
             Ok(running) => running,
             Err(why) => {
@@ -76,10 +77,8 @@ impl Streaming {
             };
             _ = timeout(most, either).await;
         }
-        let mut response = Response::new(Content::Output(output));
-        response
-            .headers_mut()
-            .insert(CONTENT_TYPE, self.fork.content_type.clone());
+        let mut response = Response::new(StatusCode::OK, Content::Output(output));
+        response.headers.append(CONTENT_TYPE, &self.fork.content_type);
         response
     }
 }

@@ -3,10 +3,11 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Response, Watchdog, read_head};
+use crate::support::{PATIENCE, Response, Watchdog, read_head, respond};
 
 /// Far more than all buffers between caller and function hold.
 const BODY: usize = 40 * 1024 * 1024;
@@ -103,6 +104,31 @@ fn an_early_answer_that_is_long_comes_whole_to_a_caller_who_reads_late() {
             response.body.len(),
             long.len()
         );
+    }
+}
+
+#[test]
+fn a_function_that_reads_while_or_after_it_answers_gets_the_whole_request() {
+    for length in [2, BODY] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let (read, has_read) = mpsc::channel();
+        thread::spawn(move || {
+            for stream in listener.incoming() {
+                let mut stream = stream.unwrap();
+                let mut reader = BufReader::new(stream.try_clone().unwrap());
+                if (&mut reader).lines().any(|line| line.unwrap().is_empty()) {
+                    thread::spawn(move || respond(&mut stream, "202 Accepted", "", &vec![b'y'; length]));
+                    _ = read.send(std::io::copy(&mut reader.take(BODY as u64), &mut std::io::sink()));
+                }
+            }
+        });
+        let watchdog = watchdog(&url, &[]);
+
+        let response = answer_after_sending(&watchdog);
+
+        assert_eq!((response.status, response.body.len()), (202, length));
+        assert_eq!(has_read.recv_timeout(PATIENCE).unwrap().unwrap(), BODY as u64);
     }
 }
 

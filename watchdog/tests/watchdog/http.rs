@@ -347,6 +347,21 @@ fn a_websocket_becomes_a_tunnel_that_counts_as_an_invocation() {
 }
 
 #[test]
+fn a_refused_upgrade_and_options_for_the_whole_server_are_passed_on() {
+    let watchdog = watchdog(&Upstream::start(mirror), &[]);
+    let upgrade = [("Connection", "Upgrade"), ("Upgrade", "websocket")];
+
+    assert_eq!(
+        watchdog.request("GET", "/a", &upgrade, b"").text(),
+        "GET /a test "
+    );
+    assert_eq!(
+        watchdog.request("OPTIONS", "*", &[], b"").text(),
+        "OPTIONS * test "
+    );
+}
+
+#[test]
 fn ready_path_is_asked_of_the_function() {
     let upstream = Upstream::start(|request, stream| match request.target() {
         "GET /am-i" => respond(stream, "418 Teapot", "", b"not yet"),

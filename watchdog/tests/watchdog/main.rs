@@ -9,6 +9,7 @@ mod lifecycle;
 mod metrics;
 mod names;
 mod serializing;
+mod servers;
 mod slow_reader;
 mod stale;
 mod streaming;

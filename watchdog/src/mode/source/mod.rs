@@ -24,23 +24,24 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue};
-use hyper::http::request;
-use hyper::{Request, Response, StatusCode};
+use http1::name::CONTENT_LENGTH;
+use http1::{Headers, Name, Response};
+use hyper::StatusCode;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use self::frame::{CALL, Frame, LOAD, MOST, STOP};
 use self::interpreter::Interpreter;
-use super::http::{START_PATIENCE, remove_hop_by_hop, time_limit};
-use super::{DURATION, duration_value, failed_with};
+use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
+use super::{failed_with, set_duration};
 use crate::answer::Content;
 use crate::children::{Children, Ended};
 use crate::config::{Config, Fprocess, LogFormat};
 use crate::duration::GoDuration;
 use crate::log::log;
-use crate::upload::Upload;
+use crate::request::{Head, Request};
 
 /// How long all interpreters may be silent while a call waits for one, before another is started.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -55,7 +56,7 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
 
 /// The header by which a caller asks for an answer of this version of the code, or a later one: who has just saved it.
-const VERSION: HeaderName = HeaderName::from_static("x-function-version");
+const VERSION: Name = Name::new("x-function-version");
 
 /// How long such a caller waits.
 const VERSION_PATIENCE: Duration = Duration::from_secs(5);
@@ -136,32 +137,28 @@ impl Source {
             .await;
     }
 
-    pub(crate) async fn call(
-        self: &Rc<Self>,
-        request: Request<Upload>,
-        started: Instant,
-    ) -> Response<Content> {
+    pub(crate) async fn call(self: &Rc<Self>, request: Request, started: Instant) -> Response<Content> {
         let mut response = self.answer(request).await.unwrap_or_else(|why| {
             log!("Function failed: {why}");
             failed_with(why.status(), why)
         });
-        response.headers_mut().insert(DURATION, duration_value(started));
+        set_duration(&mut response.headers, started);
         response
     }
 
-    async fn answer(self: &Rc<Self>, request: Request<Upload>) -> Result<Response<Content>, Failure> {
-        let (head, body) = request.into_parts();
-        let limit = time_limit(&head.headers, self.exec_timeout);
+    async fn answer(self: &Rc<Self>, request: Request) -> Result<Response<Content>, Failure> {
+        let Request { head, body, .. } = request;
+        let limit = time_limit(&head, self.exec_timeout);
         let body = Limited::new(body, MOST).collect().await;
         let body = body.map_err(|why| match why.is::<LengthLimitError>() {
             true => Failure::TooLong,
             false => Failure::NoBody,
         })?;
-        self.awaited(&head.headers).await;
+        self.awaited(&head).await;
         let source = self.clone();
         let exchange = async move {
             source
-                .exchange(CALL, described(&head), body.to_bytes(), limit)
+                .exchange(CALL, described(head), body.to_bytes(), limit)
                 .await
         };
         // A task of its own: a loop that never ends is stopped also when the caller has left.
@@ -170,10 +167,8 @@ impl Source {
     }
 
     /// Waits for the version of the code that the caller has just saved; not for long, as it may never come.
-    async fn awaited(&self, headers: &HeaderMap) {
-        let wanted = headers
-            .get(VERSION)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
+    async fn awaited(&self, head: &Head) {
+        let wanted = head.text(VERSION).and_then(|value| value.parse().ok());
         let wanted: u64 = wanted.unwrap_or(0);
         let is_older = || {
             let known = self.look().is_ok().then(|| self.version.borrow().parse().ok());
@@ -355,10 +350,9 @@ fn is_translated(old: &Path, new: &Path) -> bool {
 }
 
 /// The head of a call's message: method, address and headers, a line each.
-fn described(head: &request::Parts) -> Vec<u8> {
-    let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-    let mut text = format!("{}\n{target}", head.method).into_bytes();
-    for (name, value) in &head.headers {
+fn described(head: Head) -> Vec<u8> {
+    let mut text = format!("{}\n{}", head.method, head.path_and_query()).into_bytes();
+    for (name, value) in &HeaderMap::from(head.headers) {
         text.push(b'\n');
         text.extend_from_slice(name.as_str().as_bytes());
         text.extend_from_slice(b": ");
@@ -372,17 +366,19 @@ fn response(frame: Frame) -> Result<Response<Content>, Failure> {
     let mut lines = frame.head.split(|byte| *byte == b'\n');
     let wrong = |line: &[u8]| Failure::NoAnswer(String::from_utf8_lossy(line).into_owned());
     let status = lines.next().unwrap_or_default();
-    let mut response = Response::new(Content::Whole(frame.body));
-    *response.status_mut() = StatusCode::from_bytes(status)
+    let status = StatusCode::from_bytes(status)
         .ok()
         .filter(|status| !status.is_informational())
         .ok_or_else(|| wrong(status))?;
+    let mut headers = HeaderMap::new();
     for line in lines {
         let (name, value) = header(line).ok_or_else(|| wrong(line))?;
-        response.headers_mut().append(name, value);
+        headers.append(name, value);
     }
-    remove_hop_by_hop(response.headers_mut(), false);
-    response.headers_mut().remove(CONTENT_LENGTH);
+    let mut response = Response::new(status, Content::Whole(frame.body));
+    response.headers = Headers::from(&headers);
+    keep_end_to_end(&mut response.headers, false);
+    response.headers.remove(&[CONTENT_LENGTH]);
     Ok(response)
 }
 
@@ -408,6 +404,7 @@ mod tests {
     fn an_answer_has_a_status_and_headers() {
         let answer =
             answer("201\nContent-Type: a/b\nx-a: 1\nX-A: 2\ncontent-length: 7\nconnection: close").unwrap();
+        let answer = hyper::Response::from(answer);
         assert_eq!(answer.status(), 201);
         assert_eq!(answer.headers()["content-type"], "a/b");
         assert_eq!(answer.headers().get_all("x-a").iter().count(), 2);
@@ -449,7 +446,13 @@ mod tests {
 
     #[test]
     fn a_call_is_described_in_lines() {
-        let request = Request::post("/a%20b?c=d").header("X-A", "1").body(()).unwrap();
-        assert_eq!(described(&request.into_parts().0), b"POST\n/a%20b?c=d\nx-a: 1");
+        let request = hyper::Request::post("/a%20b?c=d")
+            .header("X-A", "1")
+            .body(())
+            .unwrap();
+        assert_eq!(
+            described(request.into_parts().0.into()),
+            b"POST\n/a%20b?c=d\nx-a: 1"
+        );
     }
 }

@@ -1,0 +1,197 @@
+//! Tests that a caller cannot tell which server has its connection: `http1`, for ordinary requests, or hyper.
+
+use std::fs;
+use std::io::{BufReader, Read, Write};
+use std::net::TcpStream;
+use std::thread;
+use std::time::Instant;
+
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::support::{Response, Upstream, Watchdog, eventually, read_head, respond, send};
+
+/// A connection to each of them.
+const BOTH: [fn(&Watchdog) -> TcpStream; 2] = [Watchdog::connect, to_hyper];
+
+/// A connection that has carried a request which is not ordinary.
+fn to_hyper(watchdog: &Watchdog) -> TcpStream {
+    let mut stream = watchdog.connect();
+    let request = "POST /_/health HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n";
+    stream.write_all(request.as_bytes()).unwrap();
+    assert_eq!(read_head(&mut BufReader::new(&stream)).unwrap().0, 405);
+    stream
+}
+
+/// The answer's status, sorted headers and body, without the times.
+fn timeless(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
+    let mut reader = BufReader::new(stream);
+    let (status, mut headers) = read_head(&mut reader).unwrap();
+    for (name, value) in &mut headers {
+        if name == "date" || name == "x-duration-seconds" {
+            value.clear();
+        }
+    }
+    headers.sort();
+    let mut body = String::new();
+    reader.read_to_string(&mut body).unwrap();
+    (status, headers, body)
+}
+
+#[test]
+fn answers_and_log_lines_are_the_same() {
+    let folder = TempDir::new().unwrap();
+    fs::write(folder.path().join("index.html"), "page").unwrap();
+    let upstream = Upstream::start(|request, stream| match request.target() {
+        "DELETE /" => respond(stream, "204 No Content", "", b""),
+        "HEAD /" => _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n"),
+        _ => respond(
+            stream,
+            "200 Fine",
+            "X-A: 1\r\nX-A: 2\r\n",
+            request.head.as_bytes(),
+        ),
+    });
+    let requests = [
+        ("GET", "/", ""),
+        ("HEAD", "/", ""),
+        ("DELETE", "/", ""),
+        ("POST", "/a%20b?c", "body"),
+    ];
+    for mode in ["streaming", "serializing", "http", "static"] {
+        let watchdog = Watchdog::start(&[
+            ("mode", mode),
+            ("fprocess", if mode == "http" { "sleep 1000" } else { "cat" }),
+            ("upstream_url", &upstream.url),
+            ("static_path", folder.path().to_str().unwrap()),
+        ]);
+        for (method, target, body) in requests {
+            let [ordinary, other] = BOTH.map(|connect| {
+                let mut stream = connect(&watchdog);
+                send(&mut stream, method, target, &[], body.as_bytes());
+                timeless(stream)
+            });
+            assert_eq!(ordinary, other, "{mode}: {method}");
+        }
+
+        let logged = || -> Vec<String> {
+            let log = watchdog.log();
+            let lines = log.lines().filter(|line| line.contains("ContentLength"));
+            let undated = lines.map(|line| &line["2026/07/02 10:31:07 ".len()..]);
+            undated
+                .map(|line| line.split_once(" (").unwrap().0.to_owned())
+                .collect()
+        };
+        eventually("all are logged", || logged().len() == 2 * requests.len());
+        for pair in logged().chunks(2) {
+            assert_eq!(pair[0], pair[1], "{mode}");
+        }
+    }
+}
+
+#[test]
+fn a_connection_without_a_whole_head_ends_after_read_timeout() {
+    let watchdog = Watchdog::start(&[("fprocess", "cat"), ("read_timeout", "500ms")]);
+    for connect in BOTH {
+        for said in ["", "GET / HTTP/1.1\r\nHo"] {
+            let started = Instant::now();
+            let mut stream = connect(&watchdog);
+            stream.write_all(said.as_bytes()).unwrap();
+
+            assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+            let took = started.elapsed();
+            assert!((500..5000).contains(&took.as_millis()), "{took:?}");
+        }
+    }
+}
+
+#[test]
+fn a_late_answer_is_cut_and_logged_after_the_reason() {
+    for connect in BOTH {
+        let watchdog = Watchdog::start(&[
+            ("mode", "serializing"),
+            ("fprocess", "sleep 1000"),
+            ("write_timeout", "300ms"),
+        ]);
+        let mut stream = connect(&watchdog);
+        send(&mut stream, "GET", "/", &[], b"");
+
+        assert!(Response::read(&mut stream).is_none());
+        eventually("it is logged", || {
+            let log = watchdog.log();
+            let cut = log.split_once("Connection cut: no complete answer within write_timeout");
+            cut.is_some_and(|(_, after)| after.contains("GET / - 500 "))
+        });
+    }
+}
+
+#[test]
+fn a_caller_who_leaves_ends_the_function() {
+    let watchdog = Watchdog::start(&[("fprocess", "sleep 1000"), ("exec_timeout", "0")]);
+    for connect in BOTH {
+        let mut stream = connect(&watchdog);
+        send(&mut stream, "GET", "/", &[], b"");
+        eventually("it is under way", || watchdog.children().len() == 1);
+
+        drop(stream);
+
+        eventually("it is ended", || watchdog.children().is_empty());
+    }
+}
+
+#[test]
+fn at_the_end_idle_connections_are_closed_and_begun_requests_are_answered_as_the_last() {
+    for connect in BOTH {
+        let mut watchdog = Watchdog::start(&[
+            ("mode", "serializing"),
+            ("fprocess", "sleep 1"),
+            ("healthcheck_interval", "0"),
+        ]);
+        let [mut idle, mut whole, mut half] = [(); 3].map(|()| connect(&watchdog));
+        let head = "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
+        whole.write_all(format!("{head}ab").as_bytes()).unwrap();
+        half.write_all(format!("{head}a").as_bytes()).unwrap();
+        eventually("both are under way", || watchdog.children().len() == 2);
+
+        watchdog.signal(Signal::TERM);
+
+        assert_eq!(idle.read(&mut [0]).unwrap(), 0);
+        half.write_all(b"b").unwrap();
+        for mut stream in [whole, half] {
+            let response = Response::read(&mut stream).unwrap();
+            assert_eq!(
+                (response.status, response.header("connection")),
+                (200, Some("close"))
+            );
+        }
+        assert!(watchdog.ended().success());
+        assert_eq!(watchdog.log().matches("POST / - 200 OK").count(), 2);
+    }
+}
+
+#[test]
+fn requests_that_are_sent_together_are_answered_and_logged_in_order_across_the_change_of_servers() {
+    let folder = TempDir::new().unwrap();
+    let watchdog = Watchdog::start(&[
+        ("mode", "static"),
+        ("static_path", folder.path().to_str().unwrap()),
+    ]);
+    let mut requests: Vec<_> = (0..200)
+        .map(|at| format!("GET /{at} HTTP/1.1\r\nHost: x\r\n\r\n"))
+        .collect();
+    requests[150] = "GET /150 HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n".to_owned();
+    requests.push("GET /200 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".to_owned());
+    let mut stream = watchdog.connect();
+    let mut writer = stream.try_clone().unwrap();
+    thread::spawn(move || writer.write_all(requests.concat().as_bytes()));
+
+    let mut answers = String::new();
+    stream.read_to_string(&mut answers).unwrap();
+
+    assert_eq!(answers.matches("HTTP/1.1 404 ").count(), 201);
+    eventually("all are logged", || watchdog.log().contains("GET /200 "));
+    let log = watchdog.log();
+    let paths = log.split(" GET /").skip(1);
+    let numbers = paths.map(|rest| rest.split_once(' ').unwrap().0.parse::<u32>().unwrap());
+    assert!(numbers.eq(0..=200), "{log}");
+}
