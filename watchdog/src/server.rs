@@ -191,9 +191,8 @@ impl Connection {
 impl http1::server::Service for &Connection {
     type Body = Answer;
 
-    /// The last requests go to hyper, which still answers one whose body is on its way when connections are told to end.
     fn takes(&self, _: &str) -> bool {
-        !self.leaving.get()
+        true
     }
 
     fn answer(&self, request: http1::server::Request) -> impl Future<Output = Response<Answer>> {
