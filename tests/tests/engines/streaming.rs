@@ -82,10 +82,11 @@ fn a_gigabyte_goes_through_with_less_than_eight_megabytes_of_growth() {
             // Forgets the highest figure so far (proc(5), clear_refs): checking a password at the start took more.
             std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
         }
-        let before: Vec<_> = pids.iter().map(|pid| memory(*pid, "VmRSS")).collect();
+        let before: Vec<_> = pids.iter().map(|pid| memory(*pid, "RssAnon")).collect();
         assert_eq!(send_and_count(&address, "/function/echo", GIGABYTE), GIGABYTE);
         for (pid, before) in pids.iter().zip(before) {
-            let growth = memory(*pid, "VmHWM").saturating_sub(before);
+            // Without the pages of the program: the second node may start its controller just now.
+            let growth = memory(*pid, "VmHWM").saturating_sub(before + memory(*pid, "RssFile"));
             assert!(growth < 8 * MEGABYTE, "{way}: grew by {} KiB", growth >> 10);
         }
     }

@@ -1,5 +1,11 @@
 //! What functions get, and what their callers get back.
 
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::TcpStream,
+};
+
 use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
@@ -44,6 +50,28 @@ fn an_invocation_may_have_a_megabyte_of_headers() {
         assert_eq!(invoked(&large(1_000_000)), 200, "{name}");
         assert_eq!(invoked(&large(1_100_000)), 431, "{name}");
     }
+}
+
+#[test]
+fn one_connection_carries_invocations_of_every_kind_and_other_requests_between_them() {
+    let demo = bramble();
+    let address = fs::read_to_string(demo.node_file(&demo.node_names()[0], "http")).unwrap();
+    let mut connection = TcpStream::connect(address.trim().trim_start_matches("http://")).unwrap();
+    let requests = [
+        "GET /function/env/first HTTP/1.1|host: a||",
+        "POST /function/env/second HTTP/1.1|host: a|content-length: 2||hi",
+        "GET /healthz HTTP/1.1|host: a||",
+        "POST /function/env/third HTTP/1.1|host: a|transfer-encoding: chunked||2|hi|0||",
+        "GET /function/env/fourth HTTP/1.1|host: a|connection: close||",
+    ];
+    let all = requests.concat().replace('|', "\r\n");
+    connection.write_all(all.as_bytes()).unwrap();
+    let mut answers = String::new();
+    connection.read_to_string(&mut answers).unwrap();
+    assert_eq!(answers.matches("HTTP/1.1 200 OK").count(), 5, "{answers}");
+    let paths = answers.lines().filter_map(|line| line.split_once("Http_Path=/"));
+    let paths: Vec<_> = paths.map(|(_, path)| path).collect();
+    assert_eq!(paths, ["first", "second", "third", "fourth"]);
 }
 
 #[test]
