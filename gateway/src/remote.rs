@@ -18,11 +18,8 @@ use crate::{
     request::{AttemptError, Outgoing},
 };
 
-/// A handshake costs about as much as a serial connection saves in so many calls.
+/// A handshake costs about as much as a serial connection saves in so many calls. They have to come within [`IDLE_LIMIT`].
 const WORTH_A_HANDSHAKE: u32 = 32;
-
-/// The time within which they have to come.
-const WINDOW: Duration = Duration::from_secs(1);
 
 /// Most handshakes at once.
 const OPENING: u32 = 4;
@@ -56,7 +53,7 @@ impl Demand {
         if self.opening >= OPENING || self.paused_until.is_some_and(|end| now < end) {
             return false;
         }
-        let lately = self.missed.filter(|(_, since)| now - *since <= WINDOW);
+        let lately = self.missed.filter(|(_, since)| now - *since <= IDLE_LIMIT);
         let (calls, since) = lately.map_or((1, now), |(calls, since)| (calls + 1, since));
         let is_worth_it = calls >= WORTH_A_HANDSHAKE;
         self.missed = (!is_worth_it).then_some((calls, since));
@@ -140,10 +137,10 @@ mod tests {
     #[test]
     fn only_frequent_calls_open_connections_and_only_a_few_at_a_time() {
         let (mut demand, start) = (Demand::default(), Instant::now());
-        assert_eq!(opened(&mut demand, start, 100), 0);
-        assert_eq!(opened(&mut demand, start + 2 * PAUSE, 10), 4);
-        demand.tried(true, start + 3 * PAUSE);
-        assert_eq!(opened(&mut demand, start + 3 * PAUSE, 10), 1);
+        assert_eq!(opened(&mut demand, start, 1000), 0);
+        assert_eq!(opened(&mut demand, start + 20 * PAUSE, 10), 4);
+        demand.tried(true, start + 21 * PAUSE);
+        assert_eq!(opened(&mut demand, start + 21 * PAUSE, 10), 1);
     }
 
     #[test]

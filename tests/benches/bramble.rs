@@ -24,8 +24,8 @@ use tests::{
 };
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
-const SECONDS: u64 = 5;
-const ROUNDS: usize = 3;
+const SECONDS: u64 = 1;
+const ROUNDS: usize = 11;
 
 /// Calls of each kind that are compared, and how many are sent at the same time: as many as the queue makes at once for as many
 /// replicas.
@@ -159,7 +159,9 @@ fn median(mut runs: Vec<Run>) -> Run {
 
 fn invocation_path() {
     let demo = Demo::builder().nodes(2).start();
-    demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
+    // With more replicas, each node would serve some calls itself and hand on others.
+    let labels = json!({"com.openfaas.scale.max": "1"});
+    demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest", "labels": labels}));
     let placement = demo.function("echo")["placements"][0].clone();
     let upstream = placement["address"].as_str().unwrap().to_owned();
     let home = placement["node"].as_str().unwrap().to_owned();
@@ -191,20 +193,27 @@ fn invocation_path() {
                 runs.push(wrk(&way.1, connections, &way.2));
             }
         }
-        let medians: Vec<Run> = runs.into_iter().map(median).collect();
-        for ((way, _, pids), run) in ways.iter().zip(&medians) {
+        for ((way, _, pids), own) in ways.iter().zip(&runs) {
+            let run = median(own.clone());
             let cpu = if pids.is_empty() {
                 "–".to_owned()
             } else {
                 format!("{:.0} µs", run.cpu_us)
             };
-            let ratio = run.per_second / medians[1].per_second * 100.0;
+            // Round by round: the machine may be slower in one than in the next.
+            let rounds = own.iter().zip(&runs[1]);
+            let mut ratios: Vec<_> = rounds
+                .map(|(own, nginx)| own.per_second / nginx.per_second)
+                .collect();
+            ratios.sort_by(f64::total_cmp);
+            let ratio = 100.0 * ratios[ROUNDS / 2];
             println!(
                 "{way:<26} {connections:>4} {:>10.0} {:>9} {:>9} {cpu:>13} {ratio:>7.0} %",
                 run.per_second, run.p50, run.p99
             );
         }
     }
+    assert_eq!(demo.function("echo")["placements"].as_array().unwrap().len(), 1);
     println!("\nMemory after this load");
     print_memory(&demo);
 }

@@ -60,7 +60,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
     );
     for (direction, file) in [("up", Some(file.path())), ("down", None)] {
         let mut runs = ways.map(|_| Vec::new());
-        for _ in 0..3 * setting("BENCH_ROUNDS", 3) {
+        for _ in 0..setting("BENCH_ROUNDS", 9) {
             for (way, runs) in ways.iter().zip(&mut runs) {
                 runs.push(transfer(way, file)?);
             }

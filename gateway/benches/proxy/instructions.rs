@@ -75,7 +75,8 @@ fn rows(pi: &Pi, programs: &Path) -> Result<()> {
     let authority = Authority::create()?;
     let far_identity = Identity::issued_by(&authority)?;
     far_identity.save(&folder("far"))?;
-    Identity::issued_by(&authority)?.save(&folder("near"))?;
+    let near_identity = Identity::issued_by(&authority)?;
+    near_identity.save(&folder("near"))?;
     let (_function, at) = Process::start(&["upstream"])?;
     let upstream = at[0];
 
@@ -86,7 +87,7 @@ fn rows(pi: &Pi, programs: &Path) -> Result<()> {
     let gateway = |mut command: Command, home: &str, replica: String| {
         Process::announced(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
     };
-    let far = |command| gateway(command, "far", upstream.to_string());
+    let far = |command| gateway(command, "far", format!("{upstream},{}", near_identity.id()));
     let hop = |first, second| {
         let (_far, far_at) = far(second)?;
         let (_near, at) = gateway(first, "near", format!("{}@{}", far_identity.id(), far_at[1]))?;

@@ -10,7 +10,7 @@
 //!
 //! Every box is a process of its own, all on this machine, so only the ratios within one run mean anything. CPU per
 //! request is that of the proxying processes alone (user and system, from `/proc`). Needs `wrk`, `curl` and `nginx`
-//! (`apt-get install wrk curl nginx-light`). `BENCH_ROUNDS` (3) and `BENCH_SECONDS` (2) are the rounds and the
+//! (`apt-get install wrk curl nginx-light`). `BENCH_ROUNDS` (9) and `BENCH_SECONDS` (1) are the rounds and the
 //! length of each; figures are medians over the rounds, which take turns. The parts are `small`, `bodies` and `crowd`.
 //! `instructions FOLDER` is run by `scripts/bench-arm`.
 

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap, convert::Infallible, io::Write as _, net::SocketAddr, path::Path, sync::Arc,
 };
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use api::{
     Generation, NodeId, ReplicaId,
     sync::{FunctionRoute, Routes},
@@ -93,7 +93,7 @@ fn routes(at: NodeId, others: u32) -> Result<Routes> {
     Ok(routes)
 }
 
-/// A node. The `replica` is its own at `address`, or that of another one at `id@address`.
+/// A node. The `replica` is that of another one at `id@address`; or, as `address,id`, its own, which the node `id` may call, too.
 pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> Result<()> {
     let identity = Arc::new(Identity::load(Path::new(&identity))?);
     let config = GatewayConfig {
@@ -109,8 +109,11 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
         routes.nodes.insert(node.parse()?, address.parse()?);
         gateway.set_routes(routes);
     } else {
-        gateway.set_local(&BTreeMap::from([(ReplicaId(1), Some(replica.parse()?))]));
-        gateway.set_routes(routes(identity.id(), others)?);
+        let (address, caller) = replica.split_once(',').context("no caller")?;
+        gateway.set_local(&BTreeMap::from([(ReplicaId(1), Some(address.parse()?))]));
+        let mut routes = routes(identity.id(), others)?;
+        routes.nodes.insert(caller.parse()?, "127.0.0.1:1".parse()?);
+        gateway.set_routes(routes);
     }
 
     let public = listen()?;

@@ -26,7 +26,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
     );
     for connections in CONNECTIONS {
         let mut runs = ways.map(|_| Vec::new());
-        for _ in 0..setting("BENCH_ROUNDS", 3) {
+        for _ in 0..setting("BENCH_ROUNDS", 9) {
             for (way, runs) in ways.iter().zip(&mut runs) {
                 runs.push(measure(way, connections)?);
             }

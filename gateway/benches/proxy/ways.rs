@@ -68,15 +68,17 @@ impl Ways {
         let authority = Authority::create()?;
         let far_identity = Identity::issued_by(&authority)?;
         far_identity.save(&folder("far"))?;
-        Identity::issued_by(&authority)?.save(&folder("near"))?;
+        let near_identity = Identity::issued_by(&authority)?;
+        near_identity.save(&folder("near"))?;
         let gateway = |home: &str, replica: &str, others: &str| {
             Process::start(&["gateway", &folder(home).display().to_string(), replica, others])
         };
 
         let (function, at) = Process::start(&["upstream"])?;
         let upstream = at[0];
-        let (far, far_at) = gateway("far", &upstream.to_string(), "0")?;
-        let (large, large_at) = gateway("far", &upstream.to_string(), "1000")?;
+        let own = format!("{upstream},{}", near_identity.id());
+        let (far, far_at) = gateway("far", &own, "0")?;
+        let (large, large_at) = gateway("far", &own, "1000")?;
         let (near, near_at) = gateway("near", &format!("{}@{}", far_identity.id(), far_at[1]), "0")?;
         let (plain, plain_at) = nginx::start(&folder("plain"), upstream, Tls::None)?;
         let (back, back_at) = nginx::start(&folder("back"), upstream, Tls::FromClients(&folder("far")))?;

@@ -17,7 +17,7 @@ pub(crate) struct Figures {
 }
 
 pub(crate) fn measure(way: &Way, connections: u32) -> Result<Figures> {
-    let seconds = setting("BENCH_SECONDS", 2);
+    let seconds = setting("BENCH_SECONDS", 1);
     let before = way.ticks();
     let output = Command::new("wrk")
         .args([

@@ -43,7 +43,6 @@ async fn by_serial(bramble: &Bramble, request: Request<Bytes>) -> (Answer, bool)
 async fn busy_bramble() -> (Bramble, Replica) {
     let (bramble, replica) = bramble().await;
     for _ in 0..50 {
-        // Many at once, so that they are within a second on a slow machine, too.
         let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
         futures_util::future::join_all(calls).await;
         if by_serial(&bramble, post("/name", "")).await.1 {
