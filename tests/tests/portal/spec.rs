@@ -193,6 +193,7 @@ fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
     assert!(browser.text("#answer .took").contains('s'));
 
     clear_queue(&visit);
+    visit.no_complaints("changing", &[]);
 
     // Removing asks for the name.
     browser.click("#tab-settings");
@@ -208,7 +209,10 @@ fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
         "document.body.innerText.includes('No functions yet')",
     );
     assert_eq!(visit.demo.client().get("/system/function/env").status, 404);
-    visit.no_complaints("changing", &[]);
+    // The page may have asked for its details just then.
+    let gone =
+        "functions/openfaas-fn/env - Failed to load resource: the server responded with a status of 404";
+    visit.no_complaints("removing", &[gone]);
 }
 
 /// Has a queued call of `env` that was given up tried again, and deletes it.
