@@ -58,11 +58,9 @@ pub(crate) struct Link {
     _counted: Arc<()>,
 }
 
-/// Has all that is asked of a connection before it is chosen.
 #[derive(Debug)]
 struct Idle {
     link: Box<Link>,
-    runtime: runtime::Id,
     since: Instant,
 }
 
@@ -110,7 +108,9 @@ impl Pool {
             // A server that has one connection may be unable to serve a second one.
             let is_only = Arc::strong_count(&self.all) == 2;
             let may_move = |one: &Idle| is_only || Some(one.since) <= forsaken;
-            let place = idle.iter().rposition(|one| one.runtime == here || may_move(one));
+            let place = idle
+                .iter()
+                .rposition(|one| one.link.runtime == here || may_move(one));
             // Those before it have been idle even longer, but may do for another call.
             let place = place.filter(|place| now - idle[*place].since <= limit)?;
             let mut link = idle.remove(place)?.link;
@@ -138,14 +138,14 @@ impl Pool {
 
     /// Keeps a connection for the next call.
     pub(crate) fn put(self: &Arc<Self>, link: Box<Link>) {
-        let (runtime, since) = (link.runtime, Instant::now());
+        let since = Instant::now();
         let mut idle = self.idle.lock().expect("no panic while held");
         if idle.len() >= IDLE_MOST {
             // Drops the oldest. Rejecting this one would keep those that are too old to be trusted, and make each
             // call open a connection of its own.
             idle.pop_front();
         }
-        idle.push_back(Idle { link, runtime, since });
+        idle.push_back(Idle { link, since });
         drop(idle);
         if !self.sweeping.load(Ordering::Acquire) && !self.sweeping.swap(true, Ordering::AcqRel) {
             tokio::spawn(sweep(Arc::downgrade(self)));
@@ -161,7 +161,7 @@ async fn sweep(pool: Weak<Pool>) {
         let mut idle = pool.idle.lock().expect("no panic while held");
         let many = idle.len().saturating_sub(IDLE_FEW);
         let mut number = 0;
-        idle.retain_mut(|Idle { link, since, .. }| {
+        idle.retain_mut(|Idle { link, since }| {
             number += 1;
             let limit = if number <= many { IDLE_MANY } else { pool.limit };
             since.elapsed() < limit && link.connection.is_quiet()

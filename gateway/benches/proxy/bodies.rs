@@ -55,10 +55,11 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
     let ways = [&all.nginx_tls, &all.hop];
     println!("\nBodies of 100 MB");
     println!(
-        "{:<6}{:<13}{:>8}{:>10}{:>20}{:>11}",
+        "{:<12}{:<13}{:>8}{:>10}{:>20}{:>11}",
         "", "way", "MB/s", "of nginx", "small ones, p99 ms", "memory kB"
     );
-    for (direction, file) in [("up", Some(file.path())), ("down", None)] {
+    // The first downloads find no serial connection; the small requests beside them open one.
+    for (direction, file) in [("down", None), ("up", Some(file.path())), ("down, busy", None)] {
         let mut runs = ways.map(|_| Vec::new());
         for _ in 0..setting("BENCH_ROUNDS", 9) {
             for (way, runs) in ways.iter().zip(&mut runs) {
@@ -68,7 +69,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
         let speeds = runs.map(median);
         for (way, speed) in ways.iter().zip(speeds) {
             println!(
-                "{direction:<6}{:<13}{speed:>8.0}{:>8.0} %{:>20.2}{:>11}",
+                "{direction:<12}{:<13}{speed:>8.0}{:>8.0} %{:>20.2}{:>11}",
                 way.name,
                 100.0 * speed / speeds[0],
                 beside(way, file)?,

@@ -14,12 +14,11 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use transport::{Authority, Identity};
 
 use crate::{
     nginx::{self, Tls},
     process::{self, Process},
-    ways::HELLO,
+    ways::{HELLO, two_nodes},
 };
 
 /// Requests that are counted.
@@ -72,11 +71,7 @@ pub(crate) fn run(programs: &Path) -> Result<()> {
 fn rows(pi: &Pi, programs: &Path) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let folder = |name: &str| directory.path().join(name);
-    let authority = Authority::create()?;
-    let far_identity = Identity::issued_by(&authority)?;
-    far_identity.save(&folder("far"))?;
-    let near_identity = Identity::issued_by(&authority)?;
-    near_identity.save(&folder("near"))?;
+    let (near_id, far_id) = two_nodes(directory.path())?;
     let (_function, at) = Process::start(&["upstream"])?;
     let upstream = at[0];
 
@@ -87,10 +82,10 @@ fn rows(pi: &Pi, programs: &Path) -> Result<()> {
     let gateway = |mut command: Command, home: &str, replica: String| {
         Process::announced(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
     };
-    let far = |command| gateway(command, "far", format!("{upstream},{}", near_identity.id()));
+    let far = |command| gateway(command, "far", format!("{upstream},{near_id}"));
     let hop = |first, second| {
         let (_far, far_at) = far(second)?;
-        let (_near, at) = gateway(first, "near", format!("{}@{}", far_identity.id(), far_at[1]))?;
+        let (_near, at) = gateway(first, "near", format!("{far_id}@{}", far_at[1]))?;
         let count = count(at[0], HELLO, &log)?;
         ensure!(count.ran("poly1305"), "the hop did not use ChaCha20-Poly1305");
         Ok(count)

@@ -1,8 +1,9 @@
 //! The ways to the function that are compared.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, path::Path};
 
 use anyhow::Result;
+use api::NodeId;
 use tempfile::TempDir;
 use transport::{Authority, Identity};
 
@@ -65,21 +66,17 @@ impl Ways {
     pub(crate) fn start() -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let folder = |name: &str| directory.path().join(name);
-        let authority = Authority::create()?;
-        let far_identity = Identity::issued_by(&authority)?;
-        far_identity.save(&folder("far"))?;
-        let near_identity = Identity::issued_by(&authority)?;
-        near_identity.save(&folder("near"))?;
+        let (near_id, far_id) = two_nodes(directory.path())?;
         let gateway = |home: &str, replica: &str, others: &str| {
             Process::start(&["gateway", &folder(home).display().to_string(), replica, others])
         };
 
         let (function, at) = Process::start(&["upstream"])?;
         let upstream = at[0];
-        let own = format!("{upstream},{}", near_identity.id());
+        let own = format!("{upstream},{near_id}");
         let (far, far_at) = gateway("far", &own, "0")?;
         let (large, large_at) = gateway("far", &own, "1000")?;
-        let (near, near_at) = gateway("near", &format!("{}@{}", far_identity.id(), far_at[1]), "0")?;
+        let (near, near_at) = gateway("near", &format!("{far_id}@{}", far_at[1]), "0")?;
         let (plain, plain_at) = nginx::start(&folder("plain"), upstream, Tls::None)?;
         let (back, back_at) = nginx::start(&folder("back"), upstream, Tls::FromClients(&folder("far")))?;
         let (front, front_at) = nginx::start(&folder("front"), back_at, Tls::ToUpstream)?;
@@ -94,4 +91,15 @@ impl Ways {
             _directory: directory,
         })
     }
+}
+
+/// Saves two nodes of one bramble in the folders `near` and `far` of `directory`; returns their ids.
+pub(crate) fn two_nodes(directory: &Path) -> Result<(NodeId, NodeId)> {
+    let authority = Authority::create()?;
+    let node = |name| {
+        let identity = Identity::issued_by(&authority)?;
+        identity.save(&directory.join(name))?;
+        anyhow::Ok(identity.id())
+    };
+    Ok((node("near")?, node("far")?))
 }
