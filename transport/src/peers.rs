@@ -29,7 +29,7 @@ use crate::{
     client::{Alpn, dial},
     exchange::{Unanswered, exchange},
     liveness::{Anchor, until_silent},
-    server::{CONNECTION_WINDOW, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW},
+    server::{CONNECTION_WINDOW, FRAME, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW},
     verify::san_of,
 };
 
@@ -266,6 +266,7 @@ impl PeerPool {
             .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_send_buffer_size(SEND_BUFFER)
+            .max_frame_size(FRAME)
             .max_header_list_size(MAX_HEADER_LIST_BYTES)
             .handshake::<_, Bytes>(stream)
             .await

@@ -72,8 +72,8 @@ pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
 /// (`GatewayConfig::max_calls`), and those for others find room as well.
 const STREAMS: u32 = 16 << 10;
 
-/// Largest frame of an upload. Each is a write at either end.
-const FRAME: u32 = 64 << 10;
+/// Largest frame of a body. Each is a write at either end.
+pub(crate) const FRAME: u32 = 64 << 10;
 
 /// Send buffer of one stream, before its source must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
