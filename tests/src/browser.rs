@@ -314,15 +314,15 @@ impl Browser {
         self.run(&format!("return {expression};"), Vec::new())
     }
 
-    /// Waits until an expression in the page is true.
+    /// Waits until an expression in the page is true as JavaScript sees it, which an empty text and 0 are not; returns its value.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
         let deadline = Instant::now() + PATIENCE;
-        let script = format!("return {expression};");
+        let script = format!("return ({expression}) || null;");
         loop {
             // While a page is left for another there is nothing to ask.
             let now = self.runtime.block_on(self.client.execute(&script, Vec::new()));
             match now {
-                Ok(value) if !matches!(value, Value::Null | Value::Bool(false)) => return value,
+                Ok(value) if !value.is_null() => return value,
                 last => assert!(
                     Instant::now() < deadline,
                     "waited in vain for {for_what} ({last:?})\n{}",

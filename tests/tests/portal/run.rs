@@ -131,7 +131,7 @@ fn earlier_calls_open_again_after_a_reload(visit: &Visit) {
     browser.wait("the example", "document.querySelector('#body').value !== ''");
     browser.fill("#body", "first");
     visit.invoke();
-    let first = browser.wait("a picture", &format!("{picture} || null"));
+    let first = browser.wait("a picture", picture);
     browser.fill("#body", &"long ".repeat(20));
     browser.type_into("#body", &format!("{CONTROL}\n{RELEASE}"));
     browser.wait("a larger picture", &format!("{picture} > {first}"));
