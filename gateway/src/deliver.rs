@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use http::StatusCode;
-use http1::client::MAX_HEADERS;
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
@@ -15,7 +14,7 @@ use crate::{
     counters::LocalCall,
     gateway::Inner,
     headers::{self, REFUSED},
-    local::{Local, LocalError, connect},
+    local::{HEAD_LIMIT, Local, LocalError, connect},
     path,
     request::{AttemptError, Outgoing},
     table::Target,
@@ -112,7 +111,7 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answe
     let request = request.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
     let stream = connect(local.address).await?;
     let (mut sender, connection) = Builder::new()
-        .max_headers(MAX_HEADERS)
+        .max_headers(HEAD_LIMIT.headers)
         .handshake(TokioIo::new(stream))
         .await
         .map_err(broken)?;

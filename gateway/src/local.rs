@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
-use http1::client::Error;
+use http1::client::{Error, HeadLimit};
 use tokio::{net::TcpStream, time::timeout};
 use transport::BoxError;
 
@@ -17,6 +17,12 @@ const TRUSTED: Duration = Duration::from_secs(1);
 
 /// Time limit for connecting to a replica on this node.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+
+/// The most that a replica may send before a body.
+pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
+    bytes: 512 << 10,
+    headers: 1024,
+};
 
 /// Why a replica did not answer.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +55,7 @@ impl Local {
         Self {
             address,
             host: address.to_string(),
-            idle: Pool::new(IDLE_LIMIT),
+            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT),
         }
     }
 

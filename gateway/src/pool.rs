@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use http1::client::{Connection, Error, RequestHead};
+use http1::client::{Connection, Error, HeadLimit, RequestHead};
 use tokio::{
     runtime::{self, Handle},
     time::{Instant, sleep},
@@ -42,6 +42,7 @@ const FORSAKEN: Duration = Duration::from_millis(100);
 pub(crate) struct Pool {
     /// Idle time after which a connection is closed.
     limit: Duration,
+    head_limit: HeadLimit,
     /// The last one was used last.
     idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
@@ -81,9 +82,10 @@ impl Link {
 
 impl Pool {
     /// Keeps connections until they have been idle for `limit`.
-    pub(crate) fn new(limit: Duration) -> Arc<Self> {
+    pub(crate) fn new(limit: Duration, head_limit: HeadLimit) -> Arc<Self> {
         Arc::new(Self {
             limit,
+            head_limit,
             idle: Mutex::default(),
             sweeping: AtomicBool::new(false),
             all: Arc::default(),
@@ -93,7 +95,7 @@ impl Pool {
     /// A new connection of this pool, whose socket the present runtime watches.
     pub(crate) fn link(&self, stream: Box<dyn Stream>) -> Box<Link> {
         Box::new(Link {
-            connection: Connection::new(stream),
+            connection: Connection::new(stream, self.head_limit),
             runtime: Handle::current().id(),
             _counted: self.all.clone(),
         })
@@ -235,7 +237,7 @@ mod tests {
         for is_closed in [false, true] {
             let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let pool = Pool::new(Duration::MAX);
+            let pool = Pool::new(Duration::MAX, crate::local::HEAD_LIMIT);
             other.block_on(async {
                 let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
                 pool.put(pool.link(Box::new(stream.await.unwrap())));

@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
-use http1::client::Error;
+use http1::client::{Error, HeadLimit};
 use tokio::time::Instant;
 use tracing::debug;
 use transport::{Client, Peer};
 
 use crate::{
     answers::Answer,
+    local,
     pool::Pool,
     request::{AttemptError, Outgoing},
 };
@@ -29,6 +30,12 @@ const IDLE_LIMIT: Duration = Duration::from_secs(25);
 
 /// Pause after a connection could not be opened: the node may be of an older version, or have as many as it serves.
 const PAUSE: Duration = Duration::from_secs(30);
+
+/// Room for the head of a replica's response, and for all that its node adds.
+const HEAD_LIMIT: HeadLimit = HeadLimit {
+    bytes: 2 * local::HEAD_LIMIT.bytes,
+    headers: 2 * local::HEAD_LIMIT.headers,
+};
 
 /// Another node.
 #[derive(Debug)]
@@ -74,7 +81,7 @@ impl Remote {
     pub(crate) fn new(peer: Peer) -> Self {
         Self {
             peer,
-            idle: Pool::new(IDLE_LIMIT),
+            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT),
             demand: Mutex::default(),
         }
     }

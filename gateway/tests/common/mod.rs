@@ -286,7 +286,9 @@ where
     B::Error: Into<BoxError>,
 {
     let socket = TcpStream::connect(address).await.unwrap();
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(socket))
+    let (mut sender, connection) = hyper::client::conn::http1::Builder::new()
+        .max_headers(2048)
+        .handshake(TokioIo::new(socket))
         .await
         .unwrap();
     tokio::spawn(connection.with_upgrades());

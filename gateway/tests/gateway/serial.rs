@@ -115,6 +115,17 @@ async fn a_request_of_any_length_arrives_and_the_long_ones_take_no_serial_connec
 }
 
 #[tokio::test]
+async fn as_many_headers_as_a_replica_may_send_pass_a_serial_connection_with_those_that_its_node_adds() {
+    let (bramble, _replica) = busy_bramble().await;
+    // The replica's server adds `Date` and `Content-Length`.
+    let count = 1024 - 2;
+    let path = format!("/name?{}", "h=x-a:1&".repeat(count));
+    let (answer, is_serial) = by_serial(&bramble, post(&path, "")).await;
+    assert_eq!((answer.status, is_serial), (StatusCode::OK, true));
+    assert_eq!(answer.headers.get_all("x-a").iter().count(), count);
+}
+
+#[tokio::test]
 async fn a_path_that_is_too_long_for_the_hop_is_refused_in_words() {
     let (bramble, _replica) = bramble().await;
     let answer = bramble

@@ -15,14 +15,17 @@ use crate::{
     server,
 };
 
-/// Most headers of a response.
-pub const MAX_HEADERS: usize = 1024;
-
-/// How many are usual.
+/// How many headers are usual.
 const USUAL_HEADERS: usize = 64;
 
-/// Longest head of a response, unless a connection allows more.
-pub(super) const LONGEST: usize = 512 << 10;
+/// The most that the head of a response may have.
+#[derive(Clone, Copy, Debug)]
+pub struct HeadLimit {
+    /// Its length.
+    pub bytes: usize,
+    /// The number of its headers.
+    pub headers: usize,
+}
 
 /// A request without its body.
 #[derive(Clone, Copy, Debug)]
@@ -91,7 +94,7 @@ pub(super) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool 
 pub(super) fn parse(
     arrived: &mut BytesMut,
     method: &Method,
-    longest: usize,
+    limit: HeadLimit,
 ) -> Result<Option<ResponseHead>, Error> {
     while !arrived.is_empty() {
         let mut usual = [MaybeUninit::uninit(); USUAL_HEADERS];
@@ -100,12 +103,12 @@ pub(super) fn parse(
         let parser = ParserConfig::default();
         let mut status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut usual);
         if status == Err(httparse::Error::TooManyHeaders) {
-            many = vec![MaybeUninit::uninit(); MAX_HEADERS];
+            many = vec![MaybeUninit::uninit(); limit.headers];
             status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut many);
         }
         let length = match status {
             Ok(Status::Complete(length)) => length,
-            Ok(Status::Partial) if arrived.len() < longest => break,
+            Ok(Status::Partial) if arrived.len() < limit.bytes => break,
             Ok(Status::Partial) => return Err(Error::Invalid("too long a head")),
             Err(_) => return Err(Error::Invalid("a head that is not HTTP/1.1, or too many headers")),
         };

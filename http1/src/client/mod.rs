@@ -24,7 +24,7 @@ use tokio_util::io::poll_read_buf;
 
 use crate::{BoxError, Response};
 use framing::{Framing, Step};
-pub use head::{MAX_HEADERS, RequestHead};
+pub use head::{HeadLimit, RequestHead};
 use upload::Upload;
 
 /// Bytes that are read at once: few at first, and more while a long body comes.
@@ -62,7 +62,7 @@ pub struct Connection<S, B> {
     /// What has arrived, and was not passed on yet.
     arrived: BytesMut,
     next_read: usize,
-    longest_head: usize,
+    head_limit: HeadLimit,
     /// What is to come of the response's body.
     framing: Framing,
     /// Whether the other side takes another request after this one.
@@ -75,22 +75,16 @@ where
     B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin,
 {
     /// A connection on which nothing was sent yet.
-    pub fn new(stream: S) -> Self {
+    pub fn new(stream: S, head_limit: HeadLimit) -> Self {
         Self {
             stream,
             upload: Upload::default(),
             arrived: BytesMut::new(),
             next_read: FIRST_READ,
-            longest_head: head::LONGEST,
+            head_limit,
             framing: Framing::Length(0),
             is_kept_alive: true,
         }
-    }
-
-    /// The same, for responses whose heads have up to so many `bytes`.
-    pub fn with_longest_head(mut self, bytes: usize) -> Self {
-        self.longest_head = bytes;
-        self
     }
 
     /// The stream itself, which is neither to be read nor written.
@@ -106,8 +100,8 @@ where
         poll_fn(|context| {
             self.upload.go_on(&mut self.stream, context)?;
             loop {
-                if head::may_be_whole(&self.arrived, seen, self.longest_head)
-                    && let Some(head) = head::parse(&mut self.arrived, request.method, self.longest_head)?
+                if head::may_be_whole(&self.arrived, seen, self.head_limit.bytes)
+                    && let Some(head) = head::parse(&mut self.arrived, request.method, self.head_limit)?
                 {
                     (self.framing, self.is_kept_alive) = (head.framing, head.is_kept_alive);
                     return Poll::Ready(Ok(head.response));

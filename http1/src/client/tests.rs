@@ -10,6 +10,11 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use super::*;
+
+const LIMIT: HeadLimit = HeadLimit {
+    bytes: 512 << 10,
+    headers: 1024,
+};
 use crate::Headers;
 
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
@@ -58,7 +63,7 @@ async fn outcome(method: Method, text: &str) -> String {
             }
             _ = far.write_all(text.as_bytes()).await;
         });
-        let mut connection = Connection::new(near);
+        let mut connection = Connection::new(near, LIMIT);
         outcomes.push(
             match call(&mut connection, method.clone(), &Headers::default(), whole("")).await {
                 Ok(response) => {
@@ -111,11 +116,11 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
 
 #[test]
 fn heads_and_lines_between_chunks_have_limits() {
-    let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, head::LONGEST);
+    let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, LIMIT);
     let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
-    let most = parse(with_headers(MAX_HEADERS)).unwrap().unwrap();
-    assert_eq!(most.response.headers.count(), MAX_HEADERS);
-    assert!(parse(with_headers(MAX_HEADERS + 1)).is_err());
+    let most = parse(with_headers(LIMIT.headers)).unwrap().unwrap();
+    assert_eq!(most.response.headers.count(), LIMIT.headers);
+    assert!(parse(with_headers(LIMIT.headers + 1)).is_err());
     assert!(parse(format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(1 << 20))).is_err());
     let endless = format!("1;{}", "a".repeat(1 << 20));
     assert!(Framing::ChunkSize.step(&mut endless.as_str().into()).is_err());
@@ -142,7 +147,7 @@ fn a_post_without_a_body_says_so_and_a_get_does_not() {
 #[tokio::test]
 async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() {
     let (near, mut far) = duplex(1 << 10);
-    let mut connection = Connection::new(near);
+    let mut connection = Connection::new(near, LIMIT);
     far.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
     call(&mut connection, Method::GET, &Headers::default(), whole(""))
         .await
@@ -164,7 +169,7 @@ async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_
             Ok::<_, Infallible>(http::Response::new(request.into_body()))
         });
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(far), echo));
-        let mut connection = Connection::new(near);
+        let mut connection = Connection::new(near, LIMIT);
         let wrong = [
             ("content-length", "7"),
             ("transfer-encoding", "gzip"),

@@ -9,14 +9,19 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use http1::client::Connection;
+use http1::client::{Connection, HeadLimit};
 use names::Names;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use crate::server::MOST_HEADER_BYTES;
+use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
 use crate::upload::Upload;
 use crate::upstream::Host;
+
+const HEAD_LIMIT: HeadLimit = HeadLimit {
+    bytes: MOST_HEADER_BYTES,
+    headers: MOST_HEADERS,
+};
 
 /// A connection. Boxed wherever it is kept, because it moves often.
 type Link = Connection<TcpStream, Upload>;
@@ -131,7 +136,7 @@ impl Pool {
     /// # Errors
     /// When the server does not listen, or its name is not known.
     pub(super) async fn connect(self: &Rc<Self>) -> io::Result<Lease> {
-        let link = Connection::new(self.reach().await?).with_longest_head(MOST_HEADER_BYTES);
+        let link = Connection::new(self.reach().await?, HEAD_LIMIT);
         Ok(self.lease(Box::new(link)))
     }
 
