@@ -110,6 +110,7 @@ pub(crate) struct Http {
     upstream: Upstream,
     pool: Rc<Pool>,
     exec_timeout: Option<Duration>,
+    write_timeout: Duration,
     buffer_requests: bool,
 }
 
@@ -161,6 +162,7 @@ impl Http {
             upstream,
             pool,
             exec_timeout: config.exec_timeout,
+            write_timeout: config.write_timeout,
             buffer_requests,
         }
     }
@@ -260,7 +262,7 @@ impl Http {
             };
             match lease.connection().exchange(&head, body.take()).await {
                 Ok(response) => {
-                    let body = Reply::new(lease).map_err(Failure::of_exchange)?;
+                    let body = Reply::new(lease, self.write_timeout).map_err(Failure::of_exchange)?;
                     return Ok(response.map(|()| body));
                 }
                 Err(Error::Untouched | Error::Closed | Error::Unanswered) if may_repeat => {}

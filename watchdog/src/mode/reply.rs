@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -11,6 +12,7 @@ use http1::client::Error;
 use hyper::body::Incoming;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
+use tokio::time::timeout;
 
 use super::pool::Lease;
 
@@ -30,7 +32,7 @@ pub(crate) enum Reply {
 
 impl Reply {
     /// The body that follows the head which `lease` has just read.
-    pub(super) fn new(mut lease: Lease) -> Result<Self, Error> {
+    pub(super) fn new(mut lease: Lease, write_timeout: Duration) -> Result<Self, Error> {
         let connection = lease.connection();
         if connection
             .poll_sent(&mut Context::from_waker(Waker::noop()))?
@@ -40,7 +42,7 @@ impl Reply {
         }
         let left = connection.remaining();
         let (sender, pieces) = mpsc::channel(1);
-        spawn_local(send_and_receive(lease, sender));
+        spawn_local(send_and_receive(lease, sender, write_timeout));
         Ok(Self::Early { pieces, left })
     }
 
@@ -54,8 +56,8 @@ impl Reply {
     }
 }
 
-/// Sends the rest of the request, also while there is no room for the answer, and after its end.
-async fn send_and_receive(mut lease: Lease, pieces: mpsc::Sender<Option<Bytes>>) -> Option<()> {
+/// Sends the rest of the request, also while there is no room for the answer, and for `write_timeout` after its end.
+async fn send_and_receive(mut lease: Lease, pieces: mpsc::Sender<Option<Bytes>>, write_timeout: Duration) -> Option<()> {
     let connection = lease.connection();
     while connection.remaining() != Some(0) {
         let room = tokio::select! {
@@ -69,9 +71,9 @@ async fn send_and_receive(mut lease: Lease, pieces: mpsc::Sender<Option<Bytes>>)
             () = pieces.closed() => return None,
         }
     }
-    let sent = poll_fn(|context| connection.poll_sent(context));
+    let sent = timeout(write_timeout, poll_fn(|context| connection.poll_sent(context)));
     let (_, sent) = tokio::join!(pieces.send(None), sent);
-    sent.ok()
+    sent.ok()?.ok()
 }
 
 impl Body for Reply {

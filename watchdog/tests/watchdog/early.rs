@@ -150,6 +150,27 @@ fn a_connection_whose_early_answer_is_out_serves_the_next_request() {
 }
 
 #[test]
+fn a_function_that_answers_and_never_reads_holds_its_caller_only_until_write_timeout() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        let mut open = Vec::new();
+        for stream in listener.incoming() {
+            let mut stream = stream.unwrap();
+            if stream.read(&mut [0; 100]).unwrap() > 0 {
+                respond(&mut stream, "413 Too Large", "", b"no");
+                open.push(stream);
+            }
+        }
+    });
+    let watchdog = watchdog(&url, &[("write_timeout", "3s")]);
+
+    let response = answer_after_sending(&watchdog);
+
+    assert_eq!((response.status, response.text()), (413, "no"));
+}
+
+#[test]
 fn a_504_reaches_a_caller_whose_body_the_function_never_read() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
