@@ -57,7 +57,11 @@ impl Reply {
 }
 
 /// Sends the rest of the request, also while there is no room for the answer, and for `write_timeout` after its end.
-async fn send_and_receive(mut lease: Lease, pieces: mpsc::Sender<Option<Bytes>>, write_timeout: Duration) -> Option<()> {
+async fn send_and_receive(
+    mut lease: Lease,
+    pieces: mpsc::Sender<Option<Bytes>>,
+    write_timeout: Duration,
+) -> Option<()> {
     let connection = lease.connection();
     while connection.remaining() != Some(0) {
         let room = tokio::select! {
