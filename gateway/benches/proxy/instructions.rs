@@ -178,13 +178,19 @@ impl Count {
                 translated = None;
             } else if let Some(instruction) = line.strip_prefix(" ---- ") {
                 // Its address comes first, and that of the first one stands for the block.
-                let address = address(instruction.split(' ').next())?;
-                let (block, length) = translated.get_or_insert((address, 0));
-                *length += 1;
-                lengths.insert(*block, *length);
+                match address(instruction.split(' ').next(), &line) {
+                    Ok(address) => {
+                        let (block, length) = translated.get_or_insert((address, 0));
+                        *length += 1;
+                        lengths.insert(*block, *length);
+                    }
+                    // When the watchdog forks its function, both write to the log for a moment, and tear each other's lines.
+                    Err(_) if place < bytes.start => {}
+                    Err(error) => return Err(error),
+                }
             } else if place >= bytes.start && line.starts_with("Trace ") {
                 // Trace 0: 0x7f… [base/address/flags/flags] function
-                let length = lengths.get(&address(line.split('/').nth(1))?);
+                let length = lengths.get(&address(line.split('/').nth(1), &line)?);
                 let function = line.split_once(']').map_or("", |(_, name)| name);
                 *functions.entry(function.to_owned()).or_default() +=
                     length.with_context(|| format!("a block of unknown length ran: {line}"))?;
@@ -217,7 +223,7 @@ impl Count {
     }
 }
 
-fn address(hexadecimal: Option<&str>) -> Result<u64> {
+fn address(hexadecimal: Option<&str>, line: &str) -> Result<u64> {
     let address = hexadecimal.and_then(|text| u64::from_str_radix(text, 16).ok());
-    address.context("QEMU's log has an unknown form")
+    address.with_context(|| format!("QEMU's log has a line of unknown form: {line}"))
 }
