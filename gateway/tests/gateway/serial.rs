@@ -123,6 +123,9 @@ async fn as_many_headers_as_a_replica_may_send_pass_a_serial_connection_with_tho
     let (answer, is_serial) = by_serial(&bramble, post(&path, "")).await;
     assert_eq!((answer.status, is_serial), (StatusCode::OK, true));
     assert_eq!(answer.headers.get_all("x-a").iter().count(), count);
+
+    let one_more = bramble.ask(0, post(&format!("{path}h=x-a:1"), "")).await;
+    assert_eq!(one_more.status, StatusCode::BAD_GATEWAY);
 }
 
 #[tokio::test]

@@ -10,12 +10,12 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use super::*;
+use crate::Headers;
 
 const LIMIT: HeadLimit = HeadLimit {
     bytes: 512 << 10,
     headers: 1024,
 };
-use crate::Headers;
 
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
