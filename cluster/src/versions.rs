@@ -21,6 +21,9 @@ pub const POWER: [u32; 2] = [0, 5];
 /// The first one that knows the portal's name, the time zone, the projector's link, and HTTPS.
 pub const SETTINGS: [u32; 2] = [0, 6];
 
+/// The first one that gives each namespace a share of common resources.
+pub const SHARES: [u32; 2] = [0, 7];
+
 /// Whether `version`, as a node reports it, is older than `first`.
 pub(crate) fn is_before(version: &str, first: [u32; 2]) -> bool {
     let mut numbers = version.split('.').map(|part| part.parse::<u32>().unwrap_or(0));
