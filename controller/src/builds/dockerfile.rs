@@ -9,12 +9,19 @@
 //! | `RUN --mount=type=secret` and `ssh` | left out, as BuildKit does where none are given; an error if required |
 //! | `COPY --chmod`, other mounts, `<<EOF` | an error with the cure |
 //! | stages that the last one does not need, such as tests | empty: BuildKit does not build them |
+//! | `WORKDIR` after `USER`, `COPY` of several files | adjusted by [`super::directories`] |
 
 use std::collections::BTreeSet;
 
 use api::{Platform, images::Reference};
 
-use super::stages::{Stages, begins_stage};
+use super::{
+    directories::{Directories, EMPTY_STAGE, User, is_numeric},
+    stages::{Stages, begins_stage},
+};
+
+/// Longest Dockerfile. Rewriting one takes many times its size in memory.
+const MAX_BYTES: usize = 256 << 10;
 
 /// The arguments that BuildKit sets by itself.
 const PLATFORM_ARGS: [&str; 8] = [
@@ -31,12 +38,14 @@ const PLATFORM_ARGS: [&str; 8] = [
 /// A Dockerfile for the classic builder.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Dockerfile {
-    /// Its text; each instruction is in the line in which it was.
+    /// Its text, with one line for each instruction. Blank lines preserve the line numbers, unless instructions are added.
     pub(super) text: String,
     /// The images that it names, in the form that users write.
     pub(super) images: BTreeSet<String>,
     /// Those of [`PLATFORM_ARGS`] that it uses.
     pub(super) platform_args: BTreeSet<&'static str>,
+    /// Whether a `WORKDIR` may create a directory for root that BuildKit would create for another user.
+    pub(super) may_lack_workdir_owner: bool,
 }
 
 /// The value of one of [`PLATFORM_ARGS`] on a node that builds for `platform`, which is also its own.
@@ -58,6 +67,12 @@ impl Dockerfile {
     /// # Errors
     /// What cannot be built without BuildKit, with its line and the cure.
     pub(super) fn read(text: &str) -> Result<Self, String> {
+        if text.len() > MAX_BYTES {
+            return Err(format!(
+                "the Dockerfile is larger than {} KB: move data into separate files and COPY them",
+                MAX_BYTES >> 10
+            ));
+        }
         let instructions = instructions(text)?;
         let stages = Stages::read(instructions.iter().map(|instruction| instruction.text.as_str()));
         let needed = stages.needed();
@@ -66,6 +81,10 @@ impl Dockerfile {
         let mut stage = None;
         let mut first_stage = None;
         let mut in_from = String::new();
+        let mut users = vec![User::Unknown; stages.len()];
+        let mut directories = Directories::default();
+        let mut needs_empty_stage = false;
+        let users_copied_at = users_copied_at(&instructions);
         for Instruction { text, line, lines } in &instructions {
             let is_from = begins_stage(text);
             if is_from {
@@ -79,14 +98,35 @@ impl Dockerfile {
                 continue;
             }
             let (keyword, flags, rest) = parts(text).map_err(|why| at(*line, &why))?;
-            let is_stage = |name: &str| stages.has(name, stage.unwrap_or_default());
+            let number = stage.unwrap_or_default();
+            let is_stage = |name: &str| stages.find(name, number).is_some();
+            let mut rewritten = None;
             match keyword.to_ascii_uppercase().as_str() {
                 "FROM" => {
                     in_from += rest;
                     in_from.push(' ');
-                    dockerfile.name_image(rest.split_whitespace().next().filter(|name| !is_stage(name)));
+                    let base = rest.split_whitespace().next();
+                    dockerfile.name_image(base.filter(|name| !is_stage(name)));
+                    if let Some(base) = base.and_then(|name| stages.find(name, number)) {
+                        users[number] = users[base].clone();
+                    }
+                    directories = Directories::default();
                 }
-                "COPY" => {
+                "USER" if stage.is_some() => users[number] = User::parse(rest),
+                "WORKDIR" if stage.is_some() => {
+                    let has_names = !stages.is_from_scratch(number) && users_copied_at[number] < *line;
+                    let owner = match &users[number] {
+                        User::Other(owner) if has_names || is_numeric(owner) => Some(owner.as_str()),
+                        _ => None,
+                    };
+                    dockerfile.may_lack_workdir_owner |= owner.is_none() && users[number] != User::Root;
+                    let added = directories.enter(rest, owner);
+                    needs_empty_stage |= !added.is_empty();
+                    dockerfile.text += &added;
+                }
+                "ENV" => directories.forget_variables(),
+                "COPY" | "ADD" => {
+                    rewritten = directories.with_slash(rest);
                     let from = flags.iter().find_map(|flag| flag.strip_prefix("--from="));
                     dockerfile.name_image(from.filter(|name| !is_stage(name)));
                 }
@@ -94,9 +134,11 @@ impl Dockerfile {
                     let names = rest.split_whitespace().filter_map(|arg| arg.split('=').next());
                     let known = names.filter_map(|name| PLATFORM_ARGS.into_iter().find(|arg| *arg == name));
                     dockerfile.platform_args.extend(known);
+                    directories.forget_variables();
                 }
                 _ => {}
             }
+            let rest = rewritten.as_deref().unwrap_or(rest);
             let words: Vec<&str> = [keyword]
                 .into_iter()
                 .chain(flags)
@@ -104,6 +146,13 @@ impl Dockerfile {
                 .collect();
             dockerfile.text += &words.join(" ");
             dockerfile.text += &"\n".repeat(*lines);
+        }
+        if needs_empty_stage {
+            let stages = dockerfile.text.split_off(first_stage.unwrap_or_default());
+            dockerfile.text += EMPTY_STAGE;
+            dockerfile
+                .text
+                .extend(stages.split_inclusive('\n').map(renumbered));
         }
         // BuildKit knows them in every FROM; the classic builder only if they are declared before the first.
         for name in PLATFORM_ARGS {
@@ -124,6 +173,39 @@ impl Dockerfile {
         let reference = image.and_then(|image| image.parse::<Reference>().ok());
         self.images
             .extend(reference.map(|reference| reference.to_string()));
+    }
+}
+
+/// For each stage, the last line that copies a list of users into it, or 0. Before that line, `--chown` may not find a name.
+fn users_copied_at(instructions: &[Instruction]) -> Vec<usize> {
+    let mut lines = Vec::new();
+    for Instruction { text, line, .. } in instructions {
+        let destination = text.split_whitespace().last().unwrap_or_default();
+        if begins_stage(text) {
+            lines.push(0);
+        } else if let Some(last) = lines.last_mut()
+            && is_copy(text)
+            && text.contains("passwd")
+            && destination.contains("/etc")
+        {
+            *last = *line;
+        }
+    }
+    lines
+}
+
+fn is_copy(instruction: &str) -> bool {
+    first_word(instruction).0.eq_ignore_ascii_case("COPY")
+}
+
+/// `instruction` after a stage has been inserted before all others: `COPY --from=0` becomes `COPY --from=1`.
+fn renumbered(instruction: &str) -> String {
+    let words = instruction.split_whitespace().skip(1);
+    let mut flags = words.take_while(|word| is_copy(instruction) && word.starts_with("--"));
+    let from = flags.find_map(|flag| Some((flag, flag.strip_prefix("--from=")?.parse::<u16>().ok()?)));
+    match from {
+        Some((flag, number)) => instruction.replacen(flag, &format!("--from={}", u32::from(number) + 1), 1),
+        None => instruction.to_owned(),
     }
 }
 
@@ -347,5 +429,73 @@ mod tests {
         assert_eq!(value("TARGETARCH", "linux/arm/v7"), "arm");
         assert_eq!(value("TARGETVARIANT", "linux/arm/v7"), "v7");
         assert_eq!(value("TARGETVARIANT", "linux/arm64"), "");
+    }
+
+    #[test]
+    fn several_files_are_copied_to_a_destination_with_a_slash() {
+        let rewritten = |instruction: &str| {
+            let read = Dockerfile::read(&format!("FROM x\nWORKDIR /app/\nWORKDIR $HOME\n{instruction}"));
+            read.unwrap().text.lines().last().unwrap().to_owned()
+        };
+        for instruction in [
+            "COPY package*.json .",
+            "copy --chown=app go.??? ..",
+            "ADD a b sub/.",
+            "COPY a b /new",
+            "COPY $FILES \".\"",
+            "COPY *.py /app",
+            "COPY *.py $HOME",
+        ] {
+            assert_eq!(rewritten(instruction), format!("{instruction}/"));
+        }
+        assert_eq!(rewritten(r#"COPY ["a b", "c", "."]"#), r#"COPY ["a b","c","./"]"#);
+        for instruction in [
+            "COPY . .",
+            "COPY a b ./",
+            "COPY target/*.jar app.jar",
+            r#"COPY ["a b", "c d"]"#,
+            "COPY .",
+        ] {
+            assert_eq!(rewritten(instruction), instruction);
+        }
+    }
+
+    #[test]
+    fn a_new_working_directory_is_created_for_the_current_user() {
+        let text = "ARG V\nFROM x:$TARGETARCH AS base\nWORKDIR /home\nUSER app\n\
+                    FROM base\nCOPY --from=0 /a /b\nWORKDIR /home/new\nWORKDIR /home\nUSER root\nWORKDIR /srv\n";
+        assert_eq!(
+            Dockerfile::read(text).unwrap().text,
+            "ARG V\nARG TARGETARCH\nFROM scratch AS bramble-workdir\nWORKDIR /empty\n\
+             FROM x:$TARGETARCH AS base\nWORKDIR /home\nUSER app\nFROM base\nCOPY --from=1 /a /b\n\
+             COPY --from=bramble-workdir --chown=app:0 [\"/empty/\",\"/home/\"]\n\
+             COPY --from=bramble-workdir --chown=app:0 [\"/empty/\",\"/home/new/\"]\n\
+             WORKDIR /home/new\nWORKDIR /home\nUSER root\nWORKDIR /srv\n"
+        );
+    }
+
+    #[test]
+    fn a_working_directory_is_left_alone_if_its_user_cannot_be_resolved() {
+        for text in [
+            "FROM x\nWORKDIR /app\n",
+            "FROM x\nUSER $NAME\nWORKDIR /app\n",
+            "FROM scratch\nUSER app\nWORKDIR /app\n",
+            "FROM x\nUSER app\nWORKDIR /app\nCOPY passwd /etc/passwd\n",
+        ] {
+            let read = Dockerfile::read(text).unwrap();
+            assert_eq!(read.text, text);
+            assert!(read.may_lack_workdir_owner, "{text}");
+        }
+        let copied_later =
+            "FROM x\nUSER app\nWORKDIR /app\nFROM y\nUSER 0\nCOPY --from=0 /etc/passwd /etc/\n";
+        assert!(!Dockerfile::read(copied_later).unwrap().may_lack_workdir_owner);
+        let numeric = Dockerfile::read("FROM scratch\nUSER 1000\nWORKDIR /app\n").unwrap();
+        assert!(numeric.text.contains("--chown=1000 ") && !numeric.may_lack_workdir_owner);
+    }
+
+    #[test]
+    fn an_oversized_dockerfile_is_refused() {
+        let error = Dockerfile::read(&"\n".repeat(MAX_BYTES + 1)).unwrap_err();
+        assert!(error.contains("larger than 256 KB"), "{error}");
     }
 }

@@ -10,6 +10,7 @@
 //! Not here: Docker's builder (the agent), how images get to other nodes ([`crate::images`]).
 
 mod archive;
+mod directories;
 mod dockerfile;
 pub(crate) mod http;
 mod stages;
@@ -48,6 +49,10 @@ use dockerfile::platform_arg;
 /// Why a build cannot use secrets.
 const NO_SECRETS: &str = "secrets for builds need BuildKit, which a bramble does without: leave them out, and bring private \
                           packages in the function's folder";
+
+/// Added to the log of a build that may have failed because root owns its working directory.
+const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
+                            set USER to a name or number without variables, or create the directory with RUN mkdir and chown.";
 
 /// Longest line of a node: a line of the log with each byte escaped, or the facts of an image.
 const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
@@ -103,14 +108,24 @@ async fn build(
                 .boxed(),
         );
     }
+    let may_lack_workdir_owner = request.dockerfile.may_lack_workdir_owner;
+    let mut was_denied = false;
     // Released as soon as the nodes have it.
     drop(request);
     let mut built = BTreeMap::new();
     while let Some((node, name, prefix, news)) = news.next().await {
         match news.map_err(|error| format!("{name}: {error}"))? {
-            BuildNews::Log(line) => say(log, format!("{prefix}{line}")).await,
+            BuildNews::Log(line) => {
+                was_denied = !line.starts_with("Step ") && (was_denied || is_denial(&line));
+                say(log, format!("{prefix}{line}")).await;
+            }
             BuildNews::Built(held) => _ = built.insert(node, held),
-            BuildNews::Failed(why) => return Err(format!("{name}: {why}")),
+            BuildNews::Failed(why) => {
+                if was_denied && may_lack_workdir_owner {
+                    say(log, WORKDIR_HINT.to_owned()).await;
+                }
+                return Err(format!("{name}: {why}"));
+            }
         }
     }
     if built.len() < builders.len() {
@@ -128,6 +143,11 @@ async fn build(
     known.map_err(|error| error.into_parts().1)?;
     info!(image, user, "built an image");
     Ok(image)
+}
+
+/// Whether a line of the log reports missing file permissions.
+fn is_denial(line: &str) -> bool {
+    line.contains("EACCES") || line.to_lowercase().contains("permission denied")
 }
 
 async fn say(log: &mpsc::Sender<String>, line: String) {

@@ -42,9 +42,20 @@ impl Stages {
         Self(stages)
     }
 
-    /// Whether `source` is a stage before the one with this `number`: by its name, or by its own number.
-    pub(super) fn has(&self, source: &str, number: usize) -> bool {
-        (0..number).any(|earlier| self.is(earlier, source))
+    /// The number of stages.
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The stage before stage `number` that `source` refers to, by name or by number.
+    pub(super) fn find(&self, source: &str, number: usize) -> Option<usize> {
+        (0..number).find(|earlier| self.is(*earlier, source))
+    }
+
+    /// Whether stage `number` starts without any files.
+    pub(super) fn is_from_scratch(&self, number: usize) -> bool {
+        let base = self.0[number].sources.first();
+        base.is_some_and(|base| base == "scratch")
     }
 
     fn is(&self, number: usize, source: &str) -> bool {

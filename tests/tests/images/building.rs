@@ -220,6 +220,7 @@ fn a_built_in_image_is_a_base_without_any_network_and_errors_are_told() {
         assert_eq!(result["status"], "failed");
         assert!(result["error"].as_str().unwrap().contains(words), "{result}");
     }
+    check_directories(&world);
     // A client that leaves takes its build along, and the next one need not wait for that.
     let patient = |seconds| world.client(0).patient(Duration::from_secs(seconds));
     let sleeps = archive("FROM bramble/sh\nRUN [\"/bin/sleep\", \"600\"]\n");
@@ -233,4 +234,29 @@ fn a_built_in_image_is_a_base_without_any_network_and_errors_are_told() {
         "{}",
         key.text()
     );
+}
+
+/// `WORKDIR` after `USER` and `COPY` of several files work as with BuildKit.
+fn check_directories(world: &World) {
+    let build = |dockerfile: &str| {
+        let files = [
+            ("Dockerfile", dockerfile),
+            ("passwd", "root:x:0:0::/:/bin/sh\napp:x:1000:50::/:/bin/sh\n"),
+            ("package.json", "{}"),
+            ("package-lock.json", "{}"),
+        ];
+        let archive = request("owned:latest", &json!({}), &files);
+        world.client(0).post("/build", archive)
+    };
+    let answer = build(
+        "FROM bramble/sh AS base\nCOPY passwd /etc/passwd\nUSER app\n\
+         FROM base\nWORKDIR /usr/app/new\n\
+         COPY package*.json .\nADD [\"package.json\", \"passwd\", \"..\"]\nCOPY --from=0 /etc/passwd copied\n\
+         RUN echo >x && echo >../x && [ ! -w /usr ] && [ -f package-lock.json ] && [ -f ../passwd ] && [ -f copied ]\n",
+    );
+    assert_eq!(answer.status, 200, "{}", answer.text());
+
+    let answer = build("FROM bramble/sh\nARG ID=1000\nUSER $ID\nWORKDIR /new\nRUN echo >x\n");
+    assert_eq!(answer.status, 422, "{}", answer.text());
+    assert!(answer.text().contains("root may own"), "{}", answer.text());
 }
