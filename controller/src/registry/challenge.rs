@@ -1,7 +1,7 @@
 //! Parses a registry's requirements: its `WWW-Authenticate`, and the tokens it issues. Pure.
 
-use http::Uri;
 use serde::Deserialize;
+use url::Url;
 
 /// The authentication that a registry requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub(super) enum Challenge {
     Bearer {
         /// The address that issues tokens.
         realm: String,
-        /// Query parameters for it: `service`.
+        /// Query parameters for it: `service`, and a `scope` for each resource.
         query: Vec<(String, String)>,
     },
 }
@@ -33,6 +33,11 @@ impl Challenge {
             match name.as_str() {
                 "realm" => realm = Some(value),
                 "service" => query.push((name, value)),
+                "scope" => query.extend(
+                    value
+                        .split_whitespace()
+                        .map(|scope| (name.clone(), scope.to_owned())),
+                ),
                 _ => {}
             }
         }
@@ -56,19 +61,21 @@ fn parameters(text: &str) -> Vec<(String, String)> {
     pairs
 }
 
-/// The address for requesting a token for `scope`.
-pub(super) fn token_address(realm: &str, query: &[(String, String)], scope: &str) -> Option<Uri> {
-    let mut address = realm.to_owned();
-    let begin = match address.find('?') {
-        Some(mark) => mark + 1,
-        None => {
-            address.push('?');
-            address.len()
-        }
-    };
-    let mut address = form_urlencoded::Serializer::for_suffix(address, begin);
-    address.extend_pairs(query).append_pair("scope", scope);
-    address.finish().parse().ok()
+/// The address for requesting a token: for the challenge's scope, or else for pulling from `repository`.
+pub(super) fn token_address(realm: &str, query: &[(String, String)], repository: &str) -> Option<Url> {
+    let mut address = Url::parse(realm).ok()?;
+    address.query_pairs_mut().extend_pairs(query);
+    if query.iter().all(|(name, _)| name != "scope") {
+        let scope = format!("repository:{repository}:pull");
+        address.query_pairs_mut().append_pair("scope", &scope);
+    }
+    Some(address)
+}
+
+/// The repository in the path of a manifest or blob.
+pub(super) fn repository(path: &str) -> Option<&str> {
+    let (path, _reference) = path.strip_prefix("/v2/")?.rsplit_once('/')?;
+    path.strip_suffix("/manifests").or(path.strip_suffix("/blobs"))
 }
 
 /// The token in a realm's answer.
@@ -93,14 +100,14 @@ mod tests {
     #[test]
     fn a_registry_says_where_its_tokens_are() {
         let header =
-            r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b""#;
+            r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b c""#;
         let Some(Challenge::Bearer { realm, query }) = Challenge::parse(header) else {
             panic!()
         };
-        let address = token_address(&realm, &query, "repository:library/figlet:pull").unwrap();
+        let address = token_address(&realm, &query, "library/figlet").unwrap();
         assert_eq!(
             address.to_string(),
-            "https://auth.docker.io/token?service=registry.docker.io&scope=repository%3Alibrary%2Ffiglet%3Apull"
+            "https://auth.docker.io/token?service=registry.docker.io&scope=a%2Cb&scope=c"
         );
     }
 
@@ -115,9 +122,12 @@ mod tests {
             panic!()
         };
         let address = token_address(&realm, &query, "s").unwrap().to_string();
-        assert_eq!(address, "http://127.0.0.1/token?service=my+registry&scope=s");
+        assert_eq!(
+            address,
+            "http://127.0.0.1/token?service=my+registry&scope=repository%3As%3Apull"
+        );
         let address = token_address("https://x/t?a=1", &[], "s").unwrap().to_string();
-        assert_eq!(address, "https://x/t?a=1&scope=s");
+        assert_eq!(address, "https://x/t?a=1&scope=repository%3As%3Apull");
     }
 
     #[test]

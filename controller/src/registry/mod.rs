@@ -7,16 +7,18 @@
 //! ```text
 //!   manifest    parses manifests, lists of them and image configurations (pure)
 //!   challenge   parses authentication challenges (pure)
+//!   redirect    where redirects and passwords may go (pure)
 //! ```
 //!
 //! Not here: when to ask and how to use the answer ([`crate::images`]), fetching images (the agent's engine).
 
 mod challenge;
 mod manifest;
+mod redirect;
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use api::{
     Timestamp,
@@ -25,9 +27,10 @@ use api::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, Uri, header};
+use http::{HeaderMap, Method, StatusCode, header};
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
+use url::{Origin, Url};
 
 use challenge::Challenge;
 use manifest::{Entry, Manifest};
@@ -99,8 +102,8 @@ pub(crate) enum RegistryError {
 struct Visit<'a> {
     reference: &'a Reference,
     credentials: Option<&'a RegistryCredentials>,
-    /// The `Authorization` header that the registry requires, once known.
-    authorization: Option<String>,
+    /// The `Authorization` header that each server has asked for. Another scheme, host or port is another server.
+    authorizations: HashMap<Origin, String>,
 }
 
 /// Resolves `reference` at its registry; `known` is what registries answered before.
@@ -116,7 +119,7 @@ pub(crate) async fn look_up(
     let mut visit = Visit {
         reference,
         credentials,
-        authorization: None,
+        authorizations: HashMap::new(),
     };
     match timeout(LIMIT, visit.look_up(known, now)).await {
         Ok(found) => found,
@@ -199,42 +202,49 @@ impl Visit<'_> {
         Ok(answer.body)
     }
 
-    /// Requests `path`; authenticates if the registry requires it.
+    /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself can ask
+    /// for the user's credentials; other servers are visited anonymously.
     async fn ask(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
-        let mut uri = self.uri(path)?;
-        let home = uri.authority().cloned();
+        let mut url = self.url(path)?;
+        let home = url.origin();
         let mut redirects = 0;
         let mut challenged = false;
         loop {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::ACCEPT, header::HeaderValue::from_static(ACCEPTED));
-            // Credentials are for the registry, not for the target of a redirect.
-            if let Some(text) = self
-                .authorization
-                .as_ref()
-                .filter(|_| uri.authority() == home.as_ref())
-                && let Ok(mut value) = header::HeaderValue::from_str(text)
-            {
-                value.set_sensitive(true);
-                headers.insert(header::AUTHORIZATION, value);
-            }
-            let answer = self.fetch(method, &uri, headers).await?;
-            match answer.status {
+            let origin = url.origin();
+            let authorization = self.authorizations.get(&origin).map(String::as_str);
+            let answer = self.fetch(method, &url, ACCEPTED, authorization).await?;
+            let refusal = match answer.status {
                 StatusCode::OK => return Ok(answer),
                 StatusCode::UNAUTHORIZED if !challenged => {
                     challenged = true;
-                    self.authorization = Some(self.authorize(&answer.headers).await?);
+                    let credentials = self.credentials.filter(|_| origin == home);
+                    match self.authorize(&url, &answer.headers, credentials).await {
+                        Ok(authorization) => {
+                            self.authorizations.insert(origin, authorization);
+                            continue;
+                        }
+                        Err(error) => error,
+                    }
                 }
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
-                    uri = self.redirected(&uri, &answer.headers)?;
+                    challenged = false;
+                    url = self.redirected(&url, &answer.headers)?;
+                    continue;
                 }
-                status => return Err(self.refused(status, &answer.headers)),
-            }
+                status => self.refused(status, &answer.headers),
+            };
+            return Err(match refusal {
+                RegistryError::Denied { .. } if origin != home => RegistryError::Denied {
+                    registry: url[url::Position::BeforeHost..url::Position::AfterPort].to_owned(),
+                    with_credentials: false,
+                },
+                refusal => refusal,
+            });
         }
     }
 
-    fn uri(&self, path: &str) -> Result<Uri, RegistryError> {
+    fn url(&self, path: &str) -> Result<Url, RegistryError> {
         let registry = match self.reference.registry() {
             hub if hub == DOCKER_HUB.0 => DOCKER_HUB.1,
             other => other,
@@ -249,28 +259,22 @@ impl Visit<'_> {
             .map_err(|_| self.strange(format!("`{registry}` is not an address")))
     }
 
-    fn redirected(&self, from: &Uri, headers: &HeaderMap) -> Result<Uri, RegistryError> {
-        let location = headers
-            .get(header::LOCATION)
-            .and_then(|value| value.to_str().ok());
-        let target = location.and_then(|text| {
-            let text = if text.starts_with('/') {
-                format!("{}://{}{text}", from.scheme_str()?, from.authority()?)
-            } else {
-                text.to_owned()
-            };
-            text.parse::<Uri>().ok()
-        });
-        target
-            .filter(|uri| uri.scheme_str() == Some("https") || self.reference.is_on_loopback())
+    fn redirected(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
+        let location = headers.get(header::LOCATION);
+        location
+            .and_then(|location| redirect::target(from, location.to_str().ok()?))
             .ok_or_else(|| self.strange("it redirects to an address that is not allowed".to_owned()))
     }
 
-    /// The `Authorization` header for further requests, as the registry requires it: a token that it issues, or name
-    /// and password.
-    async fn authorize(&self, headers: &HeaderMap) -> Result<String, RegistryError> {
+    /// The `Authorization` header that meets the challenge in the response `headers` from `url`: a token, or name and password.
+    async fn authorize(
+        &self,
+        url: &Url,
+        headers: &HeaderMap,
+        credentials: Option<&RegistryCredentials>,
+    ) -> Result<String, RegistryError> {
         let denied = || self.refused(StatusCode::UNAUTHORIZED, headers);
-        let basic = self.credentials.map(|credentials| {
+        let basic = credentials.map(|credentials| {
             let text = format!("{}:{}", credentials.username, credentials.password);
             format!("Basic {}", STANDARD.encode(text))
         });
@@ -282,33 +286,53 @@ impl Visit<'_> {
         let Challenge::Bearer { realm, query } = challenge else {
             return basic.ok_or_else(denied);
         };
-        let scope = format!("repository:{}:pull", self.reference.repository());
-        let uri = challenge::token_address(&realm, &query, &scope)
+        let repository = challenge::repository(url.path()).unwrap_or(self.reference.repository());
+        let realm = challenge::token_address(&realm, &query, repository)
             .ok_or_else(|| self.strange("it names no address for tokens".to_owned()))?;
-        if uri.scheme_str() != Some("https") && !self.reference.is_on_loopback() {
+        if !redirect::may_lead_to(url, &realm) || basic.is_some() && !redirect::is_confidential(&realm) {
             return Err(self.strange("it asks for credentials over an unencrypted connection".to_owned()));
         }
-        let mut shown = HeaderMap::new();
-        if let Some(mut value) = basic.and_then(|text| header::HeaderValue::from_str(&text).ok()) {
-            value.set_sensitive(true);
-            shown.insert(header::AUTHORIZATION, value);
+        Ok(format!("Bearer {}", self.token(realm, basic.as_deref()).await?))
+    }
+
+    /// Requests a token from `url`. The password in `basic` does not follow a redirect to another server.
+    async fn token(&self, mut url: Url, basic: Option<&str>) -> Result<String, RegistryError> {
+        let realm = url.origin();
+        let mut redirects = 0;
+        loop {
+            let basic = basic.filter(|_| url.origin() == realm);
+            let answer = self.fetch(&Method::GET, &url, "*/*", basic).await?;
+            match answer.status {
+                StatusCode::OK => {
+                    return challenge::token(&answer.body)
+                        .ok_or_else(|| self.strange("its token is not valid".to_owned()));
+                }
+                status if status.is_redirection() && redirects < MAX_REDIRECTS => {
+                    redirects += 1;
+                    url = self.redirected(&url, &answer.headers)?;
+                }
+                status => return Err(self.refused(status, &answer.headers)),
+            }
         }
-        let answer = self.fetch(&Method::GET, &uri, shown).await?;
-        if answer.status != StatusCode::OK {
-            return Err(self.refused(answer.status, &answer.headers));
-        }
-        let token = challenge::token(&answer.body)
-            .ok_or_else(|| self.strange("its token is not valid".to_owned()))?;
-        Ok(format!("Bearer {token}"))
     }
 
     async fn fetch(
         &self,
         method: &Method,
-        uri: &Uri,
-        headers: HeaderMap,
+        url: &Url,
+        accept: &'static str,
+        authorization: Option<&str>,
     ) -> Result<HttpResponse, RegistryError> {
-        let answer = fetch(method, uri, headers, Bytes::new()).await;
+        let uri = url.as_str().parse();
+        let uri =
+            uri.map_err(|_| self.strange("it redirects to an address that is not allowed".to_owned()))?;
+        let mut headers = HeaderMap::new();
+        headers.insert(header::ACCEPT, header::HeaderValue::from_static(accept));
+        if let Some(mut value) = authorization.and_then(|text| header::HeaderValue::from_str(text).ok()) {
+            value.set_sensitive(true);
+            headers.insert(header::AUTHORIZATION, value);
+        }
+        let answer = fetch(method, &uri, headers, Bytes::new()).await;
         answer.map_err(|error| match error {
             FetchError::Unreachable(reason) => self.unreachable(reason),
             FetchError::TooLong => self.strange("the answer is longer than any manifest".to_owned()),

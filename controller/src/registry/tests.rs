@@ -17,6 +17,8 @@ use tokio::net::TcpListener;
 
 use super::*;
 
+mod redirects;
+
 #[derive(Clone, Copy, PartialEq)]
 enum Door {
     Open,
