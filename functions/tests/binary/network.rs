@@ -35,6 +35,21 @@ fn curl_shows_heads_follows_and_sends() {
 }
 
 #[test]
+fn curl_sends_credentials_after_a_redirect_only_to_the_same_server() {
+    let curl = Programs::find().start_named("curl");
+    let (first, second) = (servers::http(), servers::http());
+    for (port, secrets) in [(first, 2), (second, 0)] {
+        let command = format!(
+            "-L -H 'Authorization: s3cret' -H 'Cookie: s3cret' -H 'X-Lesson: one' \
+             'http://127.0.0.1:{first}/to/{port}'"
+        );
+        let echoed = curl.post("", command.as_bytes()).text();
+        assert!(echoed.contains(": one"), "{echoed}");
+        assert_eq!(echoed.matches("s3cret").count(), secrets, "{echoed}");
+    }
+}
+
+#[test]
 fn curl_trusts_nobody_unknown_unless_told() {
     let curl = Programs::find().start_named("curl");
     let address = format!("https://localhost:{}/healthz", servers::https());

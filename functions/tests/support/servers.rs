@@ -17,7 +17,7 @@ use simple_dns::{CLASS, Name, Packet, PacketFlag, RCODE, ResourceRecord, TYPE};
 /// An HTTP server that keeps connections and, as a gateway, has the function `echo`. Its port.
 ///
 /// `/healthz` answers `OK`, `/big` more than a function takes, `/away` redirects to `/healthz`, as `/folder/up` does, `/folder/beside` to `/folder/page?x=1`, `/echo` answers with
-/// the request's head and body; everything else is 404.
+/// the request's head and body, `/to/PORT` redirects to `/echo` on that port; everything else is 404.
 pub fn http() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -33,7 +33,11 @@ fn converse(stream: impl Read + Write) {
     let mut stream = BufReader::new(stream);
     while let Some((head, body)) = read_request(&mut stream) {
         let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
+        let to = path
+            .strip_prefix("/to/")
+            .map(|port| format!("Location: http://127.0.0.1:{port}/echo\r\n"));
         let (status, headers, answer) = match path.as_str() {
+            _ if to.is_some() => ("302 Found", to.as_deref().unwrap(), Vec::new()),
             "/healthz" => ("200 OK", "", b"OK".to_vec()),
             "/folder/up" => ("302 Found", "Location: ../healthz\r\n", Vec::new()),
             "/folder/beside" => ("307 Temporary Redirect", "Location: page?x=1\r\n", Vec::new()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, HeaderName, HeaderValue, LOCATION};
 use hyper::{HeaderMap, Method, Response, Uri};
 use lexopt::prelude::{Long, Short, Value};
 use tokio::time::timeout;
@@ -136,7 +136,14 @@ async fn fetch(mut wish: Wish) -> Reply {
         let Some(address) = next else {
             return page(response, wish.head, &target).await;
         };
+        let previous = target;
         (target, uri) = Target::of(&address)?;
+        // As in curl, these do not follow a redirect to another scheme, host or port.
+        if target != previous {
+            for name in [AUTHORIZATION, COOKIE, HOST] {
+                wish.headers.remove(name);
+            }
+        }
     }
     Err(Refusal::with_status(
         502,

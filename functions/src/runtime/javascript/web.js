@@ -225,7 +225,10 @@
       const response = new Response(url.href, status, received, content);
       const next = response.headers.get("location");
       if (!next || ![301, 302, 303, 307, 308].includes(status)) return response;
+      const { origin } = url;
       url = new URL(next, url);
+      // As in Node.js, credentials do not follow a redirect to another origin.
+      if (url.origin !== origin) for (const name of ["authorization", "proxy-authorization", "cookie", "host"]) sent.delete(name);
       if (status < 304 && method !== "HEAD") [method, body] = ["GET", ""];
     }
     throw new Error(`${url.host} redirects again and again`);

@@ -141,6 +141,23 @@ module.exports = async () => {
 }
 
 #[test]
+fn fetch_sends_credentials_after_a_redirect_only_to_the_same_origin() {
+    let function = Written::javascript(
+        r#"
+const headers = { Authorization: "s3cret", Cookie: "s3cret", "X-Lesson": "one" };
+module.exports = async (event) => (await fetch(String(event.body), { headers })).text();
+"#,
+    );
+    let (first, second) = (crate::servers::http(), crate::servers::http());
+    for (port, secrets) in [(first, 2), (second, 0)] {
+        let url = format!("http://127.0.0.1:{first}/to/{port}");
+        let echoed = function.running.post("", url.as_bytes()).text();
+        assert!(echoed.contains(": one"), "{echoed}");
+        assert_eq!(echoed.matches("s3cret").count(), secrets, "{echoed}");
+    }
+}
+
+#[test]
 fn a_shell_script_reads_the_body_and_prints_the_answer() {
     let script = r#"# Greets.
 name=$(cat)
