@@ -8,6 +8,7 @@
 )]
 
 mod admission;
+mod alerts;
 mod backup;
 mod building;
 mod cards;

@@ -2,7 +2,7 @@
 
 use api::FunctionName;
 use axum::{Extension, body::Bytes, extract::State};
-use cluster::{Action, autoscale::after_alert};
+use cluster::{Action, autoscale::after_alert, permissions};
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -29,7 +29,7 @@ struct AlertLabels {
     function_name: String,
 }
 
-/// POST: scales the functions of all alerts. Unknown functions are passed over.
+/// POST: scales the functions of all alerts. Unknown functions are skipped, and one failure does not stop the others.
 pub(crate) async fn alert(
     State(controller): State<Controller>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -37,30 +37,39 @@ pub(crate) async fn alert(
 ) -> Result<StatusCode, ApiError> {
     let Alerts { alerts } = serde_json::from_slice(&body)
         .map_err(|_| ApiError::bad_request("Unable to parse alert, bad format."))?;
-    let mut errors = Vec::new();
+    let mut statuses = Vec::new();
+    let mut messages = Vec::new();
     for (number, alert) in alerts.iter().enumerate() {
-        let scaled = |name: FunctionName| {
-            let state = controller.state();
-            let function = state.function(&name)?;
-            let replicas = after_alert(function, alert.status == "firing");
-            (replicas != function.wanted).then_some(Action::ScaleFunction {
-                name,
-                replicas,
-                reason: String::new(),
-            })
-        };
-        let name = alert.labels.function_name.parse().ok();
-        if let Some(action) = name.and_then(scaled)
-            && let Err(error) = controller.change(&user, action).await
-        {
-            errors.push(format!("[{number}] {}", error.into_parts().1));
+        if let Err(error) = scale(&controller, &user, alert).await {
+            let (status, message) = error.into_parts();
+            statuses.push(status);
+            messages.push(format!("[{number}] {message}"));
         }
     }
-    match errors.is_empty() {
-        true => Ok(StatusCode::OK),
-        false => Err(ApiError::with_status(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            errors.join("\n"),
-        )),
+    // A 5xx takes precedence over a refusal, because it makes Alertmanager try again.
+    match statuses.into_iter().max() {
+        None => Ok(StatusCode::OK),
+        Some(status) => Err(ApiError::with_status(status, messages.join("\n"))),
     }
+}
+
+async fn scale(controller: &Controller, user: &str, alert: &Alert) -> Result<(), ApiError> {
+    let action = {
+        let state = controller.state();
+        let name = alert.labels.function_name.parse::<FunctionName>().ok();
+        let Some(function) = name.and_then(|name| state.function(&name)) else {
+            return Ok(());
+        };
+        let replicas = after_alert(function, alert.status == "firing");
+        let action = Action::ScaleFunction {
+            name: function.spec.name.clone(),
+            replicas,
+            reason: String::new(),
+        };
+        if replicas == function.wanted {
+            return Ok(permissions::check(&state, user, &action)?);
+        }
+        action
+    };
+    controller.change(user, action).await.map(drop)
 }
