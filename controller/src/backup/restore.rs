@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::{FunctionName, backup::MAGIC, v1, versioned::decode};
-use axum::body::Body;
+use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
     Action, Command, State,
@@ -80,11 +80,11 @@ fn records<'a>(file: &'a File, key: &PassphraseKey) -> Result<Records<BufReader<
     Ok(Records(BufReader::new(head.open(key, file)?)))
 }
 
-/// A file that is whole, without its queued calls.
+/// A file that is whole, without the requests of its queued calls.
 struct Backup {
     about: About,
     records: Vec<(usize, Record)>,
-    has_calls: bool,
+    calls: Vec<QueuedCall>,
 }
 
 fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
@@ -97,11 +97,11 @@ fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     let mut backup = Backup {
         about,
         records: Vec::new(),
-        has_calls: false,
+        calls: Vec::new(),
     };
     for record in all {
         match record? {
-            (_, Record::Call { .. }) => backup.has_calls = true,
+            (_, Record::Call { call, .. }) => backup.calls.push(call),
             record => backup.records.push(record),
         }
     }
@@ -124,6 +124,13 @@ fn parts(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
         }
     }
     parts
+}
+
+/// Tests whether a call in the backup belongs to one of `functions` and has not been queued by an earlier attempt.
+fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&QueuedCall) -> bool + use<> {
+    let identity = |call: &QueuedCall| (call.function.clone(), call.id.clone(), call.failed.clone());
+    let queued: BTreeSet<_> = state.queue().calls().map(|(_, call, _)| identity(call)).collect();
+    move |call| functions.contains(&call.function) && !queued.contains(&identity(call))
 }
 
 /// What somebody has to know before a bramble that is in use is changed.
@@ -238,15 +245,25 @@ impl Controller {
         for (length, record) in backup.records {
             items.extend(self.item(&state, record)?.map(|item| (length, item)));
         }
-        let changes = backup::changes(&state, items.iter().map(|(_, item)| item));
-        if !confirmed && !changes.added.is_empty() && !backup::is_fresh(&state) {
+        let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
+        // Calls alone are left over from an interrupted restore, which was already confirmed.
+        let needs_confirmation = !changes.added.is_empty() && !backup::is_fresh(&state);
+        let revision = backup.about.revision;
+        let functions = backup::with_calls(&state, revision, items.iter().map(|(_, item)| item));
+        let adds_functions = !functions.is_empty();
+        let is_missing = missing_calls(&state, functions);
+        let calls = backup.calls.into_iter().filter(&is_missing).count();
+        match calls {
+            0 => {}
+            1 => changes.added.push("1 queued call".to_owned()),
+            count => changes.added.push(format!("{count} queued calls")),
+        }
+        if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
                 StatusCode::PRECONDITION_REQUIRED,
                 question(&changes),
             ));
         }
-        let revision = backup.about.revision;
-        let functions = backup::with_calls(&state, revision, items.iter().map(|(_, item)| item));
         let actions = parts(items).into_iter();
         let actions: Vec<_> = actions.map(|items| Action::Restore { revision, items }).collect();
         // Whatever would be refused is found before anything changes.
@@ -271,10 +288,10 @@ impl Controller {
             };
             self.change(user, note).await?;
         }
-        if !functions.is_empty() {
-            if backup.has_calls {
-                self.queue_calls_again(file, key, functions).await?;
-            }
+        if calls > 0 {
+            self.queue_calls_again(file, key, is_missing).await?;
+        }
+        if adds_functions {
             // From here on, another try leaves them out.
             let items = Vec::new();
             self.change(user, Action::Restore { revision, items }).await?;
@@ -306,28 +323,20 @@ impl Controller {
         }))
     }
 
-    /// Queues the calls of these functions, but for those that wait already since an earlier try.
+    /// Queues the calls in `file` that are missing.
     async fn queue_calls_again(
         &self,
         file: File,
         key: PassphraseKey,
-        functions: BTreeSet<FunctionName>,
+        is_missing: impl Fn(&QueuedCall) -> bool + Send + 'static,
     ) -> Result<(), ApiError> {
-        let there: BTreeSet<_> = {
-            let state = self.state();
-            let calls = state.queue().calls();
-            calls
-                .map(|(_, call, _)| (call.id.clone(), call.failed.clone()))
-                .collect()
-        };
         let (give, take) = mpsc::channel::<(QueuedCall, Vec<u8>)>(CALLS);
         // The file was read before, so that no error is left to tell.
         spawn_blocking(move || {
             let records = records(&file, &key).into_iter().flatten();
             for (_, record) in records.map_while(Result::ok) {
                 if let Record::Call { call, request } = record
-                    && functions.contains(&call.function)
-                    && !there.contains(&(call.id.clone(), call.failed.clone()))
+                    && is_missing(&call)
                     && give.blocking_send((call, request.bytes().to_vec())).is_err()
                 {
                     return;
@@ -344,7 +353,7 @@ impl Controller {
         match outcomes.into_iter().find_map(Result::err) {
             None => Ok(()),
             Some(error) => Err(ApiError::with_status(
-                StatusCode::SERVICE_UNAVAILABLE,
+                error.clone().into_response().status(),
                 format!("everything was restored but for {lost} queued calls: {error}"),
             )),
         }

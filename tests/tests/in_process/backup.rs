@@ -113,6 +113,7 @@ fn after_a_bramble_was_lost_a_fresh_one_goes_on_with_all_that_people_made() {
         "1 namespace",
         "1 lesson",
         "1 setting",
+        "1 queued call",
     ];
     assert_eq!(restored["added"], json!(added));
     assert_eq!(restored["kept"], json!(["the user admin"]));

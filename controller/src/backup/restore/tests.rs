@@ -37,7 +37,7 @@ fn a_backup_of_an_earlier_version_is_read_as_it_was_written() {
         assert_eq!(written, serde_json::from_str::<Value>(line).unwrap());
     }
     let backup = read_whole(&file, &key).unwrap();
-    assert!(backup.has_calls && backup.records.len() + 2 == read.len());
+    assert!(backup.calls.len() == 1 && backup.records.len() + 2 == read.len());
     assert_eq!(backup.about.bramble, "class-4b");
 }
 
