@@ -120,11 +120,8 @@ pub struct FunctionResources {
     pub intel_gpu: String,
 }
 
-/// Docker refuses to start containers with a lower memory limit.
-const LEAST_LIMIT: Memory = Memory::from_mib(6);
-
-/// No program takes less: such a request lacks its unit.
-const LEAST_REQUEST: Memory = Memory::from_mib(1);
+/// A smaller amount of memory almost certainly lacks its unit.
+const LEAST_MEMORY: Memory = Memory::from_mib(1);
 
 /// The units of memory and CPU that every version of this program reads.
 const MEMORY_UNITS: [&str; 9] = ["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
@@ -162,21 +159,21 @@ impl FunctionResources {
             }
         }
         let is_limit = which == "limits";
-        let (memory_field, cpu_field, least) = match is_limit {
-            true => ("limits.memory", "limits.cpu", LEAST_LIMIT),
-            false => ("requests.memory", "requests.cpu", LEAST_REQUEST),
+        let (memory_field, cpu_field) = match is_limit {
+            true => ("limits.memory", "limits.cpu"),
+            false => ("requests.memory", "requests.cpu"),
         };
         let wrong = |field| move |source| SpecError::Quantity { field, source };
         let memory: Option<Written<Memory>> =
             amount(&self.memory, &MEMORY_UNITS).map_err(wrong(memory_field))?;
         let cpu: Option<Written<Cpu>> = amount(&self.cpu, &CPU_UNITS).map_err(wrong(cpu_field))?;
         let bytes = memory.as_ref().map(|memory| memory.value);
-        if let Some(memory) = bytes.filter(|memory| *memory > Memory::ZERO && *memory < least) {
+        if let Some(memory) = bytes.filter(|memory| *memory > Memory::ZERO && *memory < LEAST_MEMORY) {
             return Err(SpecError::TooLittleMemory {
                 field: memory_field,
                 text: self.memory.clone(),
                 memory,
-                least,
+                least: LEAST_MEMORY,
             });
         }
         // As for Docker, 0 is no limit. Engines would take it for one that lifts the node's own, or that nothing fits into.

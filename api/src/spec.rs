@@ -52,6 +52,9 @@ const MAX_INFLIGHT: &str = "bramble.max-inflight";
 /// to 60 MiB: with 64 MiB, eleven of them fit onto a Pi with 1 GB without any calculation by the user.
 pub const DEFAULT_MEMORY_REQUEST: Memory = Memory::from_mib(64);
 
+/// The smallest memory limit that is enforced: Docker refuses lower ones.
+pub const MIN_MEMORY_LIMIT: Memory = Memory::from_mib(6);
+
 /// CPU request of a replica whose function sets none: a twentieth of a core, since functions mostly wait.
 pub const DEFAULT_CPU_REQUEST: Cpu = Cpu::from_millis(50);
 
@@ -253,10 +256,23 @@ impl FunctionSpec {
             .unwrap_or(DEFAULT_CPU_REQUEST)
     }
 
-    /// Memory limit of one replica, if the user set one; 0 is none.
+    /// Memory limit of one replica, if the user set one; 0 is none. Never below [`MIN_MEMORY_LIMIT`].
     pub fn memory_limit(&self) -> Option<Memory> {
         let limit = self.limits.as_ref()?.memory.as_ref()?.value;
-        (limit > Memory::ZERO).then_some(limit)
+        (limit > Memory::ZERO).then_some(limit.max(MIN_MEMORY_LIMIT))
+    }
+
+    /// The memory limit as the user set it, if that is too small to be enforced.
+    pub fn too_small_memory_limit(&self) -> Option<Memory> {
+        let limit = self.limits.as_ref()?.memory.as_ref()?.value;
+        (self.memory_limit()? > limit).then_some(limit)
+    }
+
+    /// Replaces a memory limit that is too small with the enforced one. Agents before 0.7 pass it to Docker unchanged.
+    pub fn raise_memory_limit(&mut self) {
+        if self.too_small_memory_limit().is_some() {
+            self.limits.get_or_insert_default().memory = Some(MIN_MEMORY_LIMIT.into());
+        }
     }
 
     /// CPU limit of one replica, if the user set one.

@@ -146,6 +146,7 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
         if state.sleep_after_s().is_some() {
             spec.let_sleep();
         }
+        spec.raise_memory_limit();
         let desired = DesiredReplica {
             version: replica.version,
             image: function.image_of(replica.version).cloned(),

@@ -255,6 +255,12 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     if old > 0 {
         sentences.push(format!("{old} still run an older version."));
     }
+    if let Some(typed) = function.spec.too_small_memory_limit() {
+        let least = api::spec::MIN_MEMORY_LIMIT;
+        sentences.push(format!(
+            "Its memory limit is raised from {typed} to {least}, the minimum that Docker allows."
+        ));
+    }
     if function.lacks_image() && !state.nodes().is_empty() {
         sentences.push(
             match function.image.as_ref().and_then(|facts| facts.problem.as_ref()) {

@@ -29,6 +29,16 @@ fn a_limit_counts_as_request_where_there_is_no_request() {
 }
 
 #[test]
+fn a_memory_limit_below_dockers_minimum_is_kept_as_typed_and_enforced_as_that_minimum() {
+    for (typed, is_raised) in [("1Mi", true), ("5Mi", true), ("6M", true), ("6Mi", false)] {
+        let spec = check(&format!(r#","limits":{{"memory":"{typed}"}}"#)).unwrap();
+        assert_eq!(spec.memory_limit(), Some(Memory::from_mib(6)));
+        assert_eq!(spec.too_small_memory_limit().is_some(), is_raised);
+        assert_eq!(spec.limits.unwrap().memory.unwrap().text(), typed);
+    }
+}
+
+#[test]
 fn a_limit_of_zero_is_no_limit() {
     let zero = r#","limits":{"memory":"0","cpu":"0"}"#;
     assert_eq!(check(zero), check(""));
@@ -73,9 +83,9 @@ fn each_field_that_makes_no_sense_is_named() {
         ),
         (
             r#","limits":{"memory":"128"}"#,
-            "`128` is 128 bytes, and the minimum is 6 MiB; write for example 128Mi",
+            "`128` is 128 bytes, and the minimum is 1 MiB; write for example 128Mi",
         ),
-        (r#","limits":{"memory":"5Mi"}"#, "128Mi"),
+        (r#","limits":{"memory":"1023Ki"}"#, "128Mi"),
         (r#","limits":{"memory":"128m"}"#, "limits.memory: `128m` is"),
         (
             r#","requests":{"memory":"128"}"#,

@@ -115,6 +115,19 @@ fn a_function_says_what_its_replicas_use_together() {
 }
 
 #[test]
+fn a_memory_limit_that_docker_would_refuse_is_raised_in_orders_and_reported() {
+    let function = r#"env,"limits":{"memory":"5Mi"}"#;
+    let world = bramble().nodes(1).deployed(function).settled();
+    assert_eq!(
+        sentences(&world.state, &heard(&world), &name("env"))[1],
+        "Its memory limit is raised from 5 MiB to 6 MiB, the minimum that Docker allows."
+    );
+    // Older agents do not raise it themselves.
+    let (_, replica) = sync::desired(&world.state, pi(1)).pop_first().unwrap();
+    assert_eq!(replica.spec.limits.unwrap().memory.unwrap().text(), "6Mi");
+}
+
+#[test]
 fn a_failing_replica_says_why() {
     let world = bramble().nodes(1).deployed("env").planned();
     let change = crate::command::PhaseChange {
