@@ -71,7 +71,7 @@ pub(crate) struct InvokeArgs {
     #[arg(long = "query", value_name = "NAME=VALUE")]
     query: Vec<String>,
 
-    /// Content type of the body
+    /// Content type of the body, unless -H sets one
     #[arg(long, default_value = "text/plain")]
     content_type: String,
 
@@ -209,21 +209,14 @@ fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
             args.content_type
         ))
     })?;
-    headers.insert(header::CONTENT_TYPE, kind);
-    for (i, text) in args.header.iter().enumerate() {
+    for text in &args.header {
         // The other tool takes an equals sign too. Neither can be in a name, and both can be in a value.
         let (name, value) = text.split_once([':', '=']).ok_or_else(|| wrong(text))?;
         let name: HeaderName = name.trim().parse().map_err(|_| wrong(text))?;
         let value = HeaderValue::from_str(value.trim()).map_err(|_| wrong(text))?;
-        let again = args.header[..i]
-            .iter()
-            .any(|earlier| earlier.to_lowercase().starts_with(name.as_str()));
-        if again {
-            headers.append(name, value);
-        } else {
-            headers.insert(name, value);
-        }
+        headers.append(name, value);
     }
+    headers.entry(header::CONTENT_TYPE).or_insert(kind);
     Ok(headers)
 }
 
@@ -320,6 +313,28 @@ mod tests {
             let headers = headers(&args(&["-H", text])).unwrap();
             assert_eq!(headers["x-url"], "http://pi:8080/?a=b", "{text}");
         }
+    }
+
+    #[test]
+    fn an_explicit_content_type_always_replaces_the_default() {
+        let json = "Content-Type: application/json";
+        for (words, expected) in [
+            (&[][..], "text/plain"),
+            (&["--content-type", "image/png"], "image/png"),
+            (&["-H", json], "application/json"),
+            (&["-H", "Content-Type-Options: x", "-H", json], "application/json"),
+            (&["-H", json, "--content-type", "image/png"], "application/json"),
+        ] {
+            let headers = headers(&args(words)).unwrap();
+            let sent: Vec<_> = headers.get_all("content-type").iter().collect();
+            assert_eq!(sent, [expected], "{words:?}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_header_keeps_all_its_values() {
+        let headers = headers(&args(&["-H", " X-A: 1", "-H", "x-a: 2"])).unwrap();
+        assert_eq!(headers.get_all("x-a").iter().collect::<Vec<_>>(), ["1", "2"]);
     }
 
     #[test]
