@@ -1,6 +1,7 @@
 //! `stack.yaml`: the functions of a project, as `faas-cli` reads it, for the commands and the portal alike.
 //!
-//! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. What nobody knows is passed over.
+//! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. Unknown keys are skipped,
+//! and [`unused_keys`] reports them.
 //!
 //! Not here: the files and the environment that a stack file refers to, and flags (the commands).
 
@@ -8,18 +9,19 @@ mod envsubst;
 mod listing;
 #[cfg(test)]
 mod tests;
+mod unused;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
 
 use crate::{
     openfaas::{FunctionDeployment, FunctionResources},
-    suggest::nearest,
     yaml,
 };
 
 pub use listing::{ListedFunction, MAX_STACK_BYTES, StackListing};
+pub use unused::unused_keys;
 
 /// What is said of a stack file without functions.
 pub const NO_FUNCTIONS: &str = "the stack file has no functions";
@@ -33,6 +35,30 @@ pub struct Stack {
     provider: Option<Provider>,
     #[serde(default, alias = "Functions")]
     functions: Option<BTreeMap<String, StackFunction>>,
+    #[serde(default, alias = "Configuration")]
+    configuration: Option<Configuration>,
+}
+
+/// The settings for building all functions of a stack file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Configuration {
+    /// Files and folders of the project that are added to each function's folder.
+    #[serde(default, alias = "Copy")]
+    pub copy: Option<Vec<String>>,
+    /// Templates that `faas-cli` fetches before a build.
+    #[serde(default, alias = "Templates")]
+    pub templates: Option<Vec<TemplateSource>>,
+}
+
+/// Where a template comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct TemplateSource {
+    /// The template's name.
+    #[serde(default, alias = "Name")]
+    pub name: Option<String>,
+    /// Its Git repository; without one, OpenFaaS's template store.
+    #[serde(default, alias = "Source")]
+    pub source: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -67,6 +93,9 @@ pub struct StackFunction {
     /// Files with secrets for the build.
     #[serde(default)]
     pub build_secrets: Option<Texts>,
+    /// Whether it names platforms to build for.
+    #[serde(default, alias = "Platforms", deserialize_with = "is_present")]
+    pub platforms: bool,
     /// Its image.
     #[serde(default, alias = "Image")]
     pub image: Option<String>,
@@ -128,6 +157,10 @@ impl StackFunction {
     }
 }
 
+fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    Ok(Option::<serde::de::IgnoredAny>::deserialize(value)?.is_some())
+}
+
 fn texts(texts: Option<Texts>) -> BTreeMap<String, String> {
     let pairs = texts.into_iter().flatten();
     pairs
@@ -153,68 +186,6 @@ pub struct StackResources {
     /// CPU.
     #[serde(default, alias = "Cpu")]
     pub cpu: Option<String>,
-}
-
-/// What the settings of functions are called, also those that nothing here reads.
-const SETTINGS: [&str; 22] = [
-    "annotations",
-    "build_args",
-    "build_options",
-    "build_secrets",
-    "constraints",
-    "copy",
-    "environment",
-    "environment_file",
-    "fprocess",
-    "handler",
-    "image",
-    "labels",
-    "lang",
-    "limits",
-    "name",
-    "namespace",
-    "platforms",
-    "readonly_root_filesystem",
-    "registry_auth",
-    "requests",
-    "secrets",
-    "skip_build",
-];
-
-/// Settings in the text of a stack file that nothing reads, and that are probably typing errors: a sentence for each.
-pub fn typing_errors(text: &str) -> Vec<String> {
-    #[derive(Deserialize)]
-    struct Names {
-        #[serde(default, alias = "Functions")]
-        functions: BTreeMap<String, Option<BTreeMap<String, IgnoredAny>>>,
-    }
-    let Ok(Names { functions }) = yaml::read(text) else {
-        return Vec::new();
-    };
-    let known = SETTINGS.map(str::to_owned);
-    let is_known = |written: &str| {
-        let mut letters = written.chars();
-        let small: String = letters
-            .next()
-            .into_iter()
-            .flat_map(char::to_lowercase)
-            .chain(letters)
-            .collect();
-        SETTINGS.contains(&small.as_str())
-    };
-    let written = functions.iter().flat_map(|(function, settings)| {
-        let settings = settings.iter().flat_map(BTreeMap::keys);
-        settings.map(move |setting| (function, setting))
-    });
-    written
-        .filter(|(_, setting)| !is_known(setting))
-        .filter_map(|(function, setting)| {
-            let meant = nearest(&setting.to_lowercase(), &known)?;
-            Some(format!(
-                "functions.{function}: there is no `{setting}`, so it has no effect: is `{meant}` meant?"
-            ))
-        })
-        .collect()
 }
 
 /// A file that `environment_file` names.
@@ -279,6 +250,11 @@ impl Stack {
     /// The gateway that it names.
     pub fn gateway(&self) -> Option<&str> {
         self.provider.as_ref()?.gateway.as_deref()
+    }
+
+    /// Its settings for builds.
+    pub fn configuration(&self) -> Configuration {
+        self.configuration.clone().unwrap_or_default()
     }
 
     /// Its functions, by name.

@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{NO_FUNCTIONS, Stack, StackFunction, typing_errors};
+use super::{NO_FUNCTIONS, Stack, StackFunction, unused_keys};
 use crate::{fit::MAX_FUNCTIONS, openfaas::FunctionDeployment, yaml};
 
 /// Longest stack file that a bramble reads, in bytes.
@@ -44,7 +44,7 @@ impl StackListing {
     pub fn of(bytes: &[u8]) -> Self {
         let (text, guesses) = yaml::understood(bytes);
         let guesses = guesses.into_iter().map(str::to_owned);
-        let notes = guesses.chain(typing_errors(&text)).collect();
+        let notes = guesses.chain(unused_keys(&text)).collect();
         let variables = RefCell::new(BTreeSet::new());
         let unset = |name: &str| {
             variables.borrow_mut().insert(name.to_owned());

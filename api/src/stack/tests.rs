@@ -25,7 +25,7 @@ functions:
       memory: 40Mi
       cpu: 0.5
     readonly_root_filesystem: true
-    something_new: [1, 2]
+    x-something-new: [1, 2]
   gif-maker:
     image: gif
   fn1_x:
@@ -81,12 +81,36 @@ fn settings_with_a_capital_letter_count_and_typing_errors_are_told() {
         functions["url-ping"].environment.as_ref().unwrap()["port"].as_deref(),
         Some("8080")
     );
-    assert_eq!(typing_errors(&text), [""; 0]);
+    assert_eq!(unused_keys(&text), [""; 0]);
     let text = STACK.replace("    environment:", "    enviroment:");
-    let told = typing_errors(&text);
+    let told = unused_keys(&text);
     assert!(
         told.len() == 1 && told[0].contains("`enviroment`") && told[0].ends_with("is `environment` meant?"),
         "{told:?}"
+    );
+}
+
+#[test]
+fn every_key_without_an_effect_is_reported() {
+    let text = "provider: {name: openfaas, network: n}\n\
+                defaults: &defaults {image: x, Labels: {}}\n\
+                configuraton: {}\n\
+                configuration: {cpy: [a]}\n\
+                functions:\n  a:\n    <<: *defaults\n    Skip_build: true\n    copy: [a]\n    registry_auth: x\n    \
+                limits: {memroy: 1Mi}\n    requests: {nvidia.com/gpu: 1}\n";
+    stack(text).unwrap();
+    assert_eq!(
+        unused_keys(text),
+        [
+            "there is no `configuraton`, so it has no effect: is `configuration` meant?",
+            "provider: `network` is not supported and has no effect",
+            "configuration: there is no `cpy`, so it has no effect: is `copy` meant?",
+            "functions.a: there is no `Skip_build`, so it has no effect: is `skip_build` meant?",
+            "functions.a: `copy` has no effect here: move it to `configuration`",
+            "functions.a: `registry_auth` is not supported and has no effect",
+            "functions.a.limits: there is no `memroy`, so it has no effect: is `memory` meant?",
+            "functions.a.requests: `nvidia.com/gpu` is not supported and has no effect",
+        ]
     );
 }
 

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   folder, ignored   which files belong to a function
+//!   shared            … and those that the stack file adds to every function
 //!   source            … as source code for a runtime of the bramble, which needs no build
 //!   build             … as an image, which the bramble builds
 //! ```
 
 mod build;
 mod folder;
+mod shared;
 mod source;
 
 use std::{
@@ -16,7 +18,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{FunctionName, openfaas::FunctionDeployment, source::Source, templates};
+use api::{FunctionName, openfaas::FunctionDeployment, source::Source, stack::Configuration, templates};
 use clap::Args;
 
 use super::{
@@ -26,7 +28,7 @@ use super::{
     failure::Failure,
     logins::LoginFile,
     out::Out,
-    stack::{self, Selection, StackFunction},
+    stack::{self, Selection, Stack, StackFunction},
 };
 use build::Context;
 use folder::Files;
@@ -67,6 +69,14 @@ pub(crate) struct UpArgs {
     spec: SpecFlags,
 }
 
+/// What the functions of a stack file have in common.
+#[derive(Debug, Default)]
+struct Project {
+    /// The stack file, if the user named one.
+    file: Option<String>,
+    configuration: Configuration,
+}
+
 /// What is to be done for a function.
 #[derive(Debug)]
 struct Plan {
@@ -84,6 +94,8 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     let gateway = stack
         .as_ref()
         .and_then(|stack| stack.gateway().map(str::to_owned));
+    let configuration = stack.as_ref().map(Stack::configuration).unwrap_or_default();
+    let project = Project { file, configuration };
     let functions = match stack {
         Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
         None if args.filter.is_some() => {
@@ -96,7 +108,7 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     // Everything is read and checked before anything is sent.
     let mut plans = Vec::new();
     for (name, function) in functions {
-        plans.push(plan(&name, function, file.as_deref(), &args, out)?);
+        plans.push(plan(&name, function, &project, &args, out)?);
     }
     let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
     for Plan { deployment, context } in &plans {
@@ -167,7 +179,7 @@ fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
 fn plan(
     name: &str,
     mut function: StackFunction,
-    stack_file: Option<&str>,
+    project: &Project,
     args: &UpArgs,
     out: &Out,
 ) -> Result<Plan, Failure> {
@@ -188,10 +200,19 @@ fn plan(
     let mut files = folder::files(Path::new(handler), out).map_err(about)?;
     if !lang.eq_ignore_ascii_case("dockerfile") {
         let settings = function.environment_file.iter().flatten().map(String::as_str);
-        let settings: Vec<&Path> = settings.chain(stack_file).map(within).collect();
+        let settings: Vec<&Path> = settings.chain(project.file.as_deref()).map(within).collect();
         files.retain(|path, place| !is_of_project(path) && !settings.contains(&within(place)));
     }
-    let why = match as_source(lang, &function, &files, args) {
+    let copied = project.configuration.copy.as_deref().unwrap_or_default();
+    for path in copied {
+        files.extend(shared::files(Path::new("."), path, out)?);
+    }
+    let source = as_source(lang, &function, &files, copied, args);
+    let is_source = matches!(source, Some(Ok(_)));
+    for note in unused_settings(lang, &function, &project.configuration, is_source) {
+        out.note(format!("{name}: {note}"));
+    }
+    let why = match source {
         Some(Ok(source)) => {
             out.line(format!(
                 "{name} is deployed as source code ({}), without a build.",
@@ -230,6 +251,36 @@ fn plan(
     })
 }
 
+/// A message for each build setting that `faas-cli` obeys and this command does not.
+fn unused_settings(
+    lang: &str,
+    function: &StackFunction,
+    configuration: &Configuration,
+    is_source: bool,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    if function.platforms {
+        notes.push("`platforms` has no effect: the bramble builds for the platforms of its nodes".to_owned());
+    }
+    if is_source && function.build_secrets.is_some() {
+        notes.push("`build_secrets` has no effect: source code is not built".to_owned());
+    }
+    let mut templates = configuration.templates.iter().flatten();
+    if templates.any(|template| template.name.as_deref() == Some(lang) && template.source.is_some()) {
+        if stack::source::template(lang).is_none() {
+            notes.push(format!(
+                "configuration.templates: {lang} is not fetched automatically: to use it, run `faas-cli template pull stack`"
+            ));
+        }
+        if is_source {
+            notes.push(format!(
+                "configuration.templates: source code uses no template: to build with {lang}, add --build"
+            ));
+        }
+    }
+    notes
+}
+
 /// Whether a file with this path in a function's folder belongs to the project around it: `handler: .` makes both the same.
 fn is_of_project(path: &str) -> bool {
     let of_tools = ["build/", "template/", ".secrets/"];
@@ -247,6 +298,7 @@ fn as_source(
     lang: &str,
     function: &StackFunction,
     files: &Files,
+    copied: &[String],
     args: &UpArgs,
 ) -> Option<Result<Source, String>> {
     let runtime = templates::find(lang)?.runtime.filter(|_| !args.build)?;
@@ -259,9 +311,11 @@ fn as_source(
         ),
     ];
     let set = for_images.iter().find(|(_, is_set)| *is_set);
-    Some(match set {
-        Some((setting, _)) => Err(format!("{setting} is set")),
-        None => source::of(runtime, files),
+    let omitted = copied.iter().find(|path| source::omits(path));
+    Some(match (set, omitted) {
+        (Some((setting, _)), _) => Err(format!("{setting} is set")),
+        (None, Some(path)) => Err(format!("source code cannot contain {path}")),
+        (None, None) => source::of(runtime, files),
     })
 }
 
@@ -287,7 +341,7 @@ mod tests {
             image: Some("ghcr.io/me/dice:1".to_owned()),
             ..StackFunction::default()
         };
-        plan("dice", function, None, &args, &Out::of_process()).unwrap()
+        plan("dice", function, &Project::default(), &args, &Out::of_process()).unwrap()
     }
 
     #[test]
@@ -332,7 +386,10 @@ mod tests {
         let plan = plan(
             "dice",
             function,
-            Some(&at("test.yaml")),
+            &Project {
+                file: Some(at("test.yaml")),
+                ..Project::default()
+            },
             &args,
             &Out::of_process(),
         )
@@ -340,6 +397,34 @@ mod tests {
         let files = plan.deployment.source.unwrap().files;
         let names: Vec<&str> = files.keys().map(String::as_str).collect();
         assert_eq!(names, ["data.yaml", "handler.py"]);
+    }
+
+    #[test]
+    fn a_hidden_file_that_the_stack_file_copies_needs_an_image() {
+        let args = Line::parse_from(["up"]).args;
+        let copied = ["./common".to_owned(), "./.env".to_owned()];
+        let source = as_source(
+            "python3",
+            &StackFunction::default(),
+            &Files::new(),
+            &copied,
+            &args,
+        );
+        assert_eq!(source.unwrap().unwrap_err(), "source code cannot contain ./.env");
+    }
+
+    #[test]
+    fn build_settings_without_an_effect_are_reported() {
+        let text = "provider: {name: openfaas}\n\
+                    configuration: {templates: [{name: node, source: https://example.org/templates}]}\n\
+                    functions: {a: {platforms: linux/arm64, build_secrets: {a: b}}}";
+        let stack = Stack::parse(text, None).unwrap();
+        let configuration = stack.configuration();
+        let notes = unused_settings("node", &stack.functions()["a"], &configuration, true).join("\n");
+        for expected in ["`platforms`", "`build_secrets`", "template pull stack", "--build"] {
+            assert!(notes.contains(expected), "{notes}");
+        }
+        assert!(unused_settings("shell", &StackFunction::default(), &configuration, true).is_empty());
     }
 
     #[test]

@@ -40,6 +40,23 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
         let log = operator.succeeds("logs loud --tail=false");
         log.contains("cat: nothing").then_some(())
     });
+
+    // `configuration.copy` adds shared files to the function's folder.
+    for folder in ["project/common", "project/cc"] {
+        std::fs::create_dir_all(operator.home.path().join(folder)).unwrap();
+    }
+    operator.file("project/common/util.py", "GREETING = 'hello from common'\n");
+    operator.file(
+        "project/cc/handler.py",
+        "from .common import util\ndef handle(event, context):\n    return util.GREETING\n",
+    );
+    operator.file(
+        "project/stack.yaml",
+        "provider: {name: openfaas}\nconfiguration: {copy: [./common]}\n\
+         functions: {cc: {lang: python3-http, handler: ./cc}}\n",
+    );
+    assert!(operator.succeeds("up project").contains("as source code"));
+    assert_eq!(operator.type_in(&["invoke", "cc"], "").out, "hello from common");
 }
 
 #[test]
@@ -51,7 +68,12 @@ fn what_cannot_be_deployed_is_told_before_anything_is_sent() {
         "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: node22\n    handler: .\n",
     );
     std::fs::create_dir(operator.home.path().join("empty")).unwrap();
+    operator.file(
+        "outside.yaml",
+        "provider: {name: openfaas}\nconfiguration: {copy: [../common]}\nfunctions: {a: {lang: shell, handler: empty}}\n",
+    );
     for (line, code, words) in [
+        ("up outside.yaml", 2, "`../common` is not inside the project"),
         ("up", 5, "a: there is no template node22 here"),
         ("up empty", 5, "there is nothing to deploy in"),
         ("up empty --filter a", 2, "this folder has none"),

@@ -221,6 +221,7 @@ fn a_built_in_image_is_a_base_without_any_network_and_errors_are_told() {
         assert!(result["error"].as_str().unwrap().contains(words), "{result}");
     }
     check_directories(&world);
+    check_shared_files(&world);
     // A client that leaves takes its build along, and the next one need not wait for that.
     let patient = |seconds| world.client(0).patient(Duration::from_secs(seconds));
     let sleeps = archive("FROM bramble/sh\nRUN [\"/bin/sleep\", \"600\"]\n");
@@ -249,14 +250,49 @@ fn check_directories(world: &World) {
         world.client(0).post("/build", archive)
     };
     let answer = build(
-        "FROM bramble/sh AS base\nCOPY passwd /etc/passwd\nUSER app\n\
+        "FROM bramble/python AS base\nCOPY passwd /etc/passwd\nUSER app\n\
          FROM base\nWORKDIR /usr/app/new\n\
          COPY package*.json .\nADD [\"package.json\", \"passwd\", \"..\"]\nCOPY --from=0 /etc/passwd copied\n\
-         RUN echo >x && echo >../x && [ ! -w /usr ] && [ -f package-lock.json ] && [ -f ../passwd ] && [ -f copied ]\n",
+         RUN [\"/usr/bin/python3\", \"-c\", \"import os; open('x', 'w'); open('../x', 'w'); \
+         assert not os.access('/usr', os.W_OK); open('package-lock.json'); open('../passwd'); open('copied')\"]\n",
     );
     assert_eq!(answer.status, 200, "{}", answer.text());
 
-    let answer = build("FROM bramble/sh\nARG ID=1000\nUSER $ID\nWORKDIR /new\nRUN echo >x\n");
+    let answer = build(
+        "FROM bramble/python\nARG ID=1000\nUSER $ID\nWORKDIR /new\n\
+         RUN [\"/usr/bin/python3\", \"-c\", \"open('x', 'w')\"]\n",
+    );
     assert_eq!(answer.status, 422, "{}", answer.text());
     assert!(answer.text().contains("root may own"), "{}", answer.text());
+}
+
+/// `configuration.copy` reaches images, with a template and with a Dockerfile.
+fn check_shared_files(world: &World) {
+    let project = world.folder.path().join("project");
+    for (path, text) in [
+        (
+            "stack.yaml",
+            "provider: {name: openfaas}\nconfiguration: {copy: [./common]}\nfunctions:\n  \
+             template: {lang: python3-http, handler: template-fn}\n  own: {lang: dockerfile, handler: own}\n",
+        ),
+        ("common/util.py", "GREETING = 'shared'\n"),
+        (
+            "template-fn/handler.py",
+            "from .common import util\ndef handle(event, context):\n    return util.GREETING\n",
+        ),
+        (
+            "own/Dockerfile",
+            "FROM bramble/sh\nCOPY common/util.py /\nENV fprocess=\"cat /util.py\"\n",
+        ),
+    ] {
+        let path = project.join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    let (has_worked, output) = world.bramble(0, &["up", project.to_str().unwrap(), "--build"]);
+    assert!(has_worked, "{output}");
+    for name in ["template", "own"] {
+        let answer = world.client(0).post(&format!("/function/{name}"), "");
+        assert!(answer.text().contains("shared"), "{}", answer.text());
+    }
 }

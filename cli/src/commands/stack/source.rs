@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{
-    stack::{EnvironmentFile, Stack, Template, Texts, typing_errors},
+    stack::{EnvironmentFile, Stack, Template, Texts, unused_keys},
     text, yaml,
 };
 
@@ -34,7 +34,7 @@ pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Res
     } else {
         read_file(name, out)?
     };
-    for error in typing_errors(&text) {
+    for error in unused_keys(&text) {
         out.note(format!("{name}: {error}"));
     }
     let environment = |name: &str| std::env::var(name).unwrap_or_default();
