@@ -378,7 +378,20 @@ impl Reader<'_> {
     }
 }
 
-/// Checks that a join key is long enough to resist guessing.
+/// A warning if `join_key` is obviously weak. Such a key stays valid, because cards in use may have it. No warning does not
+/// mean that the key is strong: only a random one is.
+pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
+    let key = join_key.trim().to_lowercase();
+    let words = key.split(|c: char| !c.is_alphanumeric());
+    let is_short = words.filter(|word| word.len() > 1).count() < 5 && key.chars().count() < 24;
+    let is_repetitive = key.chars().collect::<std::collections::BTreeSet<_>>().len() < 8;
+    let is_example = key == "otter paper violet engine soup";
+    (is_short || is_repetitive || is_example).then_some(
+        "the join key may be easy to guess, and anyone on the network can test guesses unnoticed: use five random words",
+    )
+}
+
+/// Checks the length of a join key.
 fn join_key(text: String) -> Result<String, String> {
     match text.chars().count() {
         short if short < SHORTEST_JOIN_KEY => Err(format!(

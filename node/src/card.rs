@@ -86,7 +86,11 @@ fn not_there(name: &str, there: &BTreeSet<String>) -> String {
 
 /// The join key, ready for use. One that is too short is reported and does not count.
 pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
-    match JoinSecret::stretch(settings.join_key.as_ref()?) {
+    let key = settings.join_key.as_ref()?;
+    if let Some(warning) = settings::weak_join_key(key) {
+        warn!("bramble.toml, join_key: {warning}");
+    }
+    match JoinSecret::stretch(key) {
         Ok(secret) => Some(Arc::new(secret)),
         // Its length was checked when the card was read.
         Err(error) => {

@@ -274,3 +274,18 @@ fn neither_join_key_nor_code_is_printed() {
     let text = format!("{settings:?}");
     assert!(!text.contains("random") && !text.contains("1234"), "{text}");
 }
+
+#[test]
+fn an_obviously_weak_join_key_gets_a_warning() {
+    let documented = include_str!("../../../docs/bramble.toml");
+    let example = documented
+        .lines()
+        .find_map(|line| line.strip_prefix("#: join_key = "));
+    let example = example.unwrap().trim_matches('"');
+    for key in ["Springfield-Class-4b", &"ab ".repeat(10), example] {
+        assert!(weak_join_key(key).is_some(), "{key}");
+    }
+    for key in ["elm-fox-ink-jam-owl-42", "9f86d081884c7d659a2feaa0c55ad015"] {
+        assert_eq!(weak_join_key(key), None, "{key}");
+    }
+}

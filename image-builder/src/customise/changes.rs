@@ -130,6 +130,8 @@ impl Changes {
         if self.join_key.is_none() && self.left_join_key.is_some() {
             notes.push("join key: from BRAMBLE_JOIN_KEY".to_owned());
         }
+        let join_key = settings.node.join_key.as_deref();
+        notes.extend(join_key.and_then(api::settings::weak_join_key).map(str::to_owned));
         if let Some(name) = &self.wifi
             && self.wifi_password.is_none()
             && settings.card.wifi.iter().all(|wifi| wifi.password.is_none())

@@ -9,8 +9,8 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-/// Shorter keys are refused. Anyone who connects to a controller learns enough to guess keys offline, at the price of
-/// one stretching each: 16 characters of any kind are out of reach for that.
+/// Shorter keys are refused. Length alone does not make a key safe: anyone who hears the tag or connects to a controller can
+/// test guesses offline, at the cost of one stretching each. A random key withstands that; a phrase that a person chose may not.
 const SHORTEST: usize = api::settings::SHORTEST_JOIN_KEY;
 
 /// A longer key is probably a file that was pasted by mistake.
@@ -21,8 +21,8 @@ const LONGEST: usize = api::settings::LONGEST_JOIN_KEY;
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 
-/// The same for all brambles, since a joiner knows nothing of the bramble but the key. It makes tables computed for
-/// other programs useless.
+/// The same for all brambles: nodes that share only the key must derive the same tag, whatever their version. Tables computed
+/// for other programs are useless, but one computed for this salt works against every bramble (decision 10).
 const SALT: &[u8] = b"bramble join key 1";
 
 /// Why a join key cannot be used.
