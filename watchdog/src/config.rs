@@ -114,13 +114,25 @@ impl Mode {
     }
 }
 
+/// Bytes per second that source code may log in the long run, unless `log_rate` says otherwise.
+const SOURCE_LOG_RATE: u32 = 32 << 10;
+
 /// The format in which a process's output is logged.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogFormat {
-    /// Date and stream name before each line. Without, the process writes to our own streams.
+    /// Date and stream name before each line.
     pub(crate) prefix: bool,
     /// Longer lines are passed on in pieces of this many bytes.
     pub(crate) longest_line: usize,
+    /// Most bytes per second in the long run; 0 is no limit.
+    pub(crate) rate: u32,
+}
+
+impl LogFormat {
+    /// Whether the output passes through the watchdog. If not, the process writes directly to our streams.
+    pub(crate) fn is_relayed(self) -> bool {
+        self.prefix || self.rate > 0
+    }
 }
 
 /// The command, split at single spaces as upstream does: no quoting, and two spaces make an empty argument.
@@ -184,8 +196,14 @@ impl Config {
         if write_timeout.is_zero() {
             return Err(ConfigError::NoWriteTimeout);
         }
+        let mode = variables.mode()?;
+        let default_log_rate = if matches!(mode, Mode::Source { .. }) {
+            SOURCE_LOG_RATE
+        } else {
+            0
+        };
         Ok(Self {
-            mode: variables.mode()?,
+            mode,
             listen_address: variables.parsed("bramble_listen_address", "IP address")?,
             port: variables.parsed("port", "port number")?.unwrap_or(8080),
             metrics_port: Some(variables.parsed(METRICS_PORT, "port number")?.unwrap_or(8081))
@@ -203,6 +221,9 @@ impl Config {
             relaying: LogFormat {
                 prefix: variables.go_bool("prefix_logs").unwrap_or(true),
                 longest_line: variables.longest_line(),
+                rate: variables
+                    .parsed("log_rate", "number of bytes per second")?
+                    .unwrap_or(default_log_rate),
             },
             log_call_id: variables.go_bool("log_callid").unwrap_or(false),
             ready_path: variables.parsed("ready_path", "path")?,

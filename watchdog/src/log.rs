@@ -1,16 +1,25 @@
 //! Writes the log lines that OpenFaaS tools look for (docs/openfaas.md), and relays the function's output.
 //!
 //! The watchdog's own lines go to standard error after a UTC date, as Go's logger writes them. The output of a forked
-//! process is passed on line by line, each with date and stream name (`prefix_logs=true`); without prefixes the process
-//! simply inherits our streams and nothing passes through here. Writing the lines out is [`crate::log_sink`]'s task.
+//! process is passed on line by line, each with date and stream name (`prefix_logs=true`) and within `log_rate`; without
+//! either, the process simply inherits our streams and nothing passes through here.
+//!
+//! Writing the lines out is [`crate::log_sink`]'s task.
 
 use std::cell::RefCell;
 use std::io;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
+use crate::config::LogFormat;
+use crate::log_budget::{Budget, Line};
 use crate::log_sink::{self, Stream};
+
+thread_local! {
+    /// Shared by all processes of the function; `None` until one of them writes with a limit.
+    static BUDGET: RefCell<Option<Budget>> = const { RefCell::new(None) };
+}
 
 /// Writes one line to standard error.
 pub(crate) fn line(text: std::fmt::Arguments<'_>) {
@@ -44,17 +53,17 @@ macro_rules! log {
 }
 pub(crate) use log;
 
-/// Passes the output in `from` on to our own stream, line by line with a prefix, until it ends. Lines longer than
-/// `longest` bytes are passed on in pieces; upstream loses them. A slow reader of ours holds the function back for a
+/// Passes the output in `from` on to our own stream, line by line, until it ends. Lines longer than
+/// the format allows are passed on in pieces; upstream loses them. A slow reader of ours holds the function back for a
 /// while, before lines are lost.
-pub(crate) async fn relay(from: impl AsyncRead + Unpin, stream: Stream, longest: usize) {
+pub(crate) async fn relay(from: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
     let mut reader = BufReader::with_capacity(4096, from);
     let mut piece = Vec::new();
     loop {
-        match read_piece(&mut reader, &mut piece, longest).await {
+        match read_piece(&mut reader, &mut piece, format.longest_line).await {
             Ok(true) => {
                 log_sink::room().await;
-                pass_on(&piece, stream);
+                pass_on(&piece, stream, format);
             }
             Ok(false) | Err(_) => return,
         }
@@ -83,15 +92,64 @@ async fn read_piece(
     }
 }
 
-fn pass_on(piece: &[u8], stream: Stream) {
+fn pass_on(piece: &[u8], stream: Stream, format: LogFormat) {
     let name = match stream {
         Stream::Stdout => "stdout",
         Stream::Stderr => "stderr",
     };
-    let mut text = format!("{} {name}: ", Date::now()).into_bytes();
+    let mut text = match format.prefix {
+        true => format!("{} {name}: ", Date::now()).into_bytes(),
+        false => Vec::new(),
+    };
     text.extend_from_slice(piece);
     text.push(b'\n');
-    log_sink::write(stream, &text);
+    if let Some((stream, text)) = within_budget((stream, text), format.rate) {
+        log_sink::write(stream, &text);
+    }
+}
+
+/// Returns the line if `rate` allows it now. Otherwise it is written within a moment, unless newer lines replace it.
+fn within_budget(line: Line, rate: u32) -> Option<Line> {
+    if rate == 0 {
+        return Some(line);
+    }
+    BUDGET.with_borrow_mut(|budget| {
+        let now = Instant::now();
+        let budget = budget.get_or_insert_with(|| Budget::new(rate, now));
+        let was_holding = budget.is_holding();
+        let line = budget.offer(line, now);
+        if budget.is_holding() && !was_holding {
+            tokio::task::spawn_local(release_later());
+        }
+        line
+    })
+}
+
+async fn release_later() {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if BUDGET.with_borrow_mut(|budget| {
+            budget
+                .as_mut()
+                .is_none_or(|budget| budget.has_credit(Instant::now()))
+        }) {
+            return release_held();
+        }
+    }
+}
+
+/// Writes the lines that the budget has held back, after a notice about those that it dropped.
+pub(crate) fn release_held() {
+    let released = BUDGET.with_borrow_mut(|budget| budget.as_mut().map(Budget::release));
+    let (dropped, lines) = released.unwrap_or_default();
+    if dropped > 0 {
+        log!(
+            "{dropped} lines were left out because the function prints too fast: print less, or raise log_rate"
+        );
+    }
+    for (stream, text) in lines {
+        log_sink::write(stream, &text);
+    }
 }
 
 /// A moment, shown as `2026/07/02 10:31:07` in UTC.

@@ -35,6 +35,7 @@ mod duration;
 mod limit;
 mod lock;
 mod log;
+mod log_budget;
 mod log_sink;
 mod metrics;
 mod mode;
@@ -118,6 +119,7 @@ fn main() -> ExitCode {
     });
     // Calls that end with it are logged.
     drop(runtime);
+    log::release_held();
     log_sink::finish();
     code
 }

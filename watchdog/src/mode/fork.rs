@@ -105,7 +105,7 @@ impl Fork {
                 Stdio::piped()
             })
             .stdout(Stdio::piped())
-            .stderr(if self.relaying.prefix {
+            .stderr(if self.relaying.is_relayed() {
                 Stdio::piped()
             } else {
                 Stdio::inherit()
@@ -118,7 +118,7 @@ impl Fork {
         if let Some(stderr) = child.stderr.take() {
             let stderr = pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?;
             // Not part of the answer: a helper that keeps it open does not keep the caller waiting.
-            spawn_local(relay(stderr, Stream::Stderr, self.relaying.longest_line));
+            spawn_local(relay(stderr, Stream::Stderr, self.relaying));
         }
         let body_broke = Rc::new(Cell::new(false));
         if let Some(stdin) = child.stdin.take() {

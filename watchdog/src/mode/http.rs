@@ -67,7 +67,7 @@ impl Forked {
         children: &Rc<Children>,
     ) -> io::Result<Self> {
         let output = || {
-            if relaying.prefix {
+            if relaying.is_relayed() {
                 Stdio::piped()
             } else {
                 Stdio::inherit()
@@ -92,14 +92,14 @@ impl Forked {
             spawn_local(relay(
                 pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?,
                 Stream::Stdout,
-                relaying.longest_line,
+                relaying,
             ));
         }
         if let Some(stderr) = child.stderr.take() {
             spawn_local(relay(
                 pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?,
                 Stream::Stderr,
-                relaying.longest_line,
+                relaying,
             ));
         }
         Ok(Self { group, when_ended })

@@ -1,0 +1,110 @@
+//! Limits how fast a function's output reaches the log, so that a loop that prints cannot wear out the card. Pure.
+//!
+//! Output passes unchanged until the budget is spent. From then on, only the latest lines of each second are kept: the end of a flood
+//! usually has the error that explains it.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use crate::log_sink::Stream;
+
+/// Bytes that may pass at once after a quiet time. Docker keeps about this much in one log file.
+const BURST: f64 = (1 << 20) as f64;
+
+/// What Docker stores for a line in addition to its text.
+const PER_LINE: usize = 32;
+
+/// A line, including its end.
+pub(crate) type Line = (Stream, Vec<u8>);
+
+/// The budget of one replica.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    /// Bytes per second.
+    rate: u32,
+    /// Bytes that may pass now; negative after a long line.
+    balance: f64,
+    refilled: Instant,
+    /// The latest lines that did not pass, and their cost.
+    held: VecDeque<Line>,
+    held_cost: usize,
+    dropped: u64,
+}
+
+fn cost((_, text): &Line) -> usize {
+    text.len() + PER_LINE
+}
+
+impl Budget {
+    pub(crate) fn new(rate: u32, now: Instant) -> Self {
+        Self {
+            rate,
+            balance: BURST,
+            refilled: now,
+            held: VecDeque::new(),
+            held_cost: 0,
+            dropped: 0,
+        }
+    }
+
+    /// Whether lines are waiting for [`Self::release`].
+    pub(crate) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Returns the line if it may be written now, and holds it back otherwise.
+    pub(crate) fn offer(&mut self, line: Line, now: Instant) -> Option<Line> {
+        if !self.is_holding() && self.has_credit(now) {
+            self.balance -= cost(&line) as f64;
+            return Some(line);
+        }
+        self.held_cost += cost(&line);
+        self.held.push_back(line);
+        while self.held_cost > self.rate as usize && self.held.len() > 1 {
+            self.held_cost -= self.held.pop_front().as_ref().map_or(0, cost);
+            self.dropped += 1;
+        }
+        None
+    }
+
+    /// Whether the budget allows more output.
+    pub(crate) fn has_credit(&mut self, now: Instant) -> bool {
+        let earned = now.duration_since(self.refilled).as_secs_f64() * f64::from(self.rate);
+        (self.balance, self.refilled) = ((self.balance + earned).min(BURST), now);
+        self.balance > 0.0
+    }
+
+    /// Returns how many lines were dropped, and the held lines that followed them.
+    pub(crate) fn release(&mut self) -> (u64, VecDeque<Line>) {
+        self.balance -= std::mem::take(&mut self.held_cost) as f64;
+        (std::mem::take(&mut self.dropped), std::mem::take(&mut self.held))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_flood_is_cut_to_the_rate_and_keeps_its_last_line() {
+        const RATE: u32 = 4096;
+        let start = Instant::now();
+        let mut budget = Budget::new(RATE, start);
+        let (mut written, mut lost) = (Vec::new(), 0);
+        for millisecond in 1..=100_000 {
+            let now = start + Duration::from_millis(millisecond);
+            written.extend(budget.offer((Stream::Stdout, format!("{millisecond:0100}\n").into()), now));
+            if millisecond % 1000 == 0 && budget.has_credit(now) {
+                let (dropped, lines) = budget.release();
+                lost += dropped;
+                written.extend(lines);
+            }
+        }
+        assert!(written.iter().map(cost).sum::<usize>() <= (1 << 20) + 102 * RATE as usize);
+        assert_eq!(written.len() as u64 + lost, 100_000);
+        assert!(written.is_sorted_by_key(|(_, text)| text));
+        assert!(written.last().unwrap().1.ends_with(b"100000\n"));
+    }
+}
