@@ -43,6 +43,7 @@ pub mod schedule;
 pub mod secrets;
 pub mod sensors;
 pub mod settings;
+pub mod shares;
 pub mod source;
 pub mod spec;
 pub mod stack;

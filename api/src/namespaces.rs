@@ -72,7 +72,8 @@ impl Egress {
             && other.networks.iter().all(|network| self.covers(*network))
     }
 
-    fn covers(&self, network: Network) -> bool {
+    /// Whether it reaches all addresses of `network`.
+    pub fn covers(&self, network: Network) -> bool {
         let is_local = || LOCAL_NETWORKS.iter().any(|local| local.contains(network));
         // Devices at home may have public addresses of IPv6.
         let is_elsewhere = || {

@@ -30,7 +30,7 @@ pub use backup::{BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRAS
 pub use history::{FunctionSample, History, NodeSample};
 pub use kv::{KeptKey, KeptValue};
 pub use lessons::{Copied, CopyFunction, Join, Joined, Lesson, NewLesson, PauseLesson, Pupil};
-pub use namespaces::{ChangeNamespace, Namespace, Quota};
+pub use namespaces::{ChangeNamespace, Namespace, Quota, Share};
 pub use source::{
     FunctionSource, NewSource, SavedSource, SourceConflict, SourceInUse, SourceSaved, SourceVersion,
 };
@@ -455,6 +455,17 @@ pub struct QueuedRequest {
     /// Any other body, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_base64: Option<String>,
+    /// Whether the rest of the path, the query, most header values and the body are hidden, because the user may not change the
+    /// function.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redacted: bool,
+}
+
+/// Answer of DELETE `/api/v1/calls`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeletedCalls {
+    /// How many calls were deleted.
+    pub deleted: usize,
 }
 
 /// The status of a function.

@@ -53,6 +53,7 @@ impl State {
             at: command.at,
             actor: &command.actor,
             revision,
+            limits: Limits::Released,
         };
         match change.checked(command.action) {
             Ok(()) => {
@@ -73,6 +74,26 @@ struct Change<'a> {
     actor: &'a Actor,
     /// The revision that the state has afterwards, unless the command is refused.
     revision: u64,
+    limits: Limits,
+}
+
+/// The limits on source code and key-value data that hold for a command.
+#[derive(Clone, Copy)]
+enum Limits {
+    /// The totals of version 0.6. They are part of what its commands mean.
+    Released,
+    /// Those of an [`Action::Admitted`].
+    Admitted { source_bytes: Option<u64> },
+}
+
+impl Limits {
+    /// Returns the total that takes the place of a `released` one. Shares add up to less, even on top of data from a release.
+    const fn total(self, released: usize) -> usize {
+        match self {
+            Self::Released => released,
+            Self::Admitted { .. } => 4 * released,
+        }
+    }
 }
 
 /// The refusal of one more of something that there are `most` of.
@@ -294,6 +315,10 @@ impl Change<'_> {
             Action::ChangeHttps { change } => {
                 self.change_https(change);
                 Ok(())
+            }
+            Action::Admitted { action, source_bytes } => {
+                self.limits = Limits::Admitted { source_bytes };
+                self.make(*action)
             }
         }
     }

@@ -53,7 +53,13 @@ pub struct Command {
 impl Versioned for Command {
     const NAME: &'static str = "command";
     const VERSION: u32 = 1;
+    const NEWEST: u32 = 2;
     const EXACT: bool = true;
+
+    /// Controllers before 0.7 must refuse a namespace with shares, which they would drop.
+    fn version(&self) -> u32 {
+        if self.action.sets_shares() { 2 } else { 1 }
+    }
 }
 
 impl Command {
@@ -603,9 +609,31 @@ pub enum Action {
         /// What changes.
         change: HttpsChange,
     },
+    /// Apply an action that the leader has checked against the shares, in place of the totals that `apply` enforces for source code
+    /// and restored data.
+    Admitted {
+        /// The action.
+        action: Box<Action>,
+        /// If it saves source code: the most that its namespace may hold afterwards. The oldest earlier versions make room.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        source_bytes: Option<u64>,
+    },
 }
 
 impl Action {
+    /// Whether it stores a namespace for which an admin has set shares.
+    pub(crate) fn sets_shares(&self) -> bool {
+        match self {
+            Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
+                !namespace.shares.is_empty()
+            }
+            Self::Restore { items, .. } => items.iter().any(
+                |item| matches!(item, Item::Namespace { namespace, .. } if !namespace.shares.is_empty()),
+            ),
+            _ => false,
+        }
+    }
+
     /// Whether it adds data that stays. A controller with a full card refuses that, and goes on with the rest: what
     /// keeps the bramble running, and what frees space.
     pub fn takes_space(&self) -> bool {
@@ -629,6 +657,7 @@ impl Action {
                 | Self::StartLesson { .. }
                 | Self::JoinLesson { .. }
                 | Self::Restore { .. }
+                | Self::Admitted { .. }
         )
     }
 }

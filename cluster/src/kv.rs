@@ -36,8 +36,8 @@ pub const MAX_VALUE: usize = 64 << 10;
 /// Most bytes that one function keeps, keys included.
 pub const MAX_OF_FUNCTION: usize = 1 << 20;
 
-/// Most bytes that all functions keep together. Every snapshot writes them to the card of each controller.
-pub const MAX_OF_ALL: usize = 8 << 20;
+/// Most bytes in the store after a plain [`crate::Action::Restore`]. Writes are limited by [`crate::shares`].
+pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
 /// What an entry takes besides its key and value, so that a million empty values have a size, too.
 const PER_ENTRY: usize = 64;

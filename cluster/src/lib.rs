@@ -65,6 +65,7 @@ pub mod routes;
 pub mod schedule;
 pub mod secrets;
 pub mod sessions;
+pub mod shares;
 pub mod sleep;
 pub mod source;
 pub mod standstill;

@@ -7,7 +7,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{Egress, FunctionSpec, Quota, Timestamp, ids::DEFAULT_NAMESPACE};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Function, State};
+use crate::{
+    shares::Shares,
+    state::{Function, State},
+};
 
 /// Maximum number of namespaces: a school's classes, with one for each pupil.
 pub const MAX_NAMESPACES: usize = 512;
@@ -32,6 +35,9 @@ pub struct Namespace {
     /// Limits on what its functions take together.
     #[serde(default)]
     pub quota: Quota,
+    /// The shares that an admin has set; the others have their defaults.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shares: Shares,
     /// What functions without the annotation [`api::namespaces::ANNOTATION`] reach.
     pub egress: Egress,
     /// The most that this annotation can open.
@@ -49,6 +55,7 @@ impl Default for Namespace {
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
             quota: Quota::default(),
+            shares: Shares::new(),
             egress: Egress::INTERNET,
             egress_allowed: Egress::INTERNET,
             pupil: None,
@@ -153,7 +160,7 @@ impl State {
     }
 
     /// The same for new replicas with `spec`.
-    pub(crate) fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
+    pub fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
         let namespace = self.namespaces.get(spec.name.namespace())?;
         let egress = match spec.egress() {
             Some(asked) => asked.both(&namespace.most_egress()),

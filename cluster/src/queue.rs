@@ -13,25 +13,19 @@
 
 mod dispatcher;
 mod retry;
+mod settled;
+mod slots;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
-pub use dispatcher::{Dispatcher, Figures, Settled};
+pub use dispatcher::{CallbackSlot, Dispatcher, Figures};
 pub use retry::{Answer, RetryPolicy, Verdict};
-
-/// Most calls in the queue, with those that were given up.
-pub const MAX_CALLS: usize = 10_000;
-
-/// Most bytes that their requests take on a controller's card.
-pub const MAX_BYTES: u64 = 256 << 20;
-
-/// Most calls that are kept after they were given up. Then the oldest goes.
-pub const MAX_FAILED: usize = 1_000;
+pub use settled::Settled;
 
 /// The queued calls.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -97,20 +91,43 @@ impl Queue {
         self.batches.values().map(|batch| batch.file.as_str())
     }
 
-    /// Whether there is room for more calls.
-    pub fn has_room(&self) -> bool {
-        let calls: usize = self.batches.values().map(|batch| batch.calls.len()).sum();
-        let bytes: u64 = self.batches.values().map(|batch| batch.bytes).sum();
-        calls < MAX_CALLS && bytes < MAX_BYTES
-    }
-
     /// When `function` last ran by its schedule, or for a message.
     pub fn fired(&self, function: &FunctionName) -> Option<Timestamp> {
         self.fired.get(function).copied()
     }
+}
 
-    fn failed(&self) -> impl Iterator<Item = u64> {
-        let failed = self.calls().filter(|(_, call, _)| call.failed.is_some());
-        failed.map(|(number, ..)| number)
+impl CallBatch {
+    /// Returns each namespace in the batch, with the number of its calls and its part of the file's size. A batch has one namespace,
+    /// unless a version before 0.7 wrote it.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = (&str, u64, u64)> {
+        let mut counts = BTreeMap::<&str, u64>::new();
+        for call in self.calls.values() {
+            *counts.entry(call.function.namespace()).or_default() += 1;
+        }
+        let (bytes, all) = (self.bytes, self.calls.len() as u64);
+        counts
+            .into_iter()
+            .map(move |(namespace, calls)| (namespace, calls, bytes * calls / all))
     }
+}
+
+/// Returns a reason or an event with its callback URL reduced to the origin. Versions before 0.7 stored the whole URL, whose user
+/// name, path and query may hold credentials.
+pub fn without_credentials(text: &str) -> Cow<'_, str> {
+    const BEFORE_URL: &str = "its result could not be sent to ";
+    let parts = || {
+        let (before, rest) = text.split_once(BEFORE_URL)?;
+        let (url, cause) = rest.split_once(": ")?;
+        let (scheme, rest) = url.split_once("://")?;
+        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let host = authority.rsplit('@').next()?;
+        let cause = if path.len() > 1 {
+            cause.replace(path, "that path")
+        } else {
+            cause.to_owned()
+        };
+        Some(format!("{before}{BEFORE_URL}{scheme}://{host}: {cause}"))
+    };
+    parts().map_or(Cow::Borrowed(text), Cow::Owned)
 }

@@ -21,7 +21,7 @@ pub(crate) const MAX_VERSIONS: usize = 20;
 /// Most bytes of these versions together. The current one is shorter, and always kept.
 pub(crate) const MAX_VERSIONS_BYTES: usize = 1 << 20;
 
-/// Most bytes of all versions of all functions together: each controller has them in memory, and writes them with each snapshot.
+/// Most bytes of all versions of all functions together, unless the leader has admitted more ([`crate::shares`]).
 pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 /// One version of a function's source code.

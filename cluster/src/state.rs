@@ -128,13 +128,13 @@ pub struct State {
 impl Versioned for State {
     const NAME: &'static str = "state";
     const VERSION: u32 = 1;
-    const NEWEST: u32 = 5;
+    const NEWEST: u32 = 6;
     const EXACT: bool = true;
 
     /// Earlier versions of this program refuse what they would overlook, and lose: 0.1 queued calls and the sleep setting, 0.3
     /// also source code, what functions keep, the gateways' settings, namespaces, and what users may change in them, 0.4 also
     /// orders to switch Pis off or drain them, updates, and backups to USB sticks, 0.5 also the portal's name, the time zone, the
-    /// projector's link, and HTTPS.
+    /// projector's link, and HTTPS, 0.6 also shares.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -145,7 +145,13 @@ impl Versioned for State {
         let has_settings = !self.gateway.is_usual();
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let texts = [&self.portal_name, &self.time_zone, &self.show_code];
-        if texts.iter().any(|text| text.is_some()) || !self.https.is_unused() {
+        if self
+            .namespaces
+            .values()
+            .any(|namespace| !namespace.shares.is_empty())
+        {
+            6
+        } else if texts.iter().any(|text| text.is_some()) || !self.https.is_unused() {
             5
         } else if has_orders || self.sticks.is_some() || !self.updates.is_unused() {
             4

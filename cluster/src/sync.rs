@@ -11,6 +11,7 @@ use api::{
     NodeId, ReplicaId,
     light::Light,
     power::PowerAction,
+    shares::LOG_SHARE_LABEL,
     sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
     totals::Totals,
 };
@@ -21,6 +22,7 @@ use crate::{
     memory::LeaderMemory,
     routes::routes,
     secrets::versions,
+    shares::{Resource, share},
     state::{Node, NodePhase, Replica, State},
     updates,
 };
@@ -147,6 +149,10 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
             spec.let_sleep();
         }
         spec.raise_memory_limit();
+        match share(state, spec.name.namespace(), Resource::Logs) {
+            u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
+            share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),
+        };
         let desired = DesiredReplica {
             version: replica.version,
             image: function.image_of(replica.version).cloned(),

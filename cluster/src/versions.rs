@@ -48,6 +48,8 @@ pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str
         )
     };
     let first = match action {
+        Action::Admitted { .. } => SHARES,
+        _ if action.sets_shares() => SHARES,
         Action::Restore { items, .. } if items.iter().any(is_setting) => SETTINGS,
         Action::SetPortalName { .. }
         | Action::SetTimeZone { .. }

@@ -1,7 +1,10 @@
 //! Changes that users request: whether they may, whether every controller would understand it, and what comes of it.
 
-use api::Revision;
-use cluster::{Action, Command, Refusal, State, permissions, versions::controllers_without};
+use api::{Revision, v1::UpdatePhase};
+use cluster::{
+    Action, Command, Refusal, State, permissions, updates,
+    versions::{SHARES, controllers_before, controllers_without},
+};
 use http::StatusCode;
 
 use crate::{Controller, http::ApiError, raft::ProposeError};
@@ -32,11 +35,40 @@ impl Controller {
     }
 
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
-        check_controllers(&self.state(), &action)?;
+        let (action, reservation) = self.claims.admit(|| self.state(), action)?;
+        let action = match action {
+            // Earlier versions apply the plain action within their own totals, and a controller on trial may go back to one.
+            Action::Admitted { action, .. } if !self.all_controllers_have(SHARES) => *action,
+            action => action,
+        };
+        let before = self.state();
+        check_controllers(&before, &action)?;
+        let removes_functions = matches!(
+            action,
+            Action::RemoveFunction { .. } | Action::RemoveNamespace { .. } | Action::EndLesson { .. }
+        );
+        let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
-        let proposed = self.raft.propose(command).await;
+        let controller = self.clone();
+        // In a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls behind.
+        let proposed = tokio::spawn(async move {
+            let proposed = controller.raft.propose(command).await;
+            drop(reservation);
+            if let Some(before) = before {
+                controller.delete_orphaned_calls(&before).await;
+            }
+            proposed
+        });
+        let proposed = proposed.await.unwrap_or(Err(ProposeError::Unconfirmed));
         let told = |error| not_made(error, self.card_stalls(), &self.state().node_name(self.id));
         Ok(proposed.map_err(told)?.into_result())
+    }
+
+    /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.
+    pub(crate) fn all_controllers_have(&self, version: [u32; 2]) -> bool {
+        let (state, members) = (self.state(), self.raft.members());
+        let update = updates::view(&state, &self.sync_server.memory(), &members, self.clock.now());
+        update.phase != UpdatePhase::Running && controllers_before(&state, version).is_empty()
     }
 }
 

@@ -42,7 +42,16 @@ pub(crate) enum Trust {
 
 /// Connects to a host; with TLS if there is a `trust`.
 pub(crate) async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::Result<Box<dyn Stream>> {
-    let socket = in_time(TcpStream::connect((host, port))).await?;
+    connect_at((host, port), host, trust).await
+}
+
+/// The same for a host whose `addresses` are already known.
+pub(crate) async fn connect_at(
+    addresses: impl tokio::net::ToSocketAddrs,
+    host: &str,
+    trust: Option<Trust>,
+) -> io::Result<Box<dyn Stream>> {
+    let socket = in_time(TcpStream::connect(addresses)).await?;
     let Some(trust) = trust else {
         return Ok(Box::new(socket));
     };

@@ -5,7 +5,6 @@
 use api::{
     https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain},
     secrets::SecretBytes,
-    v1::UpdatePhase,
     versioned::encode,
 };
 use axum::{
@@ -17,8 +16,7 @@ use axum::{
 use cluster::{
     Action,
     https::{HttpsChange, SealedChain},
-    updates,
-    versions::{SETTINGS, controllers_before},
+    versions::SETTINGS,
 };
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use transport::https::{certify, check, describe, fingerprint, new_authority};
@@ -78,10 +76,8 @@ impl Controller {
     }
 
     fn new_https_authority(&self) -> Result<SealedChain, ApiError> {
-        let (state, members) = (self.state(), self.raft.members());
-        let update = updates::view(&state, &self.sync_server.memory(), &members, self.clock.now());
-        // A controller that has the new version on trial may yet go back.
-        if update.phase == UpdatePhase::Running || !controllers_before(&state, SETTINGS).is_empty() {
+        let state = self.state();
+        if !self.all_controllers_have(SETTINGS) {
             return Err(ApiError::unavailable(
                 "HTTPS begins once all controllers are updated",
             ));

@@ -57,6 +57,7 @@ mod recovery;
 mod registry;
 mod secrets;
 mod settings;
+mod shares;
 mod show;
 mod source;
 mod standstill;
@@ -100,10 +101,11 @@ pub use founding::Founding;
 pub use https::HTTPS_PORT;
 pub use kv::{KV_ANSWER, KV_PREFIX};
 pub use metrics::PORT as METRICS_PORT;
+pub use queue::{CALLER, UNKNOWN_CALLER};
 pub use recovery::RECOVER_PATH;
 pub use show::Plugs;
 
-use builds::{http::BuildTurns, upload::UploadRoom};
+use builds::{turns::BuildTurns, upload::UploadRoom};
 use clock::Clock;
 use code_rate_limiter::CodeRateLimiter;
 use kv::KeyValueStore;
@@ -212,6 +214,9 @@ pub struct Controller {
     pub(crate) gateway: Gateway,
     pub(crate) queue: CallQueue,
     pub(crate) kv: KeyValueStore,
+    pub(crate) claims: shares::PendingClaims,
+    /// The log streams that users have open.
+    pub(crate) log_streams: shares::Permits,
     pub(crate) build_turns: BuildTurns,
     /// Pupils who join at this moment.
     pub(crate) joins: Joins,
@@ -275,6 +280,8 @@ impl Controller {
             gateway: config.gateway.clone(),
             queue: CallQueue::new(config.queue_dir.clone()),
             kv: KeyValueStore::new(),
+            claims: shares::PendingClaims::default(),
+            log_streams: shares::Permits::new(http::MAX_LOG_STREAMS),
             build_turns: BuildTurns::default(),
             joins: Joins::default(),
             upload_room: UploadRoom::default(),

@@ -3,15 +3,18 @@
 //!
 //! Such requests are rare; nothing is kept between them.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use tokio::net::ToSocketAddrs;
 
-use crate::connection::{Stream, Trust, connect, in_words};
+use crate::connection::{Trust, connect_at, in_words};
 
 /// Longest answer that is read: manifests and image configurations have some kilobytes.
 const MAX_BYTES: usize = 4 << 20;
@@ -62,24 +65,75 @@ pub(crate) async fn open(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response<Incoming>, FetchError> {
-    let unreachable = |reason: &dyn std::fmt::Display| FetchError::Unreachable(reason.to_string());
-    let host = uri.host().ok_or_else(|| unreachable(&"it has no address"))?;
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let tls = uri.scheme_str() == Some("https");
-    let port = uri.port_u16().unwrap_or(if tls { 443 } else { 80 });
-    let stream = connect(host, port, tls.then_some(Trust::System))
-        .await
-        .map_err(|error| unreachable(&in_words(&error)))?;
-    ask(stream, method, uri, headers, body).await
+    send(host_and_port(uri), method, uri, headers, body).await
 }
 
-async fn ask(
-    stream: Box<dyn Stream>,
+/// The same, but connects only to these `addresses`.
+pub(crate) async fn open_at(
+    addresses: &[SocketAddr],
     method: &Method,
     uri: &Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response<Incoming>, FetchError> {
+    send(addresses, method, uri, headers, body).await
+}
+
+/// Returns the host of `uri`, without the brackets of an IPv6 address, and its port.
+pub(crate) fn host_and_port(uri: &Uri) -> (&str, u16) {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let default = if uri.scheme_str() == Some("https") {
+        443
+    } else {
+        80
+    };
+    (host, uri.port_u16().unwrap_or(default))
+}
+
+/// Splits the authority of `uri` into its `user:password`, if it has one, and the host with its port.
+fn split_authority(uri: &Uri) -> (Option<&str>, &str) {
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    let split = authority.rsplit_once('@');
+    split.map_or((None, authority), |(user, host)| (Some(user), host))
+}
+
+/// Returns the scheme, host and port of `uri`, for messages. All other parts can hold credentials.
+pub(crate) fn origin(uri: &Uri) -> String {
+    format!(
+        "{}://{}",
+        uri.scheme_str().unwrap_or("http"),
+        split_authority(uri).1
+    )
+}
+
+/// Sets `Host`, and turns a user name and password in `uri` into Basic authentication.
+fn address_to(uri: &Uri, headers: &mut HeaderMap) {
+    let (user, host) = split_authority(uri);
+    let basic = user.map(|user| {
+        let separator = if user.contains(':') { "" } else { ":" };
+        let credentials: Vec<u8> = percent_decode_str(user).chain(separator.bytes()).collect();
+        format!("Basic {}", STANDARD.encode(credentials))
+    });
+    for (name, value) in [
+        (header::HOST, Some(host)),
+        (header::AUTHORIZATION, basic.as_deref()),
+    ] {
+        if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
+            headers.insert(name, value);
+        }
+    }
+}
+
+async fn send(
+    addresses: impl ToSocketAddrs,
+    method: &Method,
+    uri: &Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response<Incoming>, FetchError> {
+    let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
+    let stream = connect_at(addresses, host_and_port(uri).0, trust).await;
+    let stream = stream.map_err(|error| FetchError::Unreachable(in_words(&error)))?;
     let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string());
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
@@ -94,9 +148,7 @@ async fn ask(
         .body(Full::new(body))
         .map_err(|error| FetchError::Unreachable(error.to_string()))?;
     request.headers_mut().extend(headers);
-    if let Some(host) = uri.authority().and_then(|host| host.as_str().parse().ok()) {
-        request.headers_mut().insert(header::HOST, host);
-    }
+    address_to(uri, request.headers_mut());
     sender.send_request(request).await.map_err(unreachable)
 }
 
@@ -115,6 +167,34 @@ pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_in_a_url_become_basic_authentication_and_stay_out_of_host() {
+        for (url, host, credentials) in [
+            (
+                "http://user:pw@127.0.0.1:18410/x",
+                "127.0.0.1:18410",
+                Some("user:pw"),
+            ),
+            (
+                "https://a%40b:p%3Aw@example.org/x?t=1",
+                "example.org",
+                Some("a@b:p:w"),
+            ),
+            ("http://token@[::1]:81", "[::1]:81", Some("token:")),
+            ("http://example.org/a@b", "example.org", None),
+        ] {
+            let (uri, mut headers) = (url.parse().unwrap(), HeaderMap::new());
+            address_to(&uri, &mut headers);
+            assert_eq!(headers[header::HOST], host);
+            let basic = credentials.map(|text| format!("Basic {}", STANDARD.encode(text)));
+            let sent = headers
+                .get(header::AUTHORIZATION)
+                .map(|value| value.to_str().unwrap());
+            assert_eq!(sent, basic.as_deref(), "{url}");
+            assert!(origin(&uri).ends_with(&format!("://{host}")), "{url}");
+        }
+    }
 
     #[test]
     fn a_pause_is_requested_in_seconds_or_until_a_time() {

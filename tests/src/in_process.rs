@@ -101,6 +101,13 @@ pub struct Clients {
     failed: Arc<AtomicU64>,
 }
 
+impl Sent {
+    /// Whether the request has been answered, or has failed.
+    pub fn is_finished(&self) -> bool {
+        self.0.is_finished()
+    }
+}
+
 impl Clients {
     /// Ends them; returns how many invocations were answered, and how many failed.
     pub fn end(self) -> (u64, u64) {

@@ -1,11 +1,14 @@
 //! Namespaces: what their functions take together, and what they reach.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Pupil;
 use crate::{
     namespaces::{self, Egress},
+    shares::{Amount, Resource},
     units::{Cpu, Memory, Written},
 };
 
@@ -18,6 +21,9 @@ pub struct Namespace {
     pub quota: Quota,
     /// What they take at present.
     pub used: Quota,
+    /// Its share of each common resource.
+    #[serde(default)]
+    pub shares: BTreeMap<Resource, Share>,
     /// What functions reach that ask for nothing else.
     pub egress: Egress,
     /// The most that a function can ask for.
@@ -27,6 +33,19 @@ pub struct Namespace {
     pub pupil: Option<Pupil>,
 }
 
+/// A namespace's share of one resource, as a count or in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Share {
+    /// The most that it may use; absent if there is no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u64>,
+    /// How much it uses; absent for resources that are not stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used: Option<u64>,
+    /// Whether an admin has set the limit.
+    pub custom: bool,
+}
+
 /// Body of PUT `/api/v1/namespaces/{name}`: what is absent stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -34,6 +53,9 @@ pub struct ChangeNamespace {
     /// All limits from now on; what is absent has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
+    /// The shares to change; `null` restores the default.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shares: BTreeMap<Resource, Option<Amount>>,
     /// What functions reach that ask for nothing else.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,

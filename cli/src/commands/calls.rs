@@ -1,7 +1,7 @@
 //! `bramble calls`: calls that run later, and those that were given up.
 
-use api::v1::{CallState, QueuedCall, QueuedRequest};
-use clap::{Args, Subcommand};
+use api::v1::{CallState, DeletedCalls, QueuedCall, QueuedRequest};
+use clap::{ArgGroup, Args, Subcommand};
 use http::Method;
 
 use super::{
@@ -27,9 +27,13 @@ pub(crate) enum CallsCommand {
     /// Retry a call that was given up
     #[command(after_help = "Example:\n  bramble calls retry 12")]
     Retry(CallArgs),
-    /// Delete a queued call
-    #[command(aliases = ["rm", "remove"], after_help = "Example:\n  bramble calls delete 12")]
-    Delete(CallArgs),
+    /// Delete queued calls
+    #[command(aliases = ["rm", "remove"], after_help = "Examples:
+  bramble calls delete 12 13
+  bramble calls delete --function figlet
+  bramble calls delete --namespace lab --failed
+  bramble calls delete --all")]
+    Delete(DeleteArgs),
 }
 
 /// Arguments of `calls list`.
@@ -44,6 +48,34 @@ pub(crate) struct ListArgs {
     /// Only calls that were given up
     #[arg(long)]
     failed: bool,
+}
+
+/// Arguments of `calls delete`.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("calls").required(true).multiple(true)))]
+pub(crate) struct DeleteArgs {
+    /// Numbers of the calls
+    #[arg(group = "calls", conflicts_with_all = ["function", "namespace", "failed", "all"])]
+    numbers: Vec<u64>,
+
+    /// All calls of this function
+    #[arg(long, group = "calls")]
+    function: Option<String>,
+
+    /// All calls in this namespace
+    #[arg(short, long, group = "calls")]
+    namespace: Option<String>,
+
+    /// Only calls that were given up
+    #[arg(long, group = "calls")]
+    failed: bool,
+
+    /// All calls of the functions that you may change
+    #[arg(long, group = "calls")]
+    all: bool,
+
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Which call is meant.
@@ -69,24 +101,55 @@ pub(crate) async fn run(command: CallsCommand, out: &Out) -> Result<(), Failure>
             api.send_json(Method::POST, &path, &()).await?;
             out.line(format!("Call {} is tried again.", args.number))
         }
-        CallsCommand::Delete(args) => {
-            let api = args.target.connect(None).await?;
-            let path = format!("{PATH}/{}", args.number);
-            api.send_json(Method::DELETE, &path, &()).await?;
-            out.line(format!("Deleted: call {}.", args.number))
-        }
+        CallsCommand::Delete(args) => delete(args, out).await,
     }
 }
 
+/// Returns the path of the calls that match these filters.
+fn filtered(function: Option<&str>, namespace: Option<&str>, failed: bool, all: bool) -> String {
+    let filters = [
+        ("function", function),
+        ("namespace", namespace),
+        ("state", failed.then_some("failed")),
+        ("all", all.then_some("true")),
+    ];
+    let set = filters
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
+    format!(
+        "{PATH}?{}",
+        form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(set)
+            .finish()
+    )
+}
+
+async fn delete(args: DeleteArgs, out: &Out) -> Result<(), Failure> {
+    let api = args.target.connect(None).await?;
+    for number in &args.numbers {
+        api.send_json(Method::DELETE, &format!("{PATH}/{number}"), &())
+            .await?;
+        out.line(format!("Deleted: call {number}."))?;
+    }
+    if !args.numbers.is_empty() {
+        return Ok(());
+    }
+    let path = filtered(
+        args.function.as_deref(),
+        args.namespace.as_deref(),
+        args.failed,
+        args.all,
+    );
+    let answer = api.send_json(Method::DELETE, &path, &()).await?;
+    let DeletedCalls { deleted } = answer.json(&path).map_err(|error| api.failure(error))?;
+    out.line(format!(
+        "Deleted: {deleted} {}.",
+        if deleted == 1 { "call" } else { "calls" }
+    ))
+}
+
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
-    let mut query = form_urlencoded::Serializer::new(String::new());
-    if let Some(function) = &args.function {
-        query.append_pair("function", function);
-    }
-    if args.failed {
-        query.append_pair("state", "failed");
-    }
-    let path = format!("{PATH}?{}", query.finish());
+    let path = filtered(args.function.as_deref(), None, args.failed, false);
     let Some(calls) = args.listing.get::<Vec<QueuedCall>>(&path, out).await? else {
         return Ok(());
     };
@@ -124,6 +187,9 @@ async fn show(args: CallArgs, out: &Out) -> Result<(), Failure> {
     out.line(format!("POST {}", request.path))?;
     for (name, value) in &request.headers {
         out.line(format!("{name}: {value}"))?;
+    }
+    if request.redacted {
+        out.note("The rest of the request is visible only to users who may change the function.");
     }
     match (&request.body, &request.body_base64) {
         (Some(text), _) if text.is_empty() => Ok(()),

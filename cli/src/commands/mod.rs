@@ -40,6 +40,7 @@ mod power;
 mod recover;
 mod secret;
 mod settings;
+mod shares;
 mod sleep;
 mod stack;
 mod store;

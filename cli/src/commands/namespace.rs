@@ -7,6 +7,7 @@ use api::{
     ids::{IdError, is_dns_label},
     namespaces::Egress,
     openfaas::FunctionNamespace,
+    shares::{Amount, Resource},
     units::Written,
     v1::{ChangeNamespace, Namespace, Quota},
 };
@@ -17,6 +18,7 @@ use super::{
     connect::{Api, Listing, Target},
     failure::{Exit, Failure},
     out::Out,
+    shares::{self, SharesArgs},
     suggest,
     table::{Column, Table},
 };
@@ -27,6 +29,9 @@ pub(crate) enum NamespaceCommand {
     /// List the namespaces, their limits, and what their functions take
     #[command(alias = "ls", after_help = "Example:\n  bramble namespace list")]
     List(ListArgs),
+    /// Show how much of the queue, the key-value store and other common resources each namespace uses
+    #[command(after_help = "Example:\n  bramble namespace shares lab")]
+    Shares(SharesArgs),
     /// Create a namespace
     #[command(after_help = "Examples:
   bramble namespace create lab
@@ -36,6 +41,7 @@ pub(crate) enum NamespaceCommand {
     /// Change the limits of a namespace, or what its functions reach
     #[command(after_help = "Examples:
   bramble namespace update lab --replicas 20 --cpu none
+  bramble namespace update lab --share queued_calls=5000 --share key_value=4Mi
   bramble namespace update lab --egress internet,192.168.1.20")]
     Update(ChangeArgs),
     /// Remove a namespace with its functions and secrets
@@ -99,6 +105,10 @@ struct Limits {
     #[arg(long, value_name = "AMOUNT", value_parser = limit::<Written<Cpu>>)]
     cpu: Option<Limit<Written<Cpu>>>,
 
+    /// Its share of a common resource, or `default`; `bramble namespace shares` lists them
+    #[arg(long = "share", value_name = "RESOURCE=AMOUNT", value_parser = shares::parse)]
+    shares: Vec<(Resource, Option<Amount>)>,
+
     /// What functions reach besides the gateway: `none`, or `internet`, `lan`, addresses and networks with commas between
     #[arg(long, value_name = "WHERE")]
     egress: Option<Egress>,
@@ -142,6 +152,7 @@ impl Limits {
                 memory: after(self.memory, before.memory),
                 cpu: after(self.cpu, before.cpu),
             }),
+            shares: self.shares.into_iter().collect(),
             egress: self.egress,
             egress_allowed: self.egress_allowed,
         }
@@ -152,6 +163,7 @@ impl Limits {
 pub(crate) async fn run(command: NamespaceCommand, out: &Out) -> Result<(), Failure> {
     match command {
         NamespaceCommand::List(args) => list(args, out).await,
+        NamespaceCommand::Shares(args) => shares::list(args, out).await,
         NamespaceCommand::Create(args) => create(args, out).await,
         NamespaceCommand::Update(args) => update(args, out).await,
         NamespaceCommand::Remove(args) => remove(args, out).await,

@@ -86,7 +86,9 @@ impl Change<'_> {
         self.check_namespace(name.namespace())?;
         let others = self.state.functions.values();
         let code: usize = others.map(|function| bytes(function.sources())).sum();
-        if code + bytes(kept.earlier_sources.iter().chain(&kept.source)) > source::MAX_BYTES {
+        if code + bytes(kept.earlier_sources.iter().chain(&kept.source))
+            > self.limits.total(source::MAX_BYTES)
+        {
             return Err(Refusal::NoRoomForSource);
         }
         let keys = Keys {
@@ -94,8 +96,9 @@ impl Change<'_> {
             values: kept.keys,
         };
         let all: usize = self.state.kv.values().map(|keys| keys.bytes()).sum();
-        if all + keys.bytes() > kv::MAX_OF_ALL {
-            return Err(too_many("MB in the key-value store", kv::MAX_OF_ALL >> 20));
+        let most = self.limits.total(kv::MAX_RESTORED);
+        if all + keys.bytes() > most {
+            return Err(too_many("MB in the key-value store", most >> 20));
         }
         if !keys.values.is_empty() {
             self.state.kv.insert(name.clone(), Arc::new(keys));

@@ -34,6 +34,7 @@ impl State {
         let revision = self.revision.0 + SKIPPED;
         let actor = Actor::User(recovery.by.clone());
         let mut change = Change {
+            limits: super::Limits::Released,
             state: self,
             at: recovery.at,
             actor: &actor,

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use api::{FunctionName, FunctionSpec, NodeId, source::Source};
 
-use super::{Change, QUIET};
+use super::{Change, Limits, QUIET};
 use crate::{
     command::Expect,
     outcome::Refusal,
+    shares::{Exhausted, Resource},
     source::{MAX_BYTES, SourceVersion, bytes, kept_beside},
     state::Event,
 };
@@ -70,10 +71,22 @@ impl Change<'_> {
     /// function that is there can be changed also when there is no room for another.
     fn make_room(&self, name: &FunctionName, new: &Source) -> Result<Vec<Arc<SourceVersion>>, Refusal> {
         let function = self.state.function(name);
+        if let Limits::Admitted {
+            source_bytes: Some(budget),
+        } = self.limits
+        {
+            let others = self.state.functions().iter();
+            let others = others.filter(|(other, _)| *other != name && other.namespace() == name.namespace());
+            let current = bytes(others.filter_map(|(_, function)| function.source.as_ref()));
+            if (current + new.bytes()) as u64 > budget {
+                let (resource, share) = (Resource::Source, Some((name.namespace().to_owned(), budget)));
+                return Err(Refusal::Quota(Exhausted { resource, share }.to_string()));
+            }
+        }
         let mut kept = function.map_or_else(Vec::new, |function| kept_beside(new, function));
         let others = self.state.functions().iter().filter(|(other, _)| *other != name);
         let others: usize = others.map(|(_, function)| bytes(function.sources())).sum();
-        let room = MAX_BYTES.checked_sub(others + new.bytes());
+        let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());
         let room = room.ok_or(Refusal::NoRoomForSource)?;
         while bytes(&kept) > room {
             kept.remove(0);
@@ -99,6 +112,31 @@ impl Change<'_> {
             at: self.at,
             by: self.actor.clone(),
         }));
+        if let Limits::Admitted {
+            source_bytes: Some(budget),
+        } = self.limits
+        {
+            self.drop_oldest_versions(name.namespace(), budget);
+        }
+    }
+
+    /// Drops earlier versions in `namespace`, the oldest first, until its source code fits `budget`.
+    fn drop_oldest_versions(&mut self, namespace: &str, budget: u64) {
+        let functions = self.state.functions.iter_mut();
+        let mut functions: Vec<_> = functions
+            .filter_map(|(name, function)| (name.namespace() == namespace).then_some(function))
+            .collect();
+        let mut used: usize = functions.iter().map(|function| bytes(function.sources())).sum();
+        while used as u64 > budget {
+            let with_history = functions
+                .iter_mut()
+                .filter(|function| !function.earlier_sources.is_empty());
+            let Some(function) = with_history.min_by_key(|function| function.earlier_sources[0].version)
+            else {
+                return;
+            };
+            used -= Arc::make_mut(function).earlier_sources.remove(0).source.bytes();
+        }
     }
 
     /// Somebody who writes a function saves it again and again: one event tells it.

@@ -126,6 +126,7 @@ impl fmt::Display for Action {
             Self::SetStickBackups { sticks: Some(_) } => f.write_str("back up to USB sticks"),
             Self::SetStickBackups { sticks: None } => f.write_str("no longer back up to USB sticks"),
             Self::NoteBackup { .. } => f.write_str("note what came of a backup"),
+            Self::Admitted { action, .. } => action.fmt(f),
             Self::SetPortalName { .. } => f.write_str("set the name of the portal"),
             Self::SetTimeZone { .. } => f.write_str("set the time zone"),
             Self::SetShowCode { code: Some(_) } => f.write_str("make a link for the projector"),

@@ -4,8 +4,12 @@ use std::{collections::BTreeMap, error::Error, fmt, time::Duration};
 
 use api::FunctionName;
 
-use super::{Allowances, KeyChanges, Keys, MAX_OF_ALL, MAX_OF_FUNCTION, Value, size};
-use crate::{liveness::Moment, state::State};
+use super::{Allowances, KeyChanges, Keys, MAX_OF_FUNCTION, Value, size};
+use crate::{
+    liveness::Moment,
+    shares::{Exhausted, Resource, Usage},
+    state::State,
+};
 
 /// A write that a function asks for.
 #[derive(Clone, Debug)]
@@ -51,8 +55,8 @@ pub enum Refused {
     TooLarge,
     /// The function keeps as much as it may.
     Full,
-    /// All functions together keep as much as they may.
-    AllFull,
+    /// The function's namespace has used up its share.
+    Share(Exhausted),
     /// The function has written too much lately; it may write again after this time.
     TooOften(Duration),
     /// The function was removed.
@@ -72,11 +76,7 @@ impl fmt::Display for Refused {
                 "a function may keep {} MB, and this would be more: delete keys that it no longer needs",
                 MAX_OF_FUNCTION >> 20
             ),
-            Self::AllFull => write!(
-                f,
-                "all functions together may keep {} MB, and this would be more: delete what nobody needs any more",
-                MAX_OF_ALL >> 20
-            ),
+            Self::Share(exhausted) => exhausted.fmt(f),
             Self::TooOften(wait) => write!(
                 f,
                 "this function writes so much that it would wear out the cards: wait {} s, then write less, or less often",
@@ -100,7 +100,7 @@ pub struct Plan {
 
 /// Makes `writes`, one after the other.
 pub fn plan(state: &State, allowances: &Allowances, writes: &[Write], now: Moment) -> Plan {
-    let mut all_bytes: usize = state.kv.values().map(|keys| keys.bytes()).sum();
+    let mut usage = Usage::of(state, Resource::KeyValue);
     let mut drafts = BTreeMap::new();
     let answers = writes.iter().map(|write| {
         let function = &write.function;
@@ -113,7 +113,7 @@ pub fn plan(state: &State, allowances: &Allowances, writes: &[Write], now: Momen
         let draft = drafts
             .entry(function)
             .or_insert_with(|| Draft::new(state.keys(function)));
-        draft.make(write, &mut all_bytes)
+        draft.make(write, &mut usage)
     });
     let answers = answers.collect();
     let functions = drafts
@@ -148,7 +148,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn make(&mut self, write: &'a Write, all_bytes: &mut usize) -> Result<Option<i64>, Refused> {
+    fn make(&mut self, write: &'a Write, usage: &mut Usage) -> Result<Option<i64>, Refused> {
         let value = self.value(&write.key);
         let holds = match &write.condition {
             None => true,
@@ -173,15 +173,17 @@ impl<'a> Draft<'a> {
         };
         let bytes = |value: Option<&Value>| value.map_or(0, |value| size(&write.key, value));
         let (freed, taken) = (bytes(value), bytes(new.as_ref()));
-        let [own, all] = [self.bytes, *all_bytes].map(|bytes| bytes - freed + taken);
-        // What makes room is always possible.
+        let own = self.bytes - freed + taken;
+        // A write that does not grow is always possible.
         if taken > freed && own > MAX_OF_FUNCTION {
             return Err(Refused::Full);
         }
-        if taken > freed && all > MAX_OF_ALL {
-            return Err(Refused::AllFull);
-        }
-        (self.bytes, *all_bytes) = (own, all);
+        let namespace = write.function.namespace();
+        let growth = taken.saturating_sub(freed) as u64;
+        usage.check(namespace, growth).map_err(Refused::Share)?;
+        usage.release(namespace, freed as u64);
+        usage.add(namespace, taken as u64);
+        self.bytes = own;
         self.written.insert(&write.key, new);
         Ok(sum)
     }

@@ -230,7 +230,8 @@ proptest! {
 }
 
 #[test]
-fn all_functions_together_have_a_limit_too() {
+fn the_default_namespace_holds_eight_megabytes() {
+    const MAX_OF_ALL: usize = 8 << 20;
     let functions = (0..=MAX_OF_ALL / MAX_OF_FUNCTION).map(|number| format!("f{number}"));
     let functions: Vec<String> = functions.collect();
     let mut world = functions
@@ -245,7 +246,9 @@ fn all_functions_together_have_a_limit_too() {
     }
     let bytes: usize = world.state.kv.values().map(|keys| keys.bytes()).sum();
     assert!(
-        bytes <= MAX_OF_ALL && last.contains(&Err(Refused::AllFull)),
+        bytes <= MAX_OF_ALL
+            && matches!(last.last(), Some(Err(Refused::Share(_))))
+            && bytes > MAX_OF_ALL - MAX_VALUE - 100,
         "{bytes}"
     );
     world.apply(Action::RemoveFunction {

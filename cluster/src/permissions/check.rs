@@ -234,6 +234,7 @@ fn needed<'a>(state: &'a State, action: &'a Action) -> (Permission, Option<BTree
                 false => in_one(name.namespace()),
             }
         }
+        Action::Admitted { action, .. } => needed(state, action),
         Action::SettleCalls { done, failed } => of_calls(state, done.iter().chain(failed.keys())),
         Action::RetryCalls { calls } => of_calls(state, calls.iter()),
         Action::QueueCalls { calls, .. } => {

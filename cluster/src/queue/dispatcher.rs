@@ -4,14 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::FunctionName;
 
-use super::{Answer, MAX_BYTES, MAX_FAILED, Queue, RetryPolicy, Verdict};
-use crate::{command::Action, liveness::Moment, state::State};
+use super::{Answer, Queue, RetryPolicy, Settled, Verdict, slots::Slots};
+use crate::{
+    liveness::Moment,
+    shares::{Resource, Tier, pool, share},
+    state::State,
+};
 
 /// Calls that run at once for each replica that serves: enough that the load asks for more replicas.
 const PER_REPLICA: usize = 4;
 
-/// Calls that run at once in total, besides the first one of each function: each holds its request in the leader's memory.
-const MAX_RUNNING: usize = 64;
+/// Calls that run at once in each of the two pools (see [`crate::shares`]): each holds its request in the leader's memory.
+const MAX_RUNNING: u64 = 64;
+
+/// A result takes one more callback slot for each this many bytes, because the leader holds it in memory until it is delivered.
+const BYTES_PER_SLOT: u64 = 512 << 10;
 
 /// The leader's memory of queued calls: a new leader starts those again that ran, and counts their attempts anew.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +28,6 @@ pub struct Dispatcher {
     retries: u64,
     lines: BTreeMap<FunctionName, Line>,
     attempts: BTreeMap<u64, u32>,
-    running: usize,
     figures: BTreeMap<FunctionName, Figures>,
 }
 
@@ -45,44 +51,17 @@ struct Line {
     /// Calls that run, or ended and are not settled yet.
     under_way: BTreeSet<u64>,
     running: usize,
+    /// The slots that its results take while they are sent to callback URLs.
+    callbacks: u64,
 }
 
-/// Calls that ended for good, to be noted in the state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settled {
-    /// Calls that are done.
-    pub done: BTreeSet<u64>,
-    /// Calls that were given up, and why.
-    pub failed: BTreeMap<u64, String>,
-}
-
-impl Settled {
-    /// Whether there are none.
-    pub fn is_empty(&self) -> bool {
-        self.done.is_empty() && self.failed.is_empty()
-    }
-
-    /// The change of the state. The oldest failed calls make room for new ones, by their number and by their size.
-    pub fn action(&self, queue: &Queue) -> Action {
-        let failed = queue.failed().count() + self.failed.len();
-        let oldest = queue.failed().take(failed.saturating_sub(MAX_FAILED));
-        let batches = queue.batches.values();
-        let only_failed: Vec<_> = batches
-            .filter(|batch| batch.calls.values().all(|call| call.failed.is_some()))
-            .collect();
-        let bytes: u64 = only_failed.iter().map(|batch| batch.bytes).sum();
-        let mut excess = bytes.saturating_sub(MAX_BYTES / 2);
-        let crowding = only_failed.into_iter().take_while(|batch| {
-            let goes = excess > 0;
-            excess = excess.saturating_sub(batch.bytes);
-            goes
-        });
-        let largest = crowding.flat_map(|batch| batch.calls.keys().copied());
-        Action::SettleCalls {
-            done: self.done.iter().copied().chain(oldest).chain(largest).collect(),
-            failed: self.failed.clone(),
-        }
-    }
+/// The slots that one result takes until it is returned to [`Dispatcher::called_back`].
+#[derive(Debug)]
+pub struct CallbackSlot {
+    function: FunctionName,
+    slots: u64,
+    /// Whether a failed delivery is retried. It is not while many results of the function are waiting.
+    pub may_retry: bool,
 }
 
 impl Dispatcher {
@@ -107,6 +86,16 @@ impl Dispatcher {
     pub fn next(&mut self, state: &State, now: Moment) -> Vec<u64> {
         self.learn(state.queue());
         self.figures.retain(|name, _| state.function(name).is_some());
+        let (mut running, mut callbacks) = (
+            Slots::new(state, MAX_RUNNING),
+            Slots::new(state, pool(Resource::Callbacks)),
+        );
+        for (name, line) in &self.lines {
+            running.take(name.namespace(), line.running as u64);
+            // Calls that were already running can take a function past the share. That must not stop its neighbours.
+            let share = share(state, name.namespace(), Resource::Callbacks);
+            callbacks.take(name.namespace(), line.callbacks.min(share));
+        }
         let mut next = Vec::new();
         for (name, line) in &mut self.lines {
             while let Some(&(at, number)) = line.later.first().filter(|(at, _)| *at <= now) {
@@ -121,16 +110,17 @@ impl Dispatcher {
             let serving = replicas.filter(|(_, replica)| state.is_serving(replica)).count();
             // One wakes a function that sleeps.
             let most = (serving * PER_REPLICA).max(1);
-            loop {
-                // Others with much to do leave each function its first call.
-                let all = if line.running == 0 {
-                    2 * MAX_RUNNING
-                } else {
-                    MAX_RUNNING
-                };
-                if line.running >= most || self.running >= all {
-                    break;
-                }
+            let namespace = name.namespace();
+            let running_share = match Tier::of(state, namespace) {
+                Tier::Default => MAX_RUNNING,
+                Tier::Ordinary => MAX_RUNNING / 2,
+                Tier::Pupil => MAX_RUNNING / 8,
+            };
+            let callback_share = share(state, namespace, Resource::Callbacks);
+            while line.running < most
+                && running.has_room(namespace, running_share, line.running == 0)
+                && callbacks.has_room(namespace, callback_share, line.callbacks == 0)
+            {
                 let Some(number) = line.waiting.pop_first() else {
                     break;
                 };
@@ -142,7 +132,7 @@ impl Dispatcher {
                 }
                 line.under_way.insert(number);
                 line.running += 1;
-                self.running += 1;
+                running.take(namespace, 1);
                 next.push(number);
             }
         }
@@ -168,16 +158,42 @@ impl Dispatcher {
         };
         let attempts = self.attempts.get(&number).map_or(1, |before| before + 1);
         self.attempts.insert(number, attempts);
-        let spec = state.function(&name).map(|function| function.spec.as_ref());
-        let verdict = RetryPolicy::of(spec).judge(answer, attempts);
+        let verdict = match state.function(&name) {
+            // Retries would only hold a place in the queue.
+            None if answer.by_gateway => Verdict::GivenUp("there is no such function".to_owned()),
+            function => RetryPolicy::of(function.map(|function| &*function.spec)).judge(answer, attempts),
+        };
         let line = self.lines.entry(name).or_default();
         line.running = line.running.saturating_sub(1);
-        self.running = self.running.saturating_sub(1);
         if let Verdict::Again(pause) = verdict {
             line.under_way.remove(&number);
             line.later.insert((now.after(pause), number));
         }
         verdict
+    }
+
+    /// Takes slots for the result of the call `number`, which has been answered with so many `bytes`.
+    pub fn calls_back(&mut self, state: &State, number: u64, bytes: u64) -> Option<CallbackSlot> {
+        let function = self.line_of(number)?;
+        let line = self.lines.get_mut(&function)?;
+        let may_retry = line.callbacks
+            < share(state, function.namespace(), Resource::Callbacks)
+                .div_ceil(4)
+                .max(4);
+        let slots = 1 + bytes / BYTES_PER_SLOT;
+        line.callbacks += slots;
+        Some(CallbackSlot {
+            function,
+            slots,
+            may_retry,
+        })
+    }
+
+    /// Frees the slots of a result that was delivered or given up.
+    pub fn called_back(&mut self, slot: &CallbackSlot) {
+        if let Some(line) = self.lines.get_mut(&slot.function) {
+            line.callbacks = line.callbacks.saturating_sub(slot.slots);
+        }
     }
 
     /// Forgets calls once the state knows how they ended.

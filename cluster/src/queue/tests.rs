@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::*;
 use crate::{
     Action,
+    shares::{Resource, Usage},
     testing::{World, bramble, moment, name, spec},
 };
 
@@ -56,7 +57,7 @@ impl Leader {
             Verdict::GivenUp(reason) => _ = settled.failed.insert(number, reason.clone()),
             Verdict::Again(_) => return verdict,
         }
-        self.world.apply(settled.action(self.world.state.queue()));
+        self.world.apply(settled.action(&self.world.state));
         self.dispatcher.settled(&settled);
         verdict
     }
@@ -92,20 +93,22 @@ fn four_calls_run_at_once_for_each_replica() {
 
 #[test]
 fn the_queue_is_full_of_many_calls_or_of_long_ones() {
-    let full = bramble().does(queued(&vec!["env"; MAX_CALLS]));
-    assert!(!full.state.queue().has_room());
+    let has_room =
+        |world: &World, resource| Usage::of(&world.state, resource).check("openfaas-fn", 1).is_ok();
+    let full = bramble().does(queued(&vec!["env"; 10_000]));
+    assert!(!has_room(&full, Resource::QueuedCalls));
     let done = Settled {
         done: [7].into(),
         ..Settled::default()
     };
-    let action = done.action(full.state.queue());
-    assert!(full.does(action).state.queue().has_room());
+    let action = done.action(&full.state);
+    assert!(has_room(&full.does(action), Resource::QueuedCalls));
 
     let mut long = queued(&["env"]);
     if let Action::QueueCalls { bytes, .. } = &mut long {
-        *bytes = MAX_BYTES;
+        *bytes = 256 << 20;
     }
-    assert!(!bramble().does(long).state.queue().has_room());
+    assert!(!has_room(&bramble().does(long), Resource::QueuedBytes));
 }
 
 #[test]
@@ -209,6 +212,7 @@ fn annotations_say_which_failures_are_tried_again_and_how() {
 
 #[test]
 fn the_oldest_failed_calls_make_room() {
+    const MAX_FAILED: usize = 1000;
     let calls: Vec<&str> = vec!["env"; MAX_FAILED + 1];
     let mut world = bramble().does(queued(&calls));
     let all = |range: std::ops::Range<u64>| Settled {
@@ -216,8 +220,94 @@ fn the_oldest_failed_calls_make_room() {
         ..Settled::default()
     };
     let most = MAX_FAILED as u64;
-    world.apply(all(0..most).action(world.state.queue()));
-    world.apply(all(most..most + 1).action(world.state.queue()));
+    world.apply(all(0..most).action(&world.state));
+    world.apply(all(most..most + 1).action(&world.state));
     assert_eq!(world.state.queue().calls().count(), MAX_FAILED);
     assert!(world.state.queue().call(0).is_none() && world.state.queue().call(most).is_some());
+}
+
+#[test]
+fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
+    let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
+    let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".to_owned())).collect();
+    // Version 0.6 kept more of them than a pupil's share allows.
+    let earlier = Action::SettleCalls {
+        done: [].into(),
+        failed: fail(0..101),
+    };
+    let world = bramble()
+        .class(&["ada", "ben"])
+        .does(queued(&calls))
+        .does(earlier);
+    let settled = Settled {
+        failed: fail(101..102),
+        ..Settled::default()
+    };
+    let Action::SettleCalls { done, .. } = settled.action(&world.state) else {
+        unreachable!()
+    };
+    assert_eq!(done, [1].into());
+}
+
+#[test]
+fn a_call_of_a_function_that_does_not_exist_is_given_up_at_once() {
+    let mut leader = Leader::new(bramble().does(queued(&["gone"])));
+    assert_eq!(leader.next(), [0]);
+    let unknown = Answer {
+        status: 404,
+        by_gateway: true,
+        retry_after: None,
+    };
+    assert_eq!(
+        leader.answer(0, unknown),
+        Verdict::GivenUp("there is no such function".to_owned())
+    );
+}
+
+#[test]
+fn results_that_nobody_takes_stop_only_their_own_function() {
+    for (hanging, bytes, most) in [("env", 0, 64), ("env", 4 << 20, 8), ("env.ada", 0, 4)] {
+        let world = bramble().class(&["ada", "ben"]).does(queued(&vec![hanging; 200]));
+        let mut leader = Leader::new(world);
+        let mut slots = Vec::new();
+        while let [number] = leader.next()[..] {
+            let Leader {
+                world, dispatcher, ..
+            } = &mut leader;
+            dispatcher.answered(&world.state, number, FINE, moment(0));
+            slots.extend(dispatcher.calls_back(&world.state, number, bytes));
+        }
+        assert_eq!(slots.len(), most, "{hanging}");
+        leader.world.apply(queued(&["other", "other.ada", "other.ben"]));
+        assert_eq!(leader.next().len(), 3, "{hanging}");
+        leader.dispatcher.called_back(&slots[0]);
+        assert_eq!(leader.next().len(), 1, "{hanging}");
+    }
+}
+
+#[test]
+fn one_namespace_cannot_take_all_running_calls() {
+    let functions: Vec<_> = (0..200).map(|number| format!("f{number}.ada")).collect();
+    let mut functions: Vec<_> = functions.iter().map(String::as_str).collect();
+    functions.push("zebra.ben");
+    let next = Leader::new(bramble().class(&["ada", "ben"]).does(queued(&functions))).next();
+    assert!(next.len() == 17 && next.contains(&200), "{next:?}");
+}
+
+#[test]
+fn a_callback_url_that_a_release_stored_is_shown_without_credentials() {
+    for (stored, shown) in [
+        (
+            "http://user:pw@10.0.0.2:81/hook?token=t: it answered 500",
+            "http://10.0.0.2:81: it answered 500",
+        ),
+        (
+            "http://gateway:8080/t0ken: the gateway takes no results at /t0ken",
+            "http://gateway:8080: the gateway takes no results at that path",
+        ),
+        ("https://example.org: no answer", "https://example.org: no answer"),
+    ] {
+        let reason = |rest| format!("its result could not be sent to {rest}");
+        assert_eq!(without_credentials(&reason(stored)), reason(shown));
+    }
 }

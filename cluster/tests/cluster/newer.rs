@@ -87,8 +87,9 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 53] = [
+const NEW: [&str; 56] = [
     // `versions::controllers_before`
+    "command-admitted",
     "command-change-namespace",
     "command-change-source",
     "command-delete-keys",
@@ -105,6 +106,7 @@ const NEW: [&str; 53] = [
     "command-pause-lesson",
     "command-power",
     "command-put-namespace",
+    "command-put-namespace-shares",
     "command-put-token",
     "command-queue-calls",
     "command-remove-namespace",
@@ -137,6 +139,7 @@ const NEW: [&str; 53] = [
     "state-queue",
     "state-queue-2",
     "state-settings",
+    "state-shares",
     "state-sleep",
     "state-sleep-2",
     "state-source",

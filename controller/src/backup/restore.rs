@@ -270,7 +270,8 @@ impl Controller {
         let mut trial = State::clone(&state);
         drop(state);
         for action in &actions {
-            let command = Command::by_user(user, self.clock.wall(), action.clone());
+            let action = cluster::shares::admit(&trial, &[], action.clone())?.action;
+            let command = Command::by_user(user, self.clock.wall(), action);
             trial.apply(command).into_result()?;
         }
         drop(trial);

@@ -2,7 +2,7 @@
 //!
 //! A request is made by a user, or signed with the payload secret, which `faas-cli` and the bramble both have.
 
-use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::VecDeque, convert::Infallible};
 
 use api::{ids::DEFAULT_NAMESPACE, text::unhex};
 use axum::{
@@ -19,9 +19,8 @@ use http::{HeaderMap, HeaderName, StatusCode, header};
 use serde::Serialize;
 use sha2::Sha256;
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{mpsc, oneshot},
     task::spawn_blocking,
-    time::timeout,
 };
 use zeroize::Zeroizing;
 
@@ -31,36 +30,11 @@ use crate::{Controller, auth::SignedIn, http::ApiError, images::http::may_change
 /// The header in which a request without a user has its signature.
 pub(crate) const SIGNATURE: HeaderName = HeaderName::from_static("x-build-signature");
 
-/// How long a request waits for earlier builds.
-const PATIENCE: Duration = Duration::from_secs(1800);
-
 /// Lines of the log that wait for the client.
 const LINES: usize = 64;
 
 /// How much of a log is kept for a client that does not read it line by line: the end, where the reason of a failure is.
 const MAX_LOG_BYTES: usize = 1 << 20;
-
-/// Lets one build happen at a time: memory and cards are small, and a second build would only slow the first down.
-#[derive(Clone, Debug)]
-pub(crate) struct BuildTurns(Arc<Semaphore>);
-
-impl Default for BuildTurns {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(1)))
-    }
-}
-
-impl BuildTurns {
-    async fn next(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        let turn = timeout(PATIENCE, Arc::clone(&self.0).acquire_owned()).await;
-        turn.ok().and_then(Result::ok).ok_or_else(|| {
-            ApiError::with_status(
-                StatusCode::TOO_MANY_REQUESTS,
-                "other builds are under way: try again later",
-            )
-        })
-    }
-}
 
 /// A line of the answer, as OpenFaaS's SDKs read it.
 #[derive(Debug, Default, Serialize)]
@@ -107,7 +81,9 @@ pub(crate) async fn post(
         }
         None => Some(payload_secret(&controller)?),
     };
-    let archive = controller.upload_room.receive(&headers, body).await?;
+    // All signed requests count as one user. No user can have an empty name.
+    let owner = who.as_ref().map_or("", |Extension(who)| &who.user);
+    let archive = controller.upload_room.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
         let (headers, archive) = (headers.clone(), archive.clone());
         // Tens of megabytes keep a Pi busy for a second.
@@ -119,7 +95,7 @@ pub(crate) async fn post(
         }
     }
     // Only now: a request that is slow, or refused, holds up nobody.
-    let turn = controller.build_turns.next().await?;
+    let turn = controller.build_turns.next(owner).await?;
     let user = who.map(|Extension(who)| who.user);
     let (log, mut lines) = mpsc::channel(LINES);
     let (end, ended) = oneshot::channel();
@@ -239,17 +215,6 @@ mod tests {
             assert!(!is_signed(&headers(wrong), b"s3cret", b"hello"), "{wrong}");
         }
         assert!(!is_signed(&HeaderMap::new(), b"s3cret", b"hello"));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_second_build_waits_for_the_first_but_not_for_ever() {
-        let turns = BuildTurns::default();
-        let first = turns.next().await.unwrap();
-        turns.next().await.unwrap_err();
-        let mut second = std::pin::pin!(turns.next());
-        timeout(PATIENCE / 2, &mut second).await.unwrap_err();
-        drop(first);
-        assert!(second.await.is_ok());
     }
 
     #[tokio::test]

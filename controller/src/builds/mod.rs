@@ -14,6 +14,7 @@ mod directories;
 mod dockerfile;
 pub(crate) mod http;
 mod stages;
+pub(crate) mod turns;
 pub(crate) mod upload;
 
 use std::{

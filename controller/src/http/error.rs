@@ -5,7 +5,7 @@ use axum::{
     Json,
     response::{IntoResponse, Response},
 };
-use cluster::{Refusal, outcome::Stale, permissions::Denied};
+use cluster::{Refusal, outcome::Stale, permissions::Denied, shares::Exhausted};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use crate::{
@@ -120,6 +120,12 @@ impl From<Refusal> for ApiError {
             }
         };
         Self::new(status, refusal.to_string())
+    }
+}
+
+impl From<Exhausted> for ApiError {
+    fn from(exhausted: Exhausted) -> Self {
+        Self::new(StatusCode::INSUFFICIENT_STORAGE, exhausted.to_string())
     }
 }
 

@@ -39,6 +39,7 @@ use http::StatusCode;
 
 pub(crate) use error::{ApiError, V1Error};
 pub(crate) use nodes::read;
+pub(crate) use openfaas::logs::MAX_LOG_STREAMS;
 
 use crate::{
     Controller, backup, builds, https, images, kv, lessons, metrics, queue, recovery, settings, updates,
@@ -183,10 +184,11 @@ pub(crate) fn routes() -> Vec<Route> {
         post("/build", OrSigned(ChangeFunctions), builds::http::post),
         get("/publickey", Public, builds::http::public_key),
 
-        get("/api/v1/calls", ViewFunctions, queue::http::list),
-        get("/api/v1/calls/{number}", ViewFunctions, queue::http::show),
-        delete("/api/v1/calls/{number}", ChangeFunctions, queue::http::delete),
-        post("/api/v1/calls/{number}/retry", ChangeFunctions, queue::http::retry),
+        get("/api/v1/calls", ViewFunctions, queue::calls::list),
+        delete("/api/v1/calls", ChangeFunctions, queue::calls::delete_many),
+        get("/api/v1/calls/{number}", ViewFunctions, queue::calls::show),
+        delete("/api/v1/calls/{number}", ChangeFunctions, queue::calls::delete),
+        post("/api/v1/calls/{number}/retry", ChangeFunctions, queue::calls::retry),
         // Whoever may invoke a function may do so later.
         post("/async-function/{*path}", Public, queue::http::enqueue).max_body(queue::http::MAX_BODY_BYTES),
         delete("/async-function/{*path}", ChangeFunctions, queue::http::cancel),

@@ -8,7 +8,14 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, command::Expect, namespaces::Namespace, versions::controllers_without, views};
+use cluster::{
+    Action,
+    command::Expect,
+    namespaces::Namespace,
+    shares::{self, Overview},
+    versions::controllers_without,
+    views,
+};
 use http::StatusCode;
 
 use super::{ApiError, V1Error, nodes::read};
@@ -46,10 +53,11 @@ pub(super) async fn put(
     Ok(())
 }
 
-fn view(state: &cluster::State, name: String, found: Namespace) -> v1::Namespace {
+fn view(state: &cluster::State, overview: &Overview, name: String, found: Namespace) -> v1::Namespace {
     v1::Namespace {
         quota: found.quota.into(),
         used: state.used(&name).into(),
+        shares: overview.shares(&name),
         egress: found.egress,
         egress_allowed: found.egress_allowed,
         pupil: views::owner(state, &name),
@@ -60,9 +68,9 @@ fn view(state: &cluster::State, name: String, found: Namespace) -> v1::Namespace
 /// GET `/api/v1/namespaces`: all of them, by name.
 pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Namespace>> {
     let state = controller.state();
-    let all = state.namespaces().into_iter();
+    let (all, overview) = (state.namespaces().into_iter(), Overview::of(&state));
     Json(
-        all.map(|(name, found)| view(&state, name, (*found).clone()))
+        all.map(|(name, found)| view(&state, &overview, name, (*found).clone()))
             .collect(),
     )
 }
@@ -74,7 +82,7 @@ pub(crate) async fn show(
 ) -> Result<Json<v1::Namespace>, V1Error> {
     let state = controller.state();
     let found = existing(&state, &name)?;
-    Ok(Json(view(&state, name, found)))
+    Ok(Json(view(&state, &Overview::of(&state), name, found)))
 }
 
 /// PUT `/api/v1/namespaces/{name}`: changes its limits, or what its functions reach.
@@ -86,10 +94,20 @@ pub(crate) async fn change(
 ) -> Result<StatusCode, V1Error> {
     let v1::ChangeNamespace {
         quota,
+        shares: changed_shares,
         egress,
         egress_allowed,
     } = read(&body)?;
-    let before = existing(&controller.state(), &name)?;
+    let mut before = existing(&controller.state(), &name)?;
+    for (resource, amount) in changed_shares {
+        let Some(amount) = amount else {
+            before.shares.remove(&resource);
+            continue;
+        };
+        let share = amount.value().map_err(ApiError::bad_request)?;
+        shares::check(resource, share).map_err(ApiError::bad_request)?;
+        before.shares.insert(resource, share);
+    }
     let namespace = Namespace {
         quota: quota.map_or(before.quota, Into::into),
         egress: egress.unwrap_or(before.egress),

@@ -144,7 +144,7 @@ impl IntoResponse for KvError {
             Self::Request(status, _) => (*status, None),
             Self::Refused(Refused::Changed) => (StatusCode::PRECONDITION_FAILED, None),
             Self::Refused(Refused::NoNumber | Refused::TooLarge) => (StatusCode::CONFLICT, None),
-            Self::Refused(Refused::Full | Refused::AllFull) => (StatusCode::INSUFFICIENT_STORAGE, None),
+            Self::Refused(Refused::Full | Refused::Share(_)) => (StatusCode::INSUFFICIENT_STORAGE, None),
             Self::Refused(Refused::TooOften(wait)) => {
                 (StatusCode::TOO_MANY_REQUESTS, Some(wait.as_secs() + 1))
             }

@@ -34,7 +34,7 @@ impl Controller {
     pub(crate) async fn queue_again(&self, call: QueuedCall, stored: Vec<u8>) -> Result<(), QueueError> {
         let requests = from_file(&Bytes::from(stored)).unwrap_or_default();
         match requests.into_iter().next() {
-            Some(request) => self.queue_call(call, request, None).await,
+            Some(request) => self.restore_call(call, request).await,
             None => Ok(()),
         }
     }

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use api::FunctionName;
 use bytes::Bytes;
 use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use tokio::time::{sleep, timeout};
 
-use super::requests::StoredRequest;
+use super::{CALLER, egress, requests::StoredRequest};
 use crate::{
     Controller,
-    outbound::{FetchError, fetch},
+    outbound::{FetchError, open, open_at, origin},
 };
 
 /// The header of a call with the address for its result.
@@ -42,6 +43,23 @@ pub(super) struct CallResult {
     pub(super) url: Uri,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
+    /// The function that produced it.
+    pub(super) function: FunctionName,
+    /// The call's [`CALLER`] header, if a function queued it.
+    pub(super) caller: Option<HeaderValue>,
+}
+
+/// Why a result was not delivered.
+enum Failure {
+    /// Another attempt may succeed.
+    Temporary(String),
+    /// The network rules forbid it.
+    Blocked(egress::Blocked),
+}
+
+/// Whether `url` names the bramble's own gateway, which every function may reach.
+pub(super) fn is_gateway(url: &Uri) -> bool {
+    url.host().is_some_and(|host| GATEWAY.contains(&host))
 }
 
 /// Reads an address for results.
@@ -90,6 +108,7 @@ pub(super) fn headers(
     let mut headers = answer;
     gateway::remove_hop_by_hop(&mut headers);
     headers.remove(header::CONTENT_LENGTH);
+    headers.remove(CALLER);
     headers.entry(header::CONTENT_TYPE).or_insert(call.content_type);
     if let Some(started) = call.started {
         headers.insert(START_TIME, started);
@@ -109,47 +128,91 @@ pub(super) fn headers(
 }
 
 impl Controller {
-    /// Delivers a result, again after a pause if `is_patient`; returns the reason if that failed.
-    pub(super) async fn call_back(&self, result: CallResult, is_patient: bool) -> Result<(), String> {
-        let mut pauses = PAUSES.iter().filter(|_| is_patient);
-        loop {
-            let error = match timeout(LIMIT, self.deliver(&result)).await {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => error,
-                Err(_) => format!("no answer within {} s", LIMIT.as_secs()),
+    /// Delivers the result of the call `number`, with retries if `may_retry`; returns the reason if that failed.
+    pub(super) async fn call_back(
+        &self,
+        number: u64,
+        result: CallResult,
+        may_retry: bool,
+    ) -> Result<(), String> {
+        let mut pauses = PAUSES.iter().filter(|_| may_retry);
+        // A deleted call frees its slot at the next attempt.
+        while self.state().queue().call(number).is_some() {
+            let (error, pause) = match timeout(LIMIT, self.deliver(&result)).await {
+                Ok(Ok(())) => break,
+                Ok(Err(Failure::Blocked(blocked))) => (blocked.to_string(), None),
+                Ok(Err(Failure::Temporary(error))) => (error, pauses.next()),
+                Err(_) => (format!("no answer within {} s", LIMIT.as_secs()), pauses.next()),
             };
-            let Some(pause) = pauses.next() else {
-                return Err(format!("its result could not be sent to {}: {error}", result.url));
+            let Some(pause) = pause else {
+                // Every user can read the reason.
+                return Err(format!(
+                    "its result could not be sent to {}: {error}",
+                    origin(&result.url)
+                ));
             };
             sleep(*pause).await;
         }
+        Ok(())
     }
 
-    async fn deliver(&self, result: &CallResult) -> Result<(), String> {
-        let CallResult { url, headers, body } = result.clone();
-        let status = if url.host().is_some_and(|host| GATEWAY.contains(&host)) {
-            self.deliver_inside(&url, headers, body).await?
-        } else {
-            let answer = fetch(&Method::POST, &url, headers, body).await;
-            let answer = answer.map_err(|error| match error {
-                FetchError::Unreachable(reason) => reason,
-                FetchError::TooLong => "its answer is too long".to_owned(),
-            })?;
-            answer.status
+    async fn deliver(&self, result: &CallResult) -> Result<(), Failure> {
+        let status = match is_gateway(&result.url) {
+            true => self
+                .deliver_inside(result.clone())
+                .await
+                .map_err(Failure::Temporary)?,
+            false => self.deliver_outside(result.clone()).await?,
         };
         match status.is_success() {
             true => Ok(()),
-            false => Err(format!("it answered {status}")),
+            false => Err(Failure::Temporary(format!("it answered {status}"))),
         }
     }
 
+    async fn deliver_outside(&self, result: CallResult) -> Result<StatusCode, Failure> {
+        let CallResult {
+            url,
+            headers,
+            body,
+            caller,
+            ..
+        } = result;
+        let answer = match egress::rules(&self.state(), caller.as_ref()) {
+            None => open(&Method::POST, &url, headers, body).await,
+            Some(rules) => {
+                let addresses = egress::addresses(&url, &rules).await.map_err(Failure::Blocked)?;
+                if addresses.is_empty() {
+                    return Err(Failure::Temporary("its name is not found".to_owned()));
+                }
+                open_at(&addresses, &Method::POST, &url, headers, body).await
+            }
+        };
+        answer.map(|answer| answer.status()).map_err(|error| {
+            Failure::Temporary(match error {
+                FetchError::Unreachable(reason) => reason,
+                FetchError::TooLong => "its answer is too long".to_owned(),
+            })
+        })
+    }
+
     /// Queues a call of another function: whatever it does, the first one is not made again for it.
-    async fn deliver_inside(&self, url: &Uri, headers: HeaderMap, body: Bytes) -> Result<StatusCode, String> {
+    async fn deliver_inside(&self, result: CallResult) -> Result<StatusCode, String> {
+        let CallResult {
+            url,
+            mut headers,
+            body,
+            function,
+            ..
+        } = result;
+        // The function chose these headers, and they may include the next `X-Callback-Url`.
+        let caller = HeaderValue::try_from(function.to_string());
+        headers.insert(CALLER, caller.unwrap_or(super::UNKNOWN_CALLER));
         let path = url.path_and_query().map_or("/", |path| path.as_str());
         let rest = path
             .strip_prefix("/async-function/")
             .or_else(|| path.strip_prefix("/function/"));
-        let rest = rest.ok_or_else(|| format!("the gateway takes no results at {path}"))?;
+        let rest = rest.ok_or("the gateway takes results only at /function/NAME")?;
         let (function, path) = super::http::target(rest)?;
         let call = QueuedCall {
             id: super::http::call_id(&headers),

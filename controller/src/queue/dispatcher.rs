@@ -6,7 +6,7 @@
 use std::{future::pending, time::Duration};
 
 use bytes::Bytes;
-use cluster::queue::{Answer, Settled, Verdict};
+use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use tokio::{
@@ -15,7 +15,10 @@ use tokio::{
 };
 use tracing::warn;
 
-use super::callback::{self, CallResult};
+use super::{
+    CALLER,
+    callback::{self, CallResult},
+};
 use crate::{Controller, outbound::retry_after};
 
 /// How long a function may take until its answer begins, if its own time limit is not longer: queued calls are for what takes long.
@@ -23,12 +26,6 @@ const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Longest answer that is sent to a callback; a longer one is told as status 413.
 const MAX_RESULT_BYTES: usize = 4 << 20;
-
-/// As many results are held for receivers that do not answer; more are tried once.
-const PATIENT_CALLBACKS: usize = 16;
-
-/// Results under way at most: each holds its body in memory. No call is begun while there are so many.
-const MAX_CALLBACKS: usize = 64;
 
 /// Pause after the state could not be changed, or no majority of the controllers answers.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -39,9 +36,9 @@ const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 /// Something that has ended.
 enum Ended {
     /// A call; with its result, if that is wanted somewhere.
-    Call(u64, Answer, Option<CallResult>),
+    Call(u64, Answer, Option<Box<CallResult>>),
     /// The delivery of a result.
-    Callback(u64, Result<(), String>),
+    Callback(u64, Option<CallbackSlot>, Result<(), String>),
     /// The change of the state, and whether it was made.
     Settled(Settled, bool),
 }
@@ -51,7 +48,7 @@ pub(super) async fn run(controller: &Controller) {
     let mut state = controller.raft.watch();
     let mut leadership = controller.raft.leadership();
     let mut tasks = JoinSet::new();
-    let (mut settled, mut settling, mut callbacks) = (Settled::default(), false, 0);
+    let (mut settled, mut settling) = (Settled::default(), false);
     let mut led_in_term = None;
     loop {
         let term = {
@@ -64,8 +61,7 @@ pub(super) async fn run(controller: &Controller) {
         if leads && led_in_term != term {
             dispatcher().relearn();
         }
-        let may_call = leads && callbacks < MAX_CALLBACKS;
-        if may_call {
+        if leads {
             let next = dispatcher().next(&state.borrow_and_update(), controller.clock.now());
             for number in next {
                 let controller = controller.clone();
@@ -78,7 +74,7 @@ pub(super) async fn run(controller: &Controller) {
             let (controller, settled) = (controller.clone(), std::mem::take(&mut settled));
             tasks.spawn(async move { settle(&controller, settled).await });
         }
-        let wakes_at = dispatcher().wakes_at().filter(|_| may_call);
+        let wakes_at = dispatcher().wakes_at().filter(|_| leads);
         let pause = match term.is_some() && !leads {
             true => Some(AGAIN),
             false => wakes_at.map(|at| at.since(controller.clock.now())),
@@ -104,22 +100,24 @@ pub(super) async fn run(controller: &Controller) {
                     (Verdict::GivenUp(reason), None) => _ = settled.failed.insert(number, reason),
                     (Verdict::Done, None) => _ = settled.done.insert(number),
                     (verdict, Some(result)) => {
-                        let is_patient = callbacks < PATIENT_CALLBACKS;
-                        callbacks += 1;
+                        let slot = dispatcher().calls_back(&state.borrow(), number, result.body.len() as u64);
+                        let may_retry = slot.as_ref().is_some_and(|slot| slot.may_retry);
                         let controller = controller.clone();
                         tasks.spawn(async move {
-                            let called_back = controller.call_back(result, is_patient).await;
+                            let called_back = controller.call_back(number, *result, may_retry).await;
                             let outcome = match verdict {
                                 Verdict::GivenUp(reason) => Err(reason),
                                 _ => called_back,
                             };
-                            Ended::Callback(number, outcome)
+                            Ended::Callback(number, slot, outcome)
                         });
                     }
                 }
             }
-            Ok(Ended::Callback(number, outcome)) => {
-                callbacks -= 1;
+            Ok(Ended::Callback(number, slot, outcome)) => {
+                if let Some(slot) = slot {
+                    dispatcher().called_back(&slot);
+                }
                 match outcome {
                     Ok(()) => _ = settled.done.insert(number),
                     Err(reason) => _ = settled.failed.insert(number, reason),
@@ -141,7 +139,7 @@ pub(super) async fn run(controller: &Controller) {
 
 /// Notes in the state how calls ended.
 async fn settle(controller: &Controller, settled: Settled) -> Ended {
-    let action = settled.action(controller.state().queue());
+    let action = settled.action(&controller.state());
     let is_made = controller.raft.propose(controller.command(action)).await.is_ok();
     if !is_made {
         sleep(AGAIN).await;
@@ -175,6 +173,7 @@ async fn make(controller: &Controller, number: u64) -> Ended {
         return Ended::Call(number, lost, None);
     };
     *request.headers_mut() = stored.headers;
+    let caller = request.headers_mut().remove(CALLER);
     let began = Instant::now();
     let response = controller.gateway.invoke_queued(request, LIMIT).await;
     let answer = Answer {
@@ -200,7 +199,17 @@ async fn make(controller: &Controller, number: u64) -> Ended {
                 _ => (broken(answer), StatusCode::BAD_GATEWAY, Bytes::new()),
             };
             let headers = callback::headers(parts.headers, status, &name, context, began.elapsed());
-            Ended::Call(number, answer, Some(CallResult { url, headers, body }))
+            Ended::Call(
+                number,
+                answer,
+                Some(Box::new(CallResult {
+                    url,
+                    headers,
+                    body,
+                    function: call.function,
+                    caller,
+                })),
+            )
         }
     }
 }

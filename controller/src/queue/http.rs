@@ -1,29 +1,19 @@
-//! `/async-function/…`, as OpenFaaS clients use it, and `/api/v1/calls`: what is in the queue.
+//! `/async-function/…`, as OpenFaaS clients use it. [`super::calls`] shows what is in the queue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use api::{FunctionName, v1};
+use api::FunctionName;
 use axum::{
-    Extension, Json,
+    Extension,
     body::Bytes,
-    extract::{Path, Query, State, rejection::BytesRejection},
+    extract::{Path, State, rejection::BytesRejection},
     response::{IntoResponse, Response},
 };
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use cluster::{
-    Action,
-    queue::{CallBatch, QueuedCall},
-};
+use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
-use schemars::JsonSchema;
-use serde::Deserialize;
 
-use super::{callback, intake::QueueError, requests::StoredRequest};
-use crate::{
-    Controller, Visitor,
-    auth::SignedIn,
-    http::{ApiError, V1Error},
-};
+use super::{CALLER, callback, calls::deletion, egress, intake::QueueError, requests::StoredRequest};
+use crate::{Controller, Visitor, auth::SignedIn, http::ApiError, outbound::origin};
 
 /// Longest body of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
@@ -69,13 +59,21 @@ pub(crate) async fn enqueue(
     let (function, path) = target(rest).map_err(ApiError::not_found)?;
     let mut headers = parts.headers;
     if let Some(url) = headers.get(callback::URL) {
-        callback::read_url(url).map_err(ApiError::bad_request)?;
+        let url = callback::read_url(url).map_err(ApiError::bad_request)?;
+        let rules = egress::rules(&controller.state(), headers.get(CALLER));
+        if let Some(rules) = rules.filter(|_| !callback::is_gateway(&url)) {
+            let refuse = |blocked| ApiError::forbidden(format!("X-Callback-Url {}: {blocked}", origin(&url)));
+            egress::check(&url, &rules).map_err(refuse)?;
+        }
     }
     let is_superfluous = gateway::is_cron_connector(&headers);
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
+    // Set aside, because signing removes every header that `Connection` names.
+    let caller = headers.remove(CALLER);
     let answer = controller
         .gateway
         .sign_queued(&mut headers, (visitor.address(), 0).into());
+    headers.extend(caller.map(|caller| (CALLER, caller)));
     if is_superfluous {
         return Ok((StatusCode::ACCEPTED, answer, gateway::RUNS_BY_ITSELF).into_response());
     }
@@ -94,7 +92,7 @@ pub(crate) async fn enqueue(
 impl IntoResponse for QueueError {
     fn into_response(self) -> Response {
         let status = match self {
-            Self::Full => StatusCode::TOO_MANY_REQUESTS,
+            Self::Full(_) | Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         let again = [(header::RETRY_AFTER, HeaderValue::from_static("10"))];
@@ -116,135 +114,8 @@ pub(crate) async fn cancel(
     if calls.is_empty() {
         return Err(ApiError::not_found(format!("no queued call has the id {id}")));
     }
-    remove(&controller, &user, calls).await?;
+    controller.change(&user, deletion(calls)).await?;
     Ok(StatusCode::ACCEPTED)
-}
-
-async fn remove(controller: &Controller, user: &str, done: BTreeSet<u64>) -> Result<(), ApiError> {
-    let failed = BTreeMap::new();
-    controller
-        .change(user, Action::SettleCalls { done, failed })
-        .await?;
-    Ok(())
-}
-
-/// The query of `/api/v1/calls`.
-#[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Wanted {
-    /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
-    function: Option<String>,
-    /// Only calls in this state.
-    state: Option<v1::CallState>,
-}
-
-/// Most calls in one answer.
-const SHOWN: usize = 1000;
-
-/// GET `/api/v1/calls`: the queued calls, the oldest first.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
-    Query(wanted): Query<Wanted>,
-) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
-    let function = wanted.function.as_deref().map(str::parse::<FunctionName>);
-    let function = function
-        .transpose()
-        .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let state = controller.state();
-    let calls = state.queue().calls();
-    let calls = calls.filter(|(_, call, _)| function.as_ref().is_none_or(|name| call.function == *name));
-    let calls = calls.map(|(number, call, batch)| view(&controller, number, call, batch));
-    let calls = calls.filter(|call| wanted.state.is_none_or(|state| call.state == state));
-    Ok(Json(calls.take(SHOWN).collect()))
-}
-
-fn view(controller: &Controller, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
-    let (runs, attempts) = controller.queue.dispatcher().progress(number);
-    v1::QueuedCall {
-        number,
-        id: call.id.clone(),
-        function: call.function.to_string(),
-        queued_at: batch.at.to_rfc3339(),
-        state: match (&call.failed, runs) {
-            (Some(_), _) => v1::CallState::Failed,
-            (None, true) => v1::CallState::Running,
-            (None, false) => v1::CallState::Waiting,
-        },
-        attempts,
-        reason: call.failed.clone().unwrap_or_default(),
-    }
-}
-
-fn no_such_call(number: u64) -> ApiError {
-    ApiError::not_found(format!(
-        "there is no queued call {number}: it is done, or was deleted"
-    ))
-}
-
-/// GET `/api/v1/calls/{number}`: a call with its request.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
-    Path(number): Path<u64>,
-) -> Result<Json<v1::QueuedRequest>, V1Error> {
-    let (call, file, place) = {
-        let state = controller.state();
-        let (call, batch, place) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
-        let call = view(&controller, number, call, batch);
-        (call, batch.file.clone(), place)
-    };
-    let request = controller.queued_request(&file, place).await;
-    let request = request.ok_or_else(|| ApiError::not_found("the request of this call is lost"))?;
-    // Credentials that the caller sent are for the function alone.
-    let shown = request
-        .headers
-        .iter()
-        .filter(|(name, _)| **name != header::AUTHORIZATION && **name != header::COOKIE);
-    let headers = shown.map(|(name, value)| {
-        let value = String::from_utf8_lossy(value.as_bytes());
-        (name.to_string(), value.into_owned())
-    });
-    let (text, base64) = match std::str::from_utf8(&request.body) {
-        Ok(text) => (Some(text.to_owned()), None),
-        Err(_) => (None, Some(STANDARD.encode(&request.body))),
-    };
-    Ok(Json(v1::QueuedRequest {
-        call,
-        path: request.path,
-        headers: headers.collect(),
-        body: text,
-        body_base64: base64,
-    }))
-}
-
-/// POST `/api/v1/calls/{number}/retry`: tries a call again that was given up.
-pub(crate) async fn retry(
-    State(controller): State<Controller>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Path(number): Path<u64>,
-) -> Result<StatusCode, V1Error> {
-    let is_failed = {
-        let state = controller.state();
-        let (call, ..) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
-        call.failed.is_some()
-    };
-    if !is_failed {
-        return Err(ApiError::conflict(format!("call {number} was not given up: it runs by itself")).into());
-    }
-    let calls = [number].into();
-    controller.change(&user, Action::RetryCalls { calls }).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// DELETE `/api/v1/calls/{number}`: deletes a call. One that runs is not interrupted.
-pub(crate) async fn delete(
-    State(controller): State<Controller>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Path(number): Path<u64>,
-) -> Result<StatusCode, V1Error> {
-    if controller.state().queue().call(number).is_none() {
-        return Err(no_such_call(number).into());
-    }
-    remove(&controller, &user, [number].into()).await?;
-    Ok(StatusCode::NO_CONTENT)
 }
 
 #[cfg(test)]
@@ -261,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn who_finds_the_queue_full_is_told_to_come_back() {
-        let answer = QueueError::Full.into_response();
+    fn a_refused_caller_is_told_when_to_come_back() {
+        let answer = QueueError::Busy.into_response();
         assert_eq!(answer.status(), StatusCode::TOO_MANY_REQUESTS);
         assert_eq!(answer.headers()[header::RETRY_AFTER], "10");
         assert_eq!(

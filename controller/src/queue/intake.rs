@@ -1,7 +1,8 @@
 //! Accepts calls for the queue: a call counts as accepted once a majority of the controllers has its request on the card,
 //! and the state knows it.
 //!
-//! Calls that arrive while others are being stored are stored together afterwards: two syncs of a card serve many.
+//! Calls that arrive while others are being stored are stored together afterwards: two syncs of a card serve many. Each
+//! namespace gets a file of its own, so that one namespace's waiting calls never hold another's bytes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,30 +14,45 @@ use bytes::Bytes;
 use cluster::{
     Action,
     queue::QueuedCall,
+    shares::{Exhausted, Resource, Tier, Usage},
     versions::{QUEUE, controllers_before},
 };
+use futures_util::future::join_all;
 use tokio::{
-    sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{Mutex, mpsc, oneshot},
     task::JoinSet,
 };
 use tracing::warn;
 
 use super::requests::{StoredRequest, to_file};
-use crate::{Controller, http::ApiError, raft::ProposeError};
+use crate::{
+    Controller,
+    http::ApiError,
+    raft::ProposeError,
+    shares::{Permit, Permits},
+};
 
 /// How many calls and bytes are stored together; a longer request is stored alone.
 const CALLS_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: usize = 1 << 20;
 
-/// How many calls may wait to be stored, and how long their bodies may be together.
-const WAITING: usize = 512;
-const WAITING_BYTES: usize = 32 << 20;
+/// The memory for calls that wait to be stored: in total, for `openfaas-fn`, and for each other namespace.
+const BUFFER_BYTES: usize = 64 << 20;
+const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
+const OTHER_BUFFER_BYTES: usize = 8 << 20;
+
+/// The least that a waiting call counts for, so that their number has a limit too.
+const SMALLEST: usize = 32 << 10;
 
 /// Why a call is not queued.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum QueueError {
-    #[error("the queue is full: try again later, or delete calls that were given up")]
-    Full,
+    #[error(transparent)]
+    Full(Exhausted),
+    #[error(
+        "calls are arriving faster than they can be stored: send fewer at a time, and try again in a moment"
+    )]
+    Busy,
     #[error("calls cannot be queued before these controllers are updated: {0}")]
     Outdated(String),
     #[error(
@@ -56,24 +72,27 @@ struct Arrival {
     /// Since when the call is due, if its function runs by a schedule.
     fired: Option<Timestamp>,
     accepted: oneshot::Sender<Result<(), QueueError>>,
-    _room: OwnedSemaphorePermit,
+    /// Calls from a backup are exempt from the shares: a backup must open without loss.
+    is_restored: bool,
+    _room: Permit,
 }
 
 /// Takes calls in. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Intake {
-    sender: mpsc::Sender<Arrival>,
-    receiver: Arc<Mutex<mpsc::Receiver<Arrival>>>,
-    room: Arc<Semaphore>,
+    /// Bounded by `room`.
+    sender: mpsc::UnboundedSender<Arrival>,
+    receiver: Arc<Mutex<mpsc::UnboundedReceiver<Arrival>>>,
+    room: Permits,
 }
 
 impl Intake {
     pub(super) fn new() -> Self {
-        let (sender, receiver) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::unbounded_channel();
         Self {
             sender,
             receiver: Arc::new(Mutex::new(receiver)),
-            room: Arc::new(Semaphore::new(WAITING_BYTES)),
+            room: Permits::new(BUFFER_BYTES),
         }
     }
 }
@@ -86,32 +105,92 @@ impl Controller {
         request: StoredRequest,
         fired: Option<Timestamp>,
     ) -> Result<(), QueueError> {
+        self.submit(call, request, fired, false).await
+    }
+
+    /// The same for a call from a backup.
+    pub(super) async fn restore_call(
+        &self,
+        call: QueuedCall,
+        request: StoredRequest,
+    ) -> Result<(), QueueError> {
+        self.submit(call, request, None, true).await
+    }
+
+    async fn submit(
+        &self,
+        call: QueuedCall,
+        request: StoredRequest,
+        fired: Option<Timestamp>,
+        is_restored: bool,
+    ) -> Result<(), QueueError> {
         let intake = &self.queue.intake;
-        let bytes = u32::try_from(request.body.len()).map_err(|_| QueueError::Full)?;
-        let room = Arc::clone(&intake.room).try_acquire_many_owned(bytes);
+        let room = {
+            let (state, namespace) = (self.state(), call.function.namespace());
+            let share = match Tier::of(&state, namespace) {
+                _ if is_restored => BUFFER_BYTES,
+                Tier::Default => DEFAULT_BUFFER_BYTES,
+                Tier::Ordinary | Tier::Pupil => OTHER_BUFFER_BYTES,
+            };
+            intake
+                .room
+                .take(state.account(namespace), request.bytes().max(SMALLEST), share)
+        };
         let (accepted, outcome) = oneshot::channel();
         let arrival = Arrival {
             call,
             request,
             fired,
             accepted,
-            _room: room.map_err(|_| QueueError::Full)?,
+            is_restored,
+            _room: room.ok_or(QueueError::Busy)?,
         };
-        intake.sender.try_send(arrival).map_err(|_| QueueError::Full)?;
-        // The sender is lost when this controller stops.
+        // The other ends are lost when this controller stops.
+        intake.sender.send(arrival).map_err(|_| QueueError::NotStored)?;
         outcome.await.unwrap_or(Err(QueueError::NotStored))
     }
 
+    /// Refuses the calls that exceed their namespace's share, and returns the others in one batch per namespace.
+    fn admit_calls(&self, arrivals: Vec<Arrival>) -> Vec<Vec<Arrival>> {
+        let state = self.state();
+        let mut calls = Usage::of(&state, Resource::QueuedCalls);
+        let mut bytes = Usage::of(&state, Resource::QueuedBytes);
+        let mut batches = BTreeMap::<&str, Vec<Arrival>>::new();
+        for arrival in arrivals {
+            let (namespace, size) = (arrival.call.function.namespace(), arrival.request.bytes() as u64);
+            match calls
+                .check(namespace, 1)
+                .and_then(|()| bytes.check(namespace, size))
+            {
+                Err(exhausted) if !arrival.is_restored => {
+                    _ = arrival.accepted.send(Err(QueueError::Full(exhausted)))
+                }
+                _ => {
+                    calls.add(namespace, 1);
+                    bytes.add(namespace, size);
+                    batches.entry(state.account(namespace)).or_default().push(arrival);
+                }
+            }
+        }
+        batches.into_values().collect()
+    }
+
+    /// Stores a batch, and answers its callers.
+    async fn accept(&self, arrivals: Vec<Arrival>) {
+        let outcome = self.store(&arrivals).await;
+        for arrival in arrivals {
+            if outcome.is_ok() {
+                self.queue.dispatcher().accepted(&arrival.call.function);
+            }
+            // The client may be gone.
+            _ = arrival.accepted.send(outcome.clone());
+        }
+    }
+
     async fn store(&self, arrivals: &[Arrival]) -> Result<(), QueueError> {
-        {
-            let state = self.state();
-            if !state.queue().has_room() {
-                return Err(QueueError::Full);
-            }
-            let outdated = controllers_before(&state, QUEUE);
-            if !outdated.is_empty() {
-                return Err(QueueError::Outdated(outdated.join(", ")));
-            }
+        let outdated = controllers_before(&self.state(), QUEUE).join(", ");
+        if !outdated.is_empty() {
+            return Err(QueueError::Outdated(outdated));
         }
         let file = Bytes::from(to_file(arrivals.iter().map(|arrival| &arrival.request)));
         let name = format!("{:032x}", fastrand::u128(..));
@@ -163,25 +242,16 @@ impl Controller {
 pub(super) async fn run(controller: &Controller) {
     let mut receiver = controller.queue.intake.receiver.lock().await;
     while let Some(first) = receiver.recv().await {
-        let mut bytes = first.request.body.len();
+        let mut bytes = first.request.bytes();
         let mut arrivals = vec![first];
         while arrivals.len() < CALLS_AT_ONCE
             && bytes < BYTES_AT_ONCE
             && let Ok(next) = receiver.try_recv()
         {
-            bytes += next.request.body.len();
+            bytes += next.request.bytes();
             arrivals.push(next);
         }
-        let outcome = controller.store(&arrivals).await;
-        if outcome.is_ok() {
-            let mut dispatcher = controller.queue.dispatcher();
-            arrivals
-                .iter()
-                .for_each(|arrival| dispatcher.accepted(&arrival.call.function));
-        }
-        for arrival in arrivals {
-            // A client that is gone does not hear it.
-            _ = arrival.accepted.send(outcome.clone());
-        }
+        let batches = controller.admit_calls(arrivals).into_iter();
+        join_all(batches.map(|batch| controller.accept(batch))).await;
     }
 }

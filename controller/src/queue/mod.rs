@@ -13,7 +13,9 @@
 
 mod backup;
 mod callback;
+pub(crate) mod calls;
 mod dispatcher;
+mod egress;
 mod files;
 pub(crate) mod http;
 mod intake;
@@ -36,6 +38,7 @@ use intake::Intake;
 use mqtt::Silence;
 
 pub(crate) use backup::places;
+pub use egress::{CALLER, UNKNOWN_CALLER};
 pub(crate) use files::node_request;
 pub(crate) use mqtt::show as show_mqtt;
 

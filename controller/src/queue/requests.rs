@@ -14,6 +14,17 @@ pub(crate) struct StoredRequest {
     pub(crate) body: Bytes,
 }
 
+impl StoredRequest {
+    /// Returns roughly how many bytes it takes in a file.
+    pub(super) fn bytes(&self) -> usize {
+        let headers = self
+            .headers
+            .iter()
+            .map(|(name, value)| name.as_str().len() + value.len());
+        self.path.len() + headers.sum::<usize>() + self.body.len()
+    }
+}
+
 /// The index.
 #[derive(Serialize, Deserialize)]
 struct Index(Vec<Entry>);

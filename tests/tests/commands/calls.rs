@@ -38,4 +38,21 @@ fn a_call_that_was_given_up_is_listed_shown_tried_again_and_deleted() {
     });
     operator.succeeds(&format!("calls delete {number}"));
     assert_eq!(operator.succeeds("calls list"), "");
+
+    operator.succeeds("namespace update openfaas-fn --share queued-calls=20");
+    let shares = operator.succeeds("namespace shares openfaas-fn");
+    assert!(
+        shares.lines().any(|line| line
+            .split_whitespace()
+            .eq(["openfaas-fn", "queued_calls", "0", "20"])),
+        "{shares}"
+    );
+    for _ in 0..2 {
+        assert_eq!(demo.client().post("/async-function/env", "").status, 202);
+    }
+    assert_eq!(operator.does("calls delete").code, 2);
+    assert_eq!(
+        operator.succeeds("calls delete --function env"),
+        "Deleted: 2 calls.\n"
+    );
 }

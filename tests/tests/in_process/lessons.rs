@@ -23,7 +23,7 @@ fn hello(namespace: &str, name: &str) -> Value {
 }
 
 /// A pupil's browser, after this answer to their request to join.
-fn joined(nodes: &Nodes, node: usize, answer: &Answer) -> Client {
+pub(super) fn joined(nodes: &Nodes, node: usize, answer: &Answer) -> Client {
     assert_eq!(answer.status, 200, "{}", answer.text());
     let cookie = answer.header("set-cookie").split(';').next().unwrap();
     let browser = nodes.visitor(node).with("cookie", cookie);

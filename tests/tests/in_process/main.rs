@@ -32,6 +32,7 @@ mod replacing;
 mod returning;
 mod scaling;
 mod settings;
+mod shares;
 mod sleeping;
 mod standstill;
 mod updates;

@@ -12,7 +12,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::{env, that};
 
 /// So many nodes with a function on three of them.
-fn with_function(count: usize) -> Nodes {
+pub(super) fn with_function(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -88,7 +88,8 @@ fn a_result_is_sent_again_while_nobody_takes_it_and_then_its_call_is_given_up() 
     let call = nodes.wait("the call to be given up", given_up);
     let reason = call["reason"].as_str().unwrap();
     assert!(
-        reason.starts_with("its result could not be sent to http://gateway:8080/nowhere"),
+        reason.starts_with("its result could not be sent to http://gateway:8080: ")
+            && !reason.contains("nowhere"),
         "{reason}"
     );
     let mut received = nodes.received();

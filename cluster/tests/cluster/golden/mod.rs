@@ -6,6 +6,7 @@
 mod backups;
 mod people;
 mod settings;
+mod shares;
 mod states;
 mod updates;
 

@@ -68,6 +68,7 @@ pub(super) const GROUPS: &[(&str, &str, &[Words])] = &[
         tells("POST /async-function/{*path}", "Call a function later: the path is its name, and what goes on behind it", |call| accepted(call.takes_file("*/*").or_nothing().gives_nothing())),
         tells("DELETE /async-function/{*path}", "Cancel the queued calls with this X-Call-Id", accepted),
         says("GET /api/v1/calls", "List queued calls, the oldest first"),
+        says("DELETE /api/v1/calls", "Delete many queued calls at once"),
         says("GET /api/v1/calls/{number}", "Show a queued call with its request"),
         says("DELETE /api/v1/calls/{number}", "Delete a queued call"),
         says("POST /api/v1/calls/{number}/retry", "Try a call again that was given up"),

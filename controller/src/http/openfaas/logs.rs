@@ -12,6 +12,7 @@ use api::{
     versioned::encode,
 };
 use axum::{
+    Extension,
     body::{Body, Bytes},
     extract::{RawQuery, State},
     response::{IntoResponse, Response},
@@ -21,7 +22,7 @@ use futures_util::{
     Stream, StreamExt, TryStreamExt,
     stream::{self, BoxStream, SelectAll},
 };
-use http::{HeaderMap, Request, header};
+use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::BodyExt;
 use serde::Deserialize;
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep_until};
@@ -32,13 +33,17 @@ use tokio_util::{
 use transport::Peer;
 
 use super::log_order::Ordered;
-use crate::{Controller, http::ApiError};
+use crate::{Controller, auth::SignedIn, http::ApiError};
 
 /// Longest line of JSON: a log line of maximum length with every character escaped, and the other fields.
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
 
 /// How soon a following client gets lines of nodes that are new or have come back.
 const LOOK: Duration = Duration::from_secs(2);
+
+/// Most open log streams, for one user and in total. Each one keeps a stream open to every node.
+const STREAMS_PER_USER: usize = 64;
+pub(crate) const MAX_LOG_STREAMS: usize = 512;
 
 /// Reads the query of `/system/logs`. If a parameter is repeated, the last one counts, as upstream.
 fn read(query: &str) -> Result<LogsRequest, ApiError> {
@@ -95,6 +100,7 @@ fn is_true(value: &str) -> bool {
 /// nodes' clocks agree.
 pub(crate) async fn logs(
     State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
@@ -107,9 +113,16 @@ pub(crate) async fn logs(
         )));
     }
     drop(state);
+    let permit = controller.log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
+        let message = format!(
+            "too many logs are open ({STREAMS_PER_USER} per user, {MAX_LOG_STREAMS} in total): close some and try again"
+        );
+        ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
+    })?;
     let ended = {
         let controller = controller.clone();
         async move {
+            let _permit = permit;
             let closing = controller.live.closing();
             tokio::select! {
                 () = closing.cancelled() => {}

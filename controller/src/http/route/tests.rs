@@ -105,6 +105,7 @@ const WHO: [(&[Role], &[&str]); 4] = [
             "POST /api/v1/images",
             "DELETE /api/v1/images",
             "POST /build",
+            "DELETE /api/v1/calls",
             "DELETE /api/v1/calls/{number}",
             "POST /api/v1/calls/{number}/retry",
             "DELETE /async-function/{*path}",

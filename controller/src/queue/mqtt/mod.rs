@@ -229,7 +229,12 @@ async fn accept(controller: &Controller, message: Message) -> u16 {
         while let Err(error) = queue().await {
             warn!(%function, %error, "failed to queue an MQTT message");
             // Nobody keeps a message without an acknowledgement; others wait at the broker.
-            if message.number == 0 && matches!(error, QueueError::Full | QueueError::Outdated(_)) {
+            if message.number == 0
+                && matches!(
+                    error,
+                    QueueError::Full(_) | QueueError::Busy | QueueError::Outdated(_)
+                )
+            {
                 break;
             }
             sleep(AGAIN).await;

@@ -34,7 +34,7 @@ impl Controller {
         }
         if calls.noting.is_none() && !calls.settled.is_empty() {
             let settled = take(&mut calls.settled);
-            let action = settled.action(process.state.queue());
+            let action = settled.action(&process.state);
             let number = process.propose(now, None, action);
             process.calls.noting = Some((number, settled));
         }
@@ -54,7 +54,7 @@ impl Controller {
                 done: next.iter().copied().collect(),
                 ..Settled::default()
             };
-            let action = begun.action(process.state.queue());
+            let action = begun.action(&process.state);
             process.propose(now, None, action);
         }
         Ok(next)

@@ -1,0 +1,67 @@
+//! Records how calls ended, and limits the calls that are kept after they were given up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    command::Action,
+    shares::{Resource, share},
+    state::State,
+};
+
+/// Calls that ended for good, to be noted in the state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settled {
+    /// Calls that are done.
+    pub done: BTreeSet<u64>,
+    /// Calls that were given up, and why.
+    pub failed: BTreeMap<u64, String>,
+}
+
+impl Settled {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.done.is_empty() && self.failed.is_empty()
+    }
+
+    /// Returns the action that records them. Each newly failed call may displace the oldest failed call of its own namespace.
+    pub fn action(&self, state: &State) -> Action {
+        let mut newly_failed = BTreeMap::<&str, usize>::new();
+        for (call, ..) in self
+            .failed
+            .keys()
+            .filter_map(|number| state.queue().call(*number))
+        {
+            *newly_failed
+                .entry(state.account(call.function.namespace()))
+                .or_default() += 1;
+        }
+        let displaced = newly_failed
+            .into_iter()
+            .flat_map(|(account, count)| displaced(state, account, count));
+        Action::SettleCalls {
+            done: self.done.iter().copied().chain(displaced).collect(),
+            failed: self.failed.clone(),
+        }
+    }
+}
+
+/// Returns the failed calls that make room for `new` ones. Failed calls get a tenth of a namespace's calls and half of its bytes.
+fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
+    let failed = state
+        .queue()
+        .calls()
+        .filter(|(_, call, _)| call.failed.is_some() && state.account(call.function.namespace()) == account);
+    let failed: Vec<_> = failed
+        .map(|(number, _, batch)| (number, batch.bytes / batch.calls.len() as u64))
+        .collect();
+    let mut count = (failed.len() + new) as u64;
+    let mut bytes: u64 = failed.iter().map(|(_, bytes)| bytes).sum();
+    let most = share(state, account, Resource::QueuedCalls).div_ceil(10);
+    let most_bytes = share(state, account, Resource::QueuedBytes) / 2;
+    let oldest = failed.into_iter().take(new).take_while(|(_, size)| {
+        let is_crowded = count > most || bytes > most_bytes;
+        (count, bytes) = (count - 1, bytes - size);
+        is_crowded
+    });
+    oldest.map(|(number, _)| number).collect()
+}

@@ -1,0 +1,48 @@
+//! Divides running calls, or callbacks, among namespaces.
+
+use std::collections::BTreeMap;
+
+use api::ids::DEFAULT_NAMESPACE;
+
+use crate::state::State;
+
+/// The slots of one kind that are in use.
+#[derive(Debug)]
+pub(super) struct Slots<'a> {
+    state: &'a State,
+    pool: u64,
+    by_namespace: BTreeMap<&'a str, u64>,
+    /// The sum over all namespaces but `openfaas-fn`, which has its own pool.
+    others: u64,
+}
+
+impl<'a> Slots<'a> {
+    pub(super) fn new(state: &'a State, pool: u64) -> Self {
+        Self {
+            state,
+            pool,
+            by_namespace: BTreeMap::new(),
+            others: 0,
+        }
+    }
+
+    pub(super) fn take(&mut self, namespace: &str, slots: u64) {
+        *self
+            .by_namespace
+            .entry(self.state.account(namespace))
+            .or_default() += slots;
+        if namespace != DEFAULT_NAMESPACE {
+            self.others += slots;
+        }
+    }
+
+    /// Whether a function in `namespace` may start a call. Limits count double for a function that holds no slot yet (`is_first`), and
+    /// the pool does so again for a namespace that holds none. That way, busy functions never stop an idle one.
+    pub(super) fn has_room(&self, namespace: &str, share: u64, is_first: bool) -> bool {
+        let used = self.by_namespace.get(self.state.account(namespace));
+        let used = used.copied().unwrap_or_default();
+        let factor = if is_first { 2 } else { 1 };
+        let pool = self.pool * if used == 0 { 4 } else { factor };
+        used < share * factor && (namespace == DEFAULT_NAMESPACE || self.others < pool)
+    }
+}

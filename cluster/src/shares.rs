@@ -1,0 +1,163 @@
+//! Each namespace's share of the common resources, so that no user can exhaust one for the others.
+//!
+//! `openfaas-fn` has a pool to itself. All other namespaces draw on a second pool of the same size, each up to its share. When that
+//! pool is full, a namespace can still use a small reserve.
+//!
+//! The leader checks shares before it proposes a change, and `apply` does not. Old log entries therefore replay with their original
+//! result, and data that exceeds a share stays: only growth is refused (docs/decisions/0033-shares.md).
+
+mod admission;
+#[cfg(test)]
+mod tests;
+mod usage;
+
+use std::{collections::BTreeMap, error::Error, fmt};
+
+pub use api::shares::Resource;
+use api::{ids::DEFAULT_NAMESPACE, shares::LOG_POOL, v1};
+
+pub use admission::{Admission, Claim, admit};
+pub use usage::Usage;
+
+use crate::state::State;
+
+/// The shares that an admin has set for a namespace.
+pub type Shares = BTreeMap<Resource, u64>;
+
+/// The kind of a namespace, which decides its default shares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tier {
+    /// `openfaas-fn`.
+    Default,
+    /// A namespace that an admin created.
+    Ordinary,
+    /// A pupil's namespace, or one that does not exist.
+    Pupil,
+}
+
+impl Tier {
+    /// Returns the kind of `namespace`.
+    pub fn of(state: &State, namespace: &str) -> Self {
+        match state.namespaces.get(namespace) {
+            _ if namespace == DEFAULT_NAMESPACE => Self::Default,
+            Some(found) if found.pupil.is_none() => Self::Ordinary,
+            _ => Self::Pupil,
+        }
+    }
+}
+
+/// Returns the size of each of the two pools, which is also the largest share that an admin can set.
+pub const fn pool(resource: Resource) -> u64 {
+    match resource {
+        Resource::QueuedCalls => 10_000,
+        Resource::QueuedBytes => 256 << 20,
+        Resource::Callbacks => 64,
+        Resource::KeyValue => 8 << 20,
+        Resource::Secrets | Resource::Source | Resource::Settings => 16 << 20,
+        Resource::Logs => LOG_POOL,
+    }
+}
+
+/// Returns the share of `namespace`. Only the logs of `openfaas-fn` have no limit by default, which is `u64::MAX`.
+pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
+    let stored = state.namespaces.get(namespace);
+    let set = stored.and_then(|stored| stored.shares.get(&resource).copied());
+    set.unwrap_or_else(|| match (Tier::of(state, namespace), resource) {
+        (Tier::Default, Resource::Logs) => u64::MAX,
+        (Tier::Default, _) => pool(resource),
+        (Tier::Ordinary, _) => pool(resource) / 4,
+        // One replica runs four queued calls at a time.
+        (Tier::Pupil, Resource::Callbacks) => 4,
+        // A whole class fits, even if every pupil uses their full share.
+        (Tier::Pupil, _) => pool(resource) / 32,
+    })
+}
+
+/// Checks a share that an admin wants to set.
+///
+/// # Errors
+/// A message with the allowed range.
+pub fn check(resource: Resource, share: u64) -> Result<(), String> {
+    // Callbacks and logs wait instead of being refused, so a share of zero would block functions for ever.
+    let least = match resource {
+        Resource::Callbacks => 1,
+        Resource::Logs => 16 << 10,
+        _ => 0,
+    };
+    if (least..=pool(resource)).contains(&share) {
+        return Ok(());
+    }
+    let (least, most) = (resource.amount(least), resource.amount(pool(resource)));
+    Err(format!("the share {resource} must be between {least} and {most}"))
+}
+
+/// The usage of all resources, for the API.
+#[derive(Debug)]
+pub struct Overview<'a> {
+    state: &'a State,
+    usages: [Usage<'a>; Resource::ALL.len()],
+}
+
+impl<'a> Overview<'a> {
+    /// Counts everything in `state`.
+    pub fn of(state: &'a State) -> Self {
+        let usages = Resource::ALL.map(|resource| Usage::of(state, resource));
+        Self { state, usages }
+    }
+
+    /// Returns the shares of `namespace`.
+    pub fn shares(&self, namespace: &str) -> BTreeMap<Resource, v1::Share> {
+        let stored = self.state.namespaces.get(namespace);
+        let view = |(resource, usage): (Resource, &Usage)| {
+            let is_stored = !matches!(resource, Resource::Callbacks | Resource::Logs);
+            let share = v1::Share {
+                limit: Some(share(self.state, namespace, resource)).filter(|limit| *limit != u64::MAX),
+                used: is_stored.then(|| usage.used(namespace)),
+                custom: stored.is_some_and(|stored| stored.shares.contains_key(&resource)),
+            };
+            (resource, share)
+        };
+        Resource::ALL.into_iter().zip(&self.usages).map(view).collect()
+    }
+}
+
+/// A refusal because a share, or the pool behind it, is full.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exhausted {
+    /// The resource.
+    pub resource: Resource,
+    /// The namespace and its share; `None` if the pool is full.
+    pub share: Option<(String, u64)>,
+}
+
+impl fmt::Display for Exhausted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let resource = self.resource;
+        let (what, advice) = match resource {
+            Resource::QueuedCalls | Resource::QueuedBytes | Resource::Callbacks => {
+                ("queue", "wait for its calls to finish or delete some")
+            }
+            Resource::KeyValue => ("key-value store", "delete keys that you no longer need"),
+            Resource::Secrets => ("secret storage", "remove secrets that you no longer need"),
+            Resource::Source | Resource::Settings | Resource::Logs => {
+                ("function storage", "remove functions that you no longer need")
+            }
+        };
+        match &self.share {
+            Some((namespace, share)) => write!(
+                f,
+                "the {what} is full for the namespace {namespace}, whose share is {resource}={}: {advice}, or ask an admin about its \
+                 share",
+                resource.amount(*share)
+            ),
+            None => write!(
+                f,
+                "the {what} is full, because all namespaces together have reached {resource}={}: an admin can see which ones use it \
+                 with `bramble namespace shares`",
+                resource.amount(pool(resource))
+            ),
+        }
+    }
+}
+
+impl Error for Exhausted {}

@@ -1,0 +1,31 @@
+//! Shares of common resources.
+
+use api::Timestamp;
+use cluster::{Action, Command, State, command::Expect, namespaces::Namespace, shares::Resource};
+
+use super::{change_source, matches_golden};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+#[test]
+fn shares_are_written_as_they_always_were() {
+    let namespace = Namespace {
+        shares: Resource::ALL.into_iter().zip(1..).collect(),
+        ..Namespace::default()
+    };
+    let put = Action::PutNamespace {
+        name: "lab".to_owned(),
+        namespace,
+        expect: Expect::Absent,
+    };
+    let put = Command::by_user("ada", AT, put);
+    matches_golden("command-put-namespace-shares", &put);
+    let mut state = State::default();
+    state.apply(put);
+    matches_golden("state-shares", &state);
+    let admitted = Action::Admitted {
+        action: Box::new(change_source()),
+        source_bytes: Some(512 << 10),
+    };
+    matches_golden("command-admitted", &Command::by_user("ada", AT, admitted));
+}

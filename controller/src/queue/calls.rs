@@ -1,0 +1,270 @@
+//! `/api/v1/calls`: lists, shows, retries and deletes queued calls.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{FunctionName, v1};
+use axum::{
+    Extension, Json,
+    extract::{Path, Query, State},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use cluster::{
+    Action,
+    permissions::{Permission::ChangeFunctions, allows},
+    queue::{CallBatch, QueuedCall, without_credentials},
+};
+use http::{HeaderName, StatusCode, header};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::requests::StoredRequest;
+use crate::{
+    Controller,
+    auth::SignedIn,
+    http::{ApiError, V1Error},
+};
+
+/// Most calls in one answer.
+const SHOWN: usize = 1000;
+
+/// The headers whose values every user may see. Any other header can carry a credential.
+const HARMLESS: [&str; 5] = [
+    "content-type",
+    "content-length",
+    "x-call-id",
+    "x-start-time",
+    "x-connector",
+];
+
+/// The query of GET `/api/v1/calls`.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct Filter {
+    /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
+    function: Option<String>,
+    /// Only calls of functions in this namespace.
+    namespace: Option<String>,
+    /// Only calls in this state.
+    state: Option<v1::CallState>,
+}
+
+/// The query of DELETE `/api/v1/calls`. A misspelt filter is refused, because ignoring it would delete too much.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Selection {
+    /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
+    function: Option<String>,
+    /// Only calls of functions in this namespace.
+    namespace: Option<String>,
+    /// Only calls in this state.
+    state: Option<v1::CallState>,
+    /// Must be `true` if there is no filter.
+    #[serde(default)]
+    all: bool,
+}
+
+impl Filter {
+    fn function(&self) -> Result<Option<FunctionName>, ApiError> {
+        let parse = |name: &String| match &self.namespace {
+            Some(namespace) if !name.contains('.') => FunctionName::new(name, namespace),
+            _ => name.parse(),
+        };
+        let function = self.function.as_ref().map(parse).transpose();
+        function.map_err(|error| ApiError::bad_request(error.to_string()))
+    }
+
+    /// Returns the matching calls, the oldest first.
+    fn calls<'a>(
+        &'a self,
+        controller: &'a Controller,
+        state: &'a cluster::State,
+    ) -> Result<impl Iterator<Item = (&'a QueuedCall, v1::QueuedCall)>, ApiError> {
+        let function = self.function()?;
+        let calls = state.queue().calls().filter(move |(_, call, _)| {
+            let is_in = |namespace: &String| call.function.namespace() == namespace;
+            function.as_ref().is_none_or(|name| call.function == *name)
+                && self.namespace.as_ref().is_none_or(is_in)
+        });
+        let views = calls.map(|(number, call, batch)| (call, view(controller, number, call, batch)));
+        Ok(views.filter(|(_, view)| self.state.is_none_or(|state| view.state == state)))
+    }
+}
+
+/// GET `/api/v1/calls`: the queued calls, the oldest first.
+pub(crate) async fn list(
+    State(controller): State<Controller>,
+    Query(filter): Query<Filter>,
+) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
+    let state = controller.state();
+    let calls = filter.calls(&controller, &state)?.take(SHOWN);
+    Ok(Json(calls.map(|(_, view)| view).collect()))
+}
+
+fn view(controller: &Controller, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
+    let (runs, attempts) = controller.queue.dispatcher().progress(number);
+    v1::QueuedCall {
+        number,
+        id: call.id.clone(),
+        function: call.function.to_string(),
+        queued_at: batch.at.to_rfc3339(),
+        state: match (&call.failed, runs) {
+            (Some(_), _) => v1::CallState::Failed,
+            (None, true) => v1::CallState::Running,
+            (None, false) => v1::CallState::Waiting,
+        },
+        attempts,
+        reason: without_credentials(call.failed.as_deref().unwrap_or_default()).into_owned(),
+    }
+}
+
+fn no_such_call(number: u64) -> ApiError {
+    ApiError::not_found(format!(
+        "there is no queued call {number}: it is done, or was deleted"
+    ))
+}
+
+/// GET `/api/v1/calls/{number}`: a call with its request.
+pub(crate) async fn show(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(number): Path<u64>,
+) -> Result<Json<v1::QueuedRequest>, V1Error> {
+    let (call, file, place, may_change) = {
+        let state = controller.state();
+        let (call, batch, place) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
+        let may_change = allows(&state, &user, ChangeFunctions, Some(call.function.namespace())).is_ok();
+        let call = view(&controller, number, call, batch);
+        (call, batch.file.clone(), place, may_change)
+    };
+    let request = controller.queued_request(&file, place).await;
+    let request = request.ok_or_else(|| ApiError::not_found("the request of this call is lost"))?;
+    Ok(Json(request_view(call, request, may_change)))
+}
+
+/// A credential can be anywhere in a request, so only users who may change the function see all of it.
+fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
+    // These may be the caller's sign-in for the bramble itself.
+    let is_sign_in = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
+    let headers = request.headers.iter().filter(|(name, _)| !is_sign_in(name));
+    let headers = headers.map(
+        |(name, value)| match may_change || HARMLESS.contains(&name.as_str()) {
+            true => (
+                name.to_string(),
+                String::from_utf8_lossy(value.as_bytes()).into_owned(),
+            ),
+            false => (name.to_string(), "(hidden)".to_owned()),
+        },
+    );
+    let (body, body_base64) = match std::str::from_utf8(&request.body) {
+        _ if !may_change => (None, None),
+        Ok(text) => (Some(text.to_owned()), None),
+        Err(_) => (None, Some(STANDARD.encode(&request.body))),
+    };
+    v1::QueuedRequest {
+        call,
+        headers: headers.collect(),
+        path: match may_change {
+            true => request.path,
+            false => format!("/function/{}", super::http::name_in(&request.path)),
+        },
+        body,
+        body_base64,
+        redacted: !may_change,
+    }
+}
+
+/// POST `/api/v1/calls/{number}/retry`: tries a call again that was given up.
+pub(crate) async fn retry(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(number): Path<u64>,
+) -> Result<StatusCode, V1Error> {
+    let is_failed = {
+        let state = controller.state();
+        let (call, ..) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
+        call.failed.is_some()
+    };
+    if !is_failed {
+        return Err(ApiError::conflict(format!("call {number} was not given up: it runs by itself")).into());
+    }
+    let calls = [number].into();
+    controller.change(&user, Action::RetryCalls { calls }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// DELETE `/api/v1/calls/{number}`: deletes a call. One that runs is not interrupted.
+pub(crate) async fn delete(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(number): Path<u64>,
+) -> Result<StatusCode, V1Error> {
+    if controller.state().queue().call(number).is_none() {
+        return Err(no_such_call(number).into());
+    }
+    controller.change(&user, deletion([number].into())).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// DELETE `/api/v1/calls`: deletes the matching calls of all functions that the user may change.
+pub(crate) async fn delete_many(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Query(Selection {
+        function,
+        namespace,
+        state,
+        all,
+    }): Query<Selection>,
+) -> Result<Json<v1::DeletedCalls>, V1Error> {
+    if !all && function.is_none() && namespace.is_none() && state.is_none() {
+        return Err(ApiError::bad_request(
+            "choose the calls to delete with function, namespace or state, or add all=true",
+        )
+        .into());
+    }
+    let filter = Filter {
+        function,
+        namespace,
+        state,
+    };
+    let numbers: BTreeSet<u64> = {
+        let state = controller.state();
+        let may_change = |namespace: &str| allows(&state, &user, ChangeFunctions, Some(namespace));
+        let function = filter.function()?;
+        let named = function.as_ref().map(FunctionName::namespace);
+        named
+            .or(filter.namespace.as_deref())
+            .map(may_change)
+            .transpose()?;
+        let calls = filter.calls(&controller, &state)?;
+        let own = calls.filter(|(call, _)| may_change(call.function.namespace()).is_ok());
+        own.map(|(_, view)| view.number).collect()
+    };
+    let deleted = numbers.len();
+    if deleted > 0 {
+        controller.change(&user, deletion(numbers)).await?;
+    }
+    Ok(Json(v1::DeletedCalls { deleted }))
+}
+
+/// Returns the action that deletes these calls.
+pub(super) fn deletion(done: BTreeSet<u64>) -> Action {
+    let failed = BTreeMap::new();
+    Action::SettleCalls { done, failed }
+}
+
+impl Controller {
+    /// Deletes the calls of the functions that existed `before`, and have been removed since. Calls that this misses, for example
+    /// because the leader is lost, are given up at their next attempt.
+    pub(crate) async fn delete_orphaned_calls(&self, before: &cluster::State) {
+        let state = self.state();
+        let was_removed = |name| before.function(name).is_some() && state.function(name).is_none();
+        let orphans = state
+            .queue()
+            .calls()
+            .filter(|(_, call, _)| was_removed(&call.function));
+        let orphans: BTreeSet<u64> = orphans.map(|(number, ..)| number).collect();
+        if !orphans.is_empty() {
+            _ = self.raft.propose(self.command(deletion(orphans))).await;
+        }
+    }
+}

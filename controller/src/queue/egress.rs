@@ -1,0 +1,150 @@
+//! Applies a function's network rules to the callbacks that it asks for.
+//!
+//! The leader sends callbacks from outside the function's closed network, so no firewall rule sees them. Instead, the call remembers
+//! which function queued it, and the leader connects only to addresses that this function could reach.
+
+use std::net::{IpAddr, SocketAddr};
+
+use api::{Egress, FunctionName, namespaces::Network};
+use cluster::State;
+use http::{HeaderName, HeaderValue, Uri};
+use if_addrs::IfAddr;
+use tokio::net::lookup_host;
+
+use crate::outbound::host_and_port;
+
+/// The header that names the function that queued a call. Only nodes set it, and functions never receive it.
+pub const CALLER: HeaderName = HeaderName::from_static("x-bramble-caller");
+
+/// The value of [`CALLER`] for a container on a closed network that its node could not identify.
+pub const UNKNOWN_CALLER: HeaderValue = HeaderValue::from_static("?");
+
+/// Returns the rules for a call with this [`CALLER`] header; `None` if its callback may go anywhere.
+pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egress> {
+    let name = caller?
+        .to_str()
+        .ok()
+        .and_then(|name| name.parse::<FunctionName>().ok());
+    match name.and_then(|name| state.function(&name)) {
+        Some(function) => state.egress(&function.spec),
+        // It may have been removed, and nobody knows any more what it could reach.
+        None => Some(Egress::default()),
+    }
+}
+
+/// Why a callback is not sent.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the function that queued the call may not reach this address (its egress is {0}): ask an admin to allow it"
+)]
+pub(super) struct Blocked(Egress);
+
+/// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these, because a
+/// second lookup could give another answer. The list is empty if the name does not resolve.
+pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAddr>, Blocked> {
+    // Even a lookup carries data to a name server.
+    if *egress == Egress::default() {
+        return Err(Blocked(egress.clone()));
+    }
+    let Ok(found) = lookup_host(host_and_port(url)).await else {
+        return Ok(Vec::new());
+    };
+    let attached = attached_networks();
+    let allowed: Vec<_> = found
+        .filter(|address| reaches(egress, address.ip(), &attached))
+        .collect();
+    match allowed.is_empty() {
+        true => Err(Blocked(egress.clone())),
+        false => Ok(allowed),
+    }
+}
+
+/// Refuses a callback URL that can be judged without a lookup.
+pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
+    let is_blocked = |address| !reaches(egress, address, &attached_networks());
+    match *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
+        true => Err(Blocked(egress.clone())),
+        false => Ok(()),
+    }
+}
+
+/// Whether a container on a closed network could connect to `address`, on a node that is `attached` to these networks.
+fn reaches(egress: &Egress, address: IpAddr, attached: &[Network]) -> bool {
+    let address = address.to_canonical();
+    let target = Network::from(address);
+    let mut listed = egress.networks.iter().filter(|network| network.contains(target));
+    if address.is_ipv6() {
+        // Closed networks have no IPv6.
+        false
+    } else if address.is_loopback() || address.is_unspecified() {
+        // These lead to the leader's own services, which no container can reach.
+        listed.any(|network| network.first().is_loopback())
+    } else if attached.iter().any(|network| network.contains(target)) {
+        egress.lan || listed.next().is_some()
+    } else {
+        egress.covers(target)
+    }
+}
+
+/// Returns the networks that this node is on. They count as local, even if their addresses are public.
+fn attached_networks() -> Vec<Network> {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let networks = interfaces.filter_map(|interface| match interface.addr {
+        IfAddr::V4(address) => format!("{}/{}", address.ip, address.prefixlen).parse().ok(),
+        IfAddr::V6(_) => None,
+    });
+    networks.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_callback_reaches_what_its_function_reaches() {
+        let attached = ["198.51.100.7/24".parse().unwrap()];
+        for (egress, address, expected) in [
+            ("internet", "203.0.113.9", true),
+            ("internet", "192.168.1.20", false),
+            ("internet", "::ffff:192.168.1.20", false),
+            ("internet", "198.51.100.9", false),
+            ("internet", "127.0.0.1", false),
+            ("internet", "0.0.0.0", false),
+            ("internet", "2001:db8::1", false),
+            ("lan", "192.168.1.20", true),
+            ("lan", "198.51.100.9", true),
+            ("lan", "203.0.113.9", false),
+            ("lan", "127.0.0.1", false),
+            ("0.0.0.0/0", "127.0.0.1", false),
+            ("192.168.1.20", "192.168.1.20", true),
+            ("192.168.1.20", "192.168.1.21", false),
+            ("127.0.0.1", "127.0.0.1", true),
+            ("none", "203.0.113.9", false),
+        ] {
+            let reaches = reaches(&egress.parse().unwrap(), address.parse().unwrap(), &attached);
+            assert_eq!(reaches, expected, "{egress}: {address}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_name_or_another_spelling_does_not_hide_a_local_address() {
+        for url in [
+            "http://localhost/",
+            "http://2130706433/",
+            "http://user@127.1:81/",
+            "http://[::1]/",
+        ] {
+            let found = addresses(&url.parse().unwrap(), &Egress::INTERNET).await;
+            assert!(found.is_err(), "{url}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_caller_that_is_unknown_or_removed_reaches_nothing() {
+        let state = State::default();
+        assert_eq!(rules(&state, None), None);
+        for caller in [UNKNOWN_CALLER, HeaderValue::from_static("gone.lab")] {
+            assert_eq!(rules(&state, Some(&caller)), Some(Egress::default()));
+        }
+    }
+}

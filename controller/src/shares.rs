@@ -1,0 +1,53 @@
+//! Enforces the shares of common resources on the leader. `cluster::shares` makes the decisions.
+
+mod permits;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use cluster::{
+    Action, State,
+    shares::{Admission, Claim, Exhausted, admit},
+};
+
+pub(crate) use permits::{Permit, Permits};
+
+/// The claims of changes that were admitted but are not applied yet. Without them, concurrent changes could exceed a share together.
+/// Clones share the claims.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PendingClaims(Arc<Mutex<BTreeMap<u64, Vec<Claim>>>>);
+
+/// Keeps the claims of one change pending until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    pending: PendingClaims,
+    number: u64,
+}
+
+impl PendingClaims {
+    /// Checks `action` against the shares, and returns the action to propose.
+    ///
+    /// `state` is read under the lock, so every earlier change is either in the state or still pending.
+    pub(crate) fn admit(
+        &self,
+        state: impl FnOnce() -> Arc<State>,
+        action: Action,
+    ) -> Result<(Action, Reservation), Exhausted> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let claims: Vec<_> = all.values().flatten().cloned().collect();
+        let Admission { action, claims } = admit(&state(), &claims, action)?;
+        let number = all.last_key_value().map_or(0, |(last, _)| last + 1);
+        all.insert(number, claims);
+        let pending = self.clone();
+        Ok((action, Reservation { pending, number }))
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let mut all = self.pending.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.remove(&self.number);
+    }
+}

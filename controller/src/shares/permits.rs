@@ -1,0 +1,84 @@
+//! Limits something that is held in the leader's memory, for each owner and in total.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// Like a semaphore, but each owner (a namespace or a user) can hold only a share of it. Clones share the count.
+#[derive(Clone, Debug)]
+pub(crate) struct Permits {
+    total: usize,
+    held: Arc<Mutex<BTreeMap<String, usize>>>,
+}
+
+/// An amount that is returned when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    permits: Permits,
+    owner: String,
+    amount: usize,
+}
+
+impl Permits {
+    pub(crate) fn new(total: usize) -> Self {
+        let held = Arc::default();
+        Self { total, held }
+    }
+
+    /// Takes `amount` for `owner`; `None` if that would exceed the owner's `share` or the total.
+    pub(crate) fn take(&self, owner: &str, amount: usize, share: usize) -> Option<Permit> {
+        let mut held = self.held();
+        let own = held.get(owner).copied().unwrap_or_default();
+        if amount > share.saturating_sub(own) || amount > self.total - held.values().sum::<usize>() {
+            return None;
+        }
+        held.insert(owner.to_owned(), own + amount);
+        Some(Permit {
+            permits: self.clone(),
+            owner: owner.to_owned(),
+            amount,
+        })
+    }
+
+    fn held(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Permit {
+    /// Returns everything above `amount`.
+    pub(crate) fn shrink_to(&mut self, amount: usize) {
+        let returned = self.amount.saturating_sub(amount);
+        self.amount -= returned;
+        let mut held = self.permits.held();
+        if let Some(own) = held.get_mut(&self.owner) {
+            *own -= returned;
+        }
+        held.retain(|_, own| *own > 0);
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.shrink_to(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_owner_gets_a_share_and_all_owners_get_the_total() {
+        let permits = Permits::new(10);
+        let mut ada = permits.take("ada", 6, 6).unwrap();
+        assert!(permits.take("ada", 1, 6).is_none());
+        let ben = permits.take("ben", 4, 6).unwrap();
+        assert!(permits.take("cleo", 1, 6).is_none());
+        ada.shrink_to(5);
+        assert!(permits.take("cleo", 1, 6).is_some());
+        drop((ada, ben));
+        assert!(permits.held().is_empty());
+    }
+}

@@ -1,0 +1,270 @@
+//! One pupil cannot exhaust a common resource for the others, nor read their credentials.
+
+use std::{
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+use tests::{
+    demo::Client,
+    in_process::{Nodes, Sent},
+    table::KEY,
+};
+
+/// One node with a lesson, and the browsers of Ada and Ben. Each of them has a function `env`, and so has the admin.
+fn class() -> (Nodes, [Client; 2]) {
+    let mut nodes = Nodes::set(1, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, 1);
+    let code = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
+    let pupils = ["ada", "ben"].map(|name| {
+        let join = json!({"code": code, "name": name});
+        let answer = nodes.answer(&nodes.visitor(0), "POST", "/api/v1/join", &join);
+        super::lessons::joined(&nodes, 0, &answer)
+    });
+    for namespace in ["ada", "ben", "openfaas-fn"] {
+        deploy(&mut nodes, "env", namespace, &json!({}));
+    }
+    (nodes, pupils)
+}
+
+fn deploy(nodes: &mut Nodes, name: &str, namespace: &str, annotations: &Value) {
+    let function = json!({"service": name, "namespace": namespace, "image": "bramble/env:latest", "annotations": annotations});
+    nodes.change(0, "POST", "/system/functions", &function);
+    let name = format!("{name}.{namespace}");
+    nodes.wait("the function to answer", |nodes| {
+        nodes.invoke(0, &name).then_some(())
+    });
+}
+
+/// Deploys a function whose every answer counts as a failure, so that its calls stay in the queue.
+fn deploy_failing(nodes: &mut Nodes, namespace: &str) {
+    let retry = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});
+    deploy(nodes, "failing", namespace, &retry);
+}
+
+/// Queues `count` calls at once, and returns the status and text of each answer.
+fn queue(nodes: &mut Nodes, client: &Client, path: &str, count: usize) -> Vec<(u16, String)> {
+    let path = format!("/async-function/{path}");
+    let sent: Vec<_> = (0..count)
+        .map(|_| nodes.send(client, "POST", &path, &json!("work")))
+        .collect();
+    let answers = sent.into_iter().map(|sent| nodes.answer_to(sent).unwrap());
+    answers
+        .map(|answer| (answer.status.as_u16(), answer.text()))
+        .collect()
+}
+
+fn queued(nodes: &mut Nodes, namespace: &str) -> Value {
+    let namespace = nodes.ask(0, "GET", &format!("/api/v1/namespaces/{namespace}"), &json!(null));
+    namespace.json()["shares"]["queued_calls"]["used"].clone()
+}
+
+fn wait_for_call(nodes: &mut Nodes, path: &str) {
+    nodes.wait(path, |nodes| {
+        nodes
+            .received()
+            .iter()
+            .any(|call| call.path == path)
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_full_queue_affects_one_pupil_and_empties_in_bulk_or_with_its_function() {
+    let (mut nodes, [ada, ben]) = class();
+    let anybody = nodes.visitor(0);
+    deploy_failing(&mut nodes, "ada");
+    let answers: Vec<_> = (0..16)
+        .flat_map(|_| queue(&mut nodes, &anybody, "failing.ada", 20))
+        .collect();
+    let refused: Vec<_> = answers.iter().filter(|(status, _)| *status != 202).collect();
+    assert_eq!(refused.len(), 320 - 312, "{refused:?}");
+    let (status, message) = refused[0];
+    assert!(
+        *status == 429 && message.contains("full for the namespace ada"),
+        "{message}"
+    );
+    assert_eq!(queue(&mut nodes, &anybody, "env.ben/unaffected", 1)[0].0, 202);
+    wait_for_call(&mut nodes, "/unaffected");
+
+    let mut delete = |client: &Client, query: &str| {
+        let answer = nodes.answer(client, "DELETE", &format!("/api/v1/calls?{query}"), &json!(null));
+        (answer.status.as_u16(), answer.json()["deleted"].as_u64())
+    };
+    assert_eq!(delete(&ben, "function=failing.ada"), (403, None));
+    assert_eq!(delete(&ben, "state=failed"), (200, Some(0)));
+    assert_eq!(delete(&ada, ""), (400, None));
+    assert_eq!(delete(&ada, "all=true&functoin=other"), (400, None));
+    assert_eq!(delete(&ada, "all=true"), (200, Some(312)));
+
+    queue(&mut nodes, &anybody, "failing.ada", 5);
+    assert_eq!(queued(&mut nodes, "ada"), 5);
+    let remove = json!({"functionName": "failing", "namespace": "ada"});
+    assert_eq!(
+        nodes.answer(&ada, "DELETE", "/system/functions", &remove).status,
+        202
+    );
+    assert_eq!(queued(&mut nodes, "ada"), 0);
+
+    deploy_failing(&mut nodes, "ben");
+    queue(&mut nodes, &anybody, "failing.ben", 5);
+    nodes.change(0, "DELETE", "/system/namespace/ben", &json!({"name": "ben"}));
+    assert_eq!(nodes.list(0, "/api/v1/calls"), [Value::Null; 0]);
+}
+
+#[test]
+fn concurrent_secrets_stay_within_a_share_that_only_an_admin_changes() {
+    let (mut nodes, [ada, ben]) = class();
+    let secret = |namespace: &str, name: &str| json!({"name": name, "namespace": namespace, "value": "x".repeat(200_000)});
+    let sent = ["a", "b", "c", "d", "e"]
+        .map(|name| nodes.send(&ada, "POST", "/system/secrets", &secret("ada", name)));
+    let mut statuses = sent.map(|sent| nodes.answer_to(sent).unwrap().status.as_u16());
+    statuses.sort_unstable();
+    assert_eq!((statuses[0], &statuses[2..]), (202, &[507; 3][..]));
+    assert_eq!(
+        nodes
+            .answer(&ben, "POST", "/system/secrets", &secret("ben", "a"))
+            .status,
+        202
+    );
+
+    let (path, raise) = ("/api/v1/namespaces/ada", json!({"shares": {"secrets": "1Mi"}}));
+    assert_eq!(nodes.answer(&ada, "PUT", path, &raise).status, 403);
+    let refused = nodes.ask(0, "PUT", path, &json!({"shares": {"secrets": "1Gi"}}));
+    assert!(
+        refused.status == 400 && refused.text().contains("between 0 and 16Mi"),
+        "{}",
+        refused.text()
+    );
+    nodes.change(0, "PUT", path, &raise);
+    // A client of version 0.6 replaces the whole quota, and must not reset the shares.
+    nodes.change(0, "PUT", path, &json!({"quota": {"functions": 5}}));
+    for name in ["f", "g"] {
+        assert_eq!(
+            nodes
+                .answer(&ada, "POST", "/system/secrets", &secret("ada", name))
+                .status,
+            202
+        );
+    }
+    nodes.change(0, "PUT", path, &json!({"shares": {"secrets": null}}));
+    let share = nodes.ask(0, "GET", path, &json!(null)).json()["shares"]["secrets"].clone();
+    assert_eq!(
+        (&share["limit"], &share["custom"]),
+        (&json!(512 << 10), &json!(false))
+    );
+    assert!(
+        share["used"].as_u64() > share["limit"].as_u64(),
+        "the data stays: {share}"
+    );
+}
+
+/// A callback receiver that answers only when the test says so.
+fn receiver() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, address)
+}
+
+/// Waits for the next callback, and returns its connection and its head.
+fn callback(nodes: &mut Nodes, listener: &TcpListener) -> (TcpStream, String) {
+    let (mut stream, _) = nodes.wait("a callback", |_| listener.accept().ok());
+    stream.set_nonblocking(true).unwrap();
+    let mut head = String::new();
+    nodes.wait("its headers", |_| {
+        _ = stream.read_to_string(&mut head);
+        head.contains("\r\n\r\n").then_some(())
+    });
+    (stream, head)
+}
+
+#[test]
+fn a_hanging_callback_receiver_holds_up_only_its_own_function() {
+    let (mut nodes, _) = class();
+    deploy(&mut nodes, "other", "openfaas-fn", &json!({}));
+    let (listener, address) = receiver();
+    let anybody = nodes.visitor(0);
+    let hanging = anybody
+        .clone()
+        .with("x-callback-url", &format!("http://{address}/"));
+    for _ in 0..4 {
+        queue(&mut nodes, &hanging, "env", 20);
+    }
+    let held: Vec<_> = (0..64).map(|_| callback(&mut nodes, &listener)).collect();
+    for (function, path) in [("other", "/neighbour"), ("env.ada", "/pupil")] {
+        queue(&mut nodes, &anybody, &format!("{function}{path}"), 1);
+        wait_for_call(&mut nodes, path);
+    }
+    // No slot was freed for them: a callback that had timed out would have been given up.
+    assert_eq!(nodes.list(0, "/api/v1/calls?state=failed"), [Value::Null; 0]);
+    drop(held);
+}
+
+#[test]
+fn a_callback_that_is_lost_in_flight_is_sent_again_with_its_credentials_as_basic_authentication() {
+    let (mut nodes, _) = class();
+    let (listener, address) = receiver();
+    let client = nodes
+        .visitor(0)
+        .with("x-callback-url", &format!("http://user:pw@{address}/x"));
+    queue(&mut nodes, &client, "env", 1);
+    let (_silent, head) = callback(&mut nodes, &listener);
+    assert!(head.contains(&format!("host: {address}\r\n")), "{head}");
+    assert!(head.contains("authorization: Basic dXNlcjpwdw==\r\n"), "{head}");
+    nodes.pass(Duration::from_secs(59));
+    let (mut stream, _) = callback(&mut nodes, &listener);
+    stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+    nodes.wait("an empty queue", |nodes| {
+        (queued(nodes, "openfaas-fn") == 0).then_some(())
+    });
+}
+
+#[test]
+fn credentials_in_a_queued_call_are_shown_only_to_users_who_may_change_its_function() {
+    let (mut nodes, [ada, ben]) = class();
+    deploy_failing(&mut nodes, "ada");
+    let caller = nodes
+        .visitor(0)
+        .with("x-callback-url", "http://user:hunter1@127.0.0.1:9/hunter2")
+        .with("x-api-key", "hunter3");
+    let path = "/async-function/failing.ada/hunter4?token=hunter5";
+    assert_eq!(nodes.answer(&caller, "POST", path, &json!("hunter6")).status, 202);
+    let path = format!("/api/v1/calls/{}", nodes.list(0, "/api/v1/calls")[0]["number"]);
+    let own = nodes.answer(&ada, "GET", &path, &json!(null)).text();
+    assert_eq!(own.matches("hunter").count(), 6, "{own}");
+    let others = nodes.answer(&ben, "GET", &path, &json!(null));
+    assert_eq!(others.json()["redacted"], true);
+    assert!(!others.text().contains("hunter"), "{}", others.text());
+}
+
+#[test]
+fn a_burst_that_cannot_be_stored_fast_enough_is_not_reported_as_a_full_queue() {
+    let mut nodes = super::queue::with_function(3);
+    let up = nodes.wait("three controllers that vote", |nodes| {
+        let up = nodes.up(0);
+        (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
+    });
+    let leader = nodes.number(&super::that(&up, "leader", true));
+    nodes.change(leader, "POST", "/system/namespace/", &json!({"name": "lab"}));
+    // Nothing can be stored while the other controllers stand still.
+    (0..3)
+        .filter(|node| *node != leader)
+        .for_each(|node| nodes.freeze(node, true));
+    let (client, body) = (nodes.visitor(leader), json!("x".repeat(1_000_000)));
+    let sent: Vec<_> = (0..10)
+        .map(|_| nodes.send(&client, "POST", "/async-function/env.lab", &body))
+        .collect();
+    let answer = nodes.wait("a refusal", |_| sent.iter().position(Sent::is_finished));
+    let answer = nodes.answer_to(sent.into_iter().nth(answer).unwrap()).unwrap();
+    assert_eq!(answer.status, 429, "{}", answer.text());
+    assert!(
+        answer.text().contains("faster than they can be stored"),
+        "{}",
+        answer.text()
+    );
+}
