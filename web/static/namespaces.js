@@ -9,6 +9,17 @@ import { t } from "./texts.js";
 
 const AMOUNTS = { functions: t("namespaces.functions"), replicas: t("namespaces.replicas"), memory: t("namespaces.memory"), cpu: t("namespaces.cpu") };
 const REACH = { egress: t("namespaces.egress"), egress_allowed: t("namespaces.egress_allowed") };
+const SHARES = {
+  queued_calls: t("namespaces.queued_calls"), queued_bytes: t("namespaces.queued_bytes"), callbacks: t("namespaces.callbacks"), key_value: t("namespaces.key_value"),
+  secrets: t("namespaces.secrets"), source: t("namespaces.source"), settings: t("namespaces.settings"), logs: t("namespaces.logs"),
+};
+
+/** Formats an amount of a shared resource the way it can be typed: `2500`, `256Ki`, `4Mi`. */
+function amount(key, value) {
+  if (key === "queued_calls" || key === "callbacks" || !value) return String(value);
+  const kib = Math.ceil(value / 1024);
+  return kib % 1024 ? `${kib}Ki` : `${kib / 1024}Mi`;
+}
 
 const path = (name) => `/api/v1/namespaces/${encodeURIComponent(name)}`;
 
@@ -25,9 +36,15 @@ function row({ name, pupil }) {
   const limits = Object.entries(AMOUNTS).map(([key, words]) => ({ key, words, input: input(key, { placeholder: t("namespaces.no_limit") }) }));
   const reach = Object.entries(REACH).map(([key, words]) => ({ key, words, input: input(key, { required: true, list: "reach" }) }));
   const all = [...limits, ...reach].map((one) => ({ ...one, follows: follower(one.input, "value") }));
+  const shares = Object.entries(SHARES).map(([key, words]) => {
+    const field = input(key);
+    return { key, words, field, used: h("span", { class: "hint" }), follows: follower(field, "value") };
+  });
   const remove = h("button", { type: "button", hidden: name === DEFAULT_NAMESPACE }, t("namespaces.remove"));
   const form = h("form", null,
     all.map(({ words, input: own }) => h("label", { class: "field" }, words, own)),
+    h("details", null, h("summary", null, t("namespaces.shares")), h("p", { class: "hint" }, t("namespaces.shares_hint")),
+      shares.map(({ words, field, used }) => h("label", { class: "field" }, words, field, used))),
     h("p", { class: "line" }, h("button", { class: "primary" }, t("namespaces.save")), remove,
       h("span", { class: "hint" }, t("namespaces.hint"))),
     h("p", { class: "problem", role: "alert" }));
@@ -35,7 +52,8 @@ function row({ name, pupil }) {
     const read = (some) => Object.fromEntries(some.map(({ key, input: { value } }) => [key, value.trim()]).filter(([, value]) => value));
     const { functions, replicas, ...amounts } = read(limits);
     const count = (text) => (text === undefined || !/^\d+$/.test(text) ? text : Number(text));
-    await send("PUT", path(name), { quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
+    const changed = Object.fromEntries(shares.map(({ key, field }) => [key, field.value.trim() || null]));
+    await send("PUT", path(name), { shares: changed, quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
     notify(t("namespaces.saved", { name }));
     await showNamespaces();
   });
@@ -49,6 +67,13 @@ function row({ name, pupil }) {
     update(now) {
       say(about, use(now));
       for (const { key, follows } of all) follows.hear(String(now.quota[key] ?? now[key] ?? ""));
+      for (const { key, field, used, follows } of shares) {
+        const share = now.shares?.[key] ?? {};
+        const limit = share.limit === undefined ? t("namespaces.no_limit") : amount(key, share.limit);
+        follows.hear(share.custom ? limit : "");
+        field.placeholder = share.custom ? "" : limit;
+        say(used, share.used === undefined ? "" : t("namespaces.used", { used: amount(key, share.used) }));
+      }
     },
   };
 }

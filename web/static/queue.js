@@ -21,6 +21,9 @@ export function queue(place, sum, { name, namespace }) {
     }
     look();
   };
+  const clear = h("button", { type: "button", hidden: true }, t("queue.delete_all"));
+  sure(clear, t("queue.delete_all_sure"), () => act("DELETE", path, t("queue.deleted_all")));
+  sum.after(h("p", { class: "line", "data-needs": "change_functions" }, clear));
   const show = list(place, ({ number }) => number, ({ number }) => {
     const state = h("span", { class: "status" });
     const reason = h("span", { class: "note" });
@@ -47,6 +50,7 @@ export function queue(place, sum, { name, namespace }) {
     }
     const failed = calls.filter((call) => call.state === "failed").length;
     say(sum, calls.length ? t("queue.sum", { queued: calls.length, failed }) : t("queue.none"));
+    clear.hidden = calls.length < 2;
     show(calls.slice(0, 50));
   }
   return look;

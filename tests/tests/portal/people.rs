@@ -24,8 +24,16 @@ fn an_admin_adds_people_and_each_is_offered_what_they_may_do() {
     let garden = |what: &str| format!("#namespaces [data-name=garden] {what}");
     browser.click(&garden("summary"));
     browser.fill(&garden("[name=functions]"), "1");
+    browser.click(&garden("form summary"));
+    browser.fill(&garden("[name=key_value]"), "1Mi");
     browser.click(&garden("button.primary"));
     listed("#namespaces", "Functions: 0 of 1");
+    let shares = visit.demo.client().get("/api/v1/namespaces/garden").json()["shares"].clone();
+    assert_eq!(
+        shares["key_value"],
+        json!({"limit": 1 << 20, "used": 0, "custom": true})
+    );
+    assert_eq!(shares["secrets"]["custom"], false);
 
     browser.fill("#token [name=name]", "build server");
     browser.click("#token button");

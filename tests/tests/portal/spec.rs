@@ -236,6 +236,17 @@ fn clear_queue(visit: &Visit) {
     browser.click("#queue .line button:last-child");
     browser.click("#queue .line button:last-child");
     browser.wait("an empty queue", "!document.querySelector('#queue li')");
+
+    for _ in 0..2 {
+        assert_eq!(client.post("/async-function/env", "").status, 202);
+    }
+    browser.wait(
+        "both calls",
+        "document.querySelectorAll('#queue li').length === 2",
+    );
+    browser.click("#queue-sum + p button");
+    browser.click("#queue-sum + p button");
+    browser.wait("all to be deleted", "!document.querySelector('#queue li')");
     assert_eq!(client.get("/api/v1/calls").json(), json!([]));
 }
 
