@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    net::IpAddr,
     sync::{Arc, OnceLock},
 };
 
@@ -9,11 +10,25 @@ use api::FunctionName;
 
 use crate::engine::{Engine, Sign};
 
-type Recognise = dyn Fn(Sign<'_>) -> Option<FunctionName> + Send + Sync;
+/// The part of an [`Engine`] that can be a trait object.
+trait Recognise: Send + Sync {
+    fn function(&self, sign: Sign<'_>) -> Option<FunctionName>;
+    fn is_confined(&self, address: IpAddr) -> bool;
+}
+
+impl<E: Engine> Recognise for E {
+    fn function(&self, sign: Sign<'_>) -> Option<FunctionName> {
+        self.caller(sign)
+    }
+
+    fn is_confined(&self, address: IpAddr) -> bool {
+        self.is_on_closed_network(address)
+    }
+}
 
 /// Recognises functions. Clones share the engine that does it.
 #[derive(Clone, Default)]
-pub struct Callers(Arc<OnceLock<Box<Recognise>>>);
+pub struct Callers(Arc<OnceLock<Arc<dyn Recognise>>>);
 
 impl fmt::Debug for Callers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -24,11 +39,16 @@ impl fmt::Debug for Callers {
 impl Callers {
     /// From now on, recognises the replicas of `engine`.
     pub(crate) fn recognise_by(&self, engine: Arc<impl Engine>) {
-        _ = self.0.set(Box::new(move |sign: Sign<'_>| engine.caller(sign)));
+        _ = self.0.set(engine);
     }
 
     /// The function whose replica makes a request with this sign.
     pub fn function(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        self.0.get()?(sign)
+        self.0.get()?.function(sign)
+    }
+
+    /// Whether `address` belongs to a replica with network rules, even one that [`Self::function`] does not know yet or any more.
+    pub fn is_confined(&self, address: IpAddr) -> bool {
+        self.0.get().is_some_and(|engine| engine.is_confined(address))
     }
 }

@@ -100,7 +100,7 @@ async fn read_all(source: Arc<dyn Source>, request: &LogsRequest, sender: &mpsc:
         follow: request.follow,
     };
     if wanted.tail.is_none() && wanted.since.is_none() {
-        wanted.since = Some(recently());
+        wanted.since = Some(ago(RECENT));
     }
     let is_wanted = |replica: ReplicaId| request.instance.is_none_or(|only| only == replica);
     let mut reading = stream::SelectAll::new();
@@ -144,12 +144,12 @@ fn named(function: &FunctionName, replica: ReplicaId, line: Written) -> LogLine 
     }
 }
 
-/// By this node's own clock, which also stamps its lines.
-fn recently() -> Timestamp {
+/// Returns the time that is `age` ago by this node's own clock, which also stamps its lines.
+pub(crate) fn ago(age: Duration) -> Timestamp {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
-    let ms = now.saturating_sub(RECENT).as_millis();
+    let ms = now.saturating_sub(age).as_millis();
     Timestamp::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 

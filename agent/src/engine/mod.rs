@@ -75,6 +75,11 @@ pub trait Engine: Send + Sync + 'static {
     /// The function whose replica makes a request with this sign. Quick: asks nobody.
     fn caller(&self, sign: Sign<'_>) -> Option<FunctionName>;
 
+    /// Whether `address` is on one of this node's closed networks. Only Docker has any.
+    fn is_on_closed_network(&self, _address: IpAddr) -> bool {
+        false
+    }
+
     /// What the programs of these replicas, named by [`Seen::run`], have used; without those that cannot be measured.
     /// Reads files of the kernel, and asks nobody else: for a thread that may block.
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured>;

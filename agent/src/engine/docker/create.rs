@@ -5,6 +5,7 @@ use std::{collections::HashMap, net::IpAddr, path::Path};
 use api::{
     Memory, NodeId, ReplicaId,
     namespaces::Egress,
+    shares::LOG_SHARE_LABEL,
     spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
 };
 use bollard::models::{
@@ -58,12 +59,18 @@ pub(super) fn body(
         // Docker may ask the node's name servers from where no rule sees it. These are the container's own, and do not exist.
         host.dns = Some(vec!["127.0.0.1".to_owned()]);
     }
+    let mut written = labels.write(node, bramble);
+    written.extend(
+        spec.labels
+            .get(LOG_SHARE_LABEL)
+            .map(|share| (LOG_SHARE_LABEL.to_owned(), share.clone())),
+    );
     ContainerCreateBody {
         hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
         image: Some(spec.image.clone()),
         user: spec.user().map(|user| user.to_string()),
         env: Some(env(spec)),
-        labels: Some(labels.write(node, bramble)),
+        labels: Some(written),
         // The agent probes replicas itself. Templates have Docker start a program for that every three seconds.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),

@@ -9,7 +9,7 @@
 //!   usage    a container's processor and memory
 //!   sleep    containers that nobody calls      callers  who sends a request
 //!   freezer  the same without Docker           rules    of closed networks (pure)
-//!   firewall where they are kept
+//!   firewall where they are kept               log_shares  how fast a namespace may log
 //! ```
 //!
 //! Touches only objects with this node's label. Keeps nothing that it could not read from Docker or the kernel again.
@@ -24,6 +24,7 @@ mod firewall;
 mod freezer;
 mod images;
 pub mod labels;
+mod log_shares;
 mod logs;
 mod network;
 mod rules;
@@ -32,7 +33,7 @@ mod usage;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -68,7 +69,8 @@ use images::Images;
 pub(crate) use images::build::ImageBuilder;
 pub use images::image_store::{ImageStore, LoadError};
 use labels::Labels;
-use network::Networks;
+use log_shares::LogShares;
+use network::{ClosedInterfaces, Networks};
 
 /// The label that marks a node's containers and networks; its value is the node's id.
 pub use labels::NODE as NODE_LABEL;
@@ -117,7 +119,9 @@ pub struct DockerEngine {
     /// The containers that were frozen here: a call waits while one is resumed.
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
     callers: Callers,
+    log_shares: LogShares,
     networks: AsyncMutex<Networks>,
+    closed: ClosedInterfaces,
     changed: Arc<Notify>,
     images_changed: Arc<Notify>,
 }
@@ -137,13 +141,15 @@ struct Open {
 impl DockerEngine {
     /// An engine that is not connected yet.
     pub fn new(config: DockerConfig) -> Self {
+        let closed = ClosedInterfaces::default();
         Self {
             images: Images::new(
                 config.builtin_dir.clone(),
                 config.image_store.clone(),
                 config.sources.clone(),
             ),
-            networks: AsyncMutex::new(Networks::new(config.node, &config.bramble)),
+            networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
+            closed,
             config,
             open: Mutex::default(),
             endings: Endings::default(),
@@ -151,6 +157,7 @@ impl DockerEngine {
             freezer: Freezer::new(Path::new(CGROUPS)),
             frozen: Mutex::default(),
             callers: Callers::new(Path::new(CGROUPS)),
+            log_shares: LogShares::default(),
             changed: Arc::default(),
             images_changed: Arc::default(),
         }
@@ -215,6 +222,7 @@ impl DockerEngine {
     }
 
     async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
+        self.log_shares.detach(id);
         // By version 1 of control groups, a frozen program cannot even be killed.
         _ = self.freezer.set(id, false).await;
         // Anonymous volumes of the image go along.
@@ -366,8 +374,10 @@ impl DockerEngine {
             let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
             let options = StopContainerOptionsBuilder::default().t(seconds).build();
             let docker = open.docker.clone().with_timeout(grace + Duration::from_secs(60));
-            forgive(docker.stop_container(id, Some(options)).await, &[304, 404])
-                .map_err(|error| self.failed("stop the container", error))?;
+            self.log_shares.detach(id);
+            let stopped = docker.stop_container(id, Some(options)).await;
+            self.log_shares.forget(id);
+            forgive(stopped, &[304, 404]).map_err(|error| self.failed("stop the container", error))?;
         }
         Ok(())
     }
@@ -491,6 +501,7 @@ impl Engine for DockerEngine {
         let mut list = BTreeMap::new();
         let containers = self.containers(&open.docker, None).await?;
         self.endings.keep_only(&containers);
+        self.log_shares.watch(&open.docker, &containers);
         for container in containers {
             list.extend(self.seen(&open, &container).await?);
         }
@@ -531,9 +542,12 @@ impl Engine for DockerEngine {
     ) -> Result<BoxStream<'static, Written>, EngineError> {
         let open = self.opened()?;
         let containers = self.containers(&open.docker, Some(replica)).await?;
+        let notice = containers
+            .first()
+            .and_then(|container| self.log_shares.notice(container));
         let ids = containers.into_iter().filter_map(|container| container.id);
         let lines: Vec<_> = ids.map(|id| logs::of(&open.docker, &id, wanted)).collect();
-        Ok(stream::select_all(lines).boxed())
+        Ok(stream::iter(notice).chain(stream::select_all(lines)).boxed())
     }
 
     async fn has_lock_file(&self, replica: ReplicaId) -> bool {
@@ -562,6 +576,10 @@ impl Engine for DockerEngine {
             Sign::Address(address) => self.callers.at(address),
             Sign::Token(_) => None,
         }
+    }
+
+    fn is_on_closed_network(&self, address: IpAddr) -> bool {
+        self.closed.contain(address)
     }
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {

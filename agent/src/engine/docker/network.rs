@@ -8,6 +8,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -83,6 +84,24 @@ impl DockerEngine {
     }
 }
 
+/// The interfaces of the closed networks, readable while [`Networks`] is busy. `None` until Docker has been asked.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ClosedInterfaces(Arc<Mutex<Option<Vec<String>>>>);
+
+impl ClosedInterfaces {
+    /// Whether `address` is behind one of them. Until they are known, every Docker network counts.
+    pub(super) fn contain(&self, address: IpAddr) -> bool {
+        let networks = Surroundings::look(None).networks;
+        let closed = self.0.lock().expect("no panic while held");
+        networks.iter().any(|(interface, network)| {
+            let is_closed = closed
+                .as_ref()
+                .map_or(interface.starts_with("br-"), |all| all.contains(interface));
+            is_closed && network.contains(address.into())
+        })
+    }
+}
+
 /// The node's networks. Used by one at a time: Docker before 25 creates as many networks of one name as are requested, and
 /// then starts no container on any of them.
 #[derive(Debug)]
@@ -93,6 +112,7 @@ pub(super) struct Networks {
     addresses: Option<Ipam>,
     /// The closed ones, by the interface through which their packets come.
     closed: BTreeMap<String, Egress>,
+    published: ClosedInterfaces,
     firewall: Firewall,
     checked_at: Instant,
     /// The last logged problem with the rules: logged once, since logs are written to the card.
@@ -100,12 +120,13 @@ pub(super) struct Networks {
 }
 
 impl Networks {
-    pub(super) fn new(node: NodeId, bramble: &str) -> Self {
+    pub(super) fn new(node: NodeId, bramble: &str, published: ClosedInterfaces) -> Self {
         Self {
             node,
             bramble: bramble.to_owned(),
             addresses: None,
             closed: BTreeMap::new(),
+            published,
             firewall: Firewall::of(node),
             checked_at: Instant::now(),
             complaint: None,
@@ -154,6 +175,7 @@ impl Networks {
     /// Why that is impossible here, and what would help.
     pub(super) async fn enforce(&mut self) -> Result<(), String> {
         self.checked_at = Instant::now();
+        *self.published.0.lock().expect("no panic while held") = Some(self.closed.keys().cloned().collect());
         let surroundings = Surroundings::look(self.gateway());
         if !self.closed.is_empty() {
             surroundings.check(self.closed.keys())?;

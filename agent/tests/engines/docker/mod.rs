@@ -4,6 +4,7 @@
 //! `BRAMBLE_TEST_WITHOUT_DOCKER=1` declares that this is expected.
 
 mod images;
+mod log_shares;
 mod networks;
 mod registry;
 mod root;

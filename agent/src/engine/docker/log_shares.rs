@@ -1,0 +1,220 @@
+//! Keeps the logs of each namespace within its share of this node's card, whatever image writes them.
+//!
+//! Docker has no rate limit for logs. But it passes output on only as fast as attached clients read it, so the agent attaches to the
+//! containers of limited namespaces, and stops reading while their share is spent. The function's writes then block, and no line is lost.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::{
+    FunctionName,
+    ids::DEFAULT_NAMESPACE,
+    shares::{LOG_POOL, LOG_SHARE_LABEL, Resource},
+};
+use bollard::{
+    Docker,
+    models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
+    query_parameters::AttachContainerOptionsBuilder,
+};
+use futures_util::StreamExt;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::labels::FUNCTION;
+use crate::engine::Written;
+
+/// Bytes that a namespace may write at once after a quiet time. The pool's burst is larger, so that one namespace cannot spend it.
+const BURST: u64 = 4 << 20;
+const POOL_BURST: u64 = 8 * BURST;
+
+/// What Docker stores for a line in addition to its text.
+const PER_LINE: u64 = 32;
+
+/// How long after its last pause a namespace's logs carry a notice.
+const NOTICE_FOR: Duration = Duration::from_secs(60);
+
+/// What has been written lately, as the time at which it will have been paid off.
+#[derive(Clone, Copy, Debug, Default)]
+struct Debt(Option<Instant>);
+
+impl Debt {
+    /// Adds `bytes` at a `rate` per second, and returns how long the writer has to pause.
+    fn charge(&mut self, bytes: u64, rate: u64, burst: u64, now: Instant) -> Duration {
+        let time = |bytes: u64| Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
+        let paid_off = self.0.unwrap_or(now).max(now) + time(bytes);
+        self.0 = Some(paid_off);
+        (paid_off - now).saturating_sub(time(burst))
+    }
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    /// The share that its newest container was started with.
+    rate: u64,
+    debt: Debt,
+    paused_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Ledger {
+    namespaces: HashMap<String, Account>,
+    /// All namespaces but `openfaas-fn`.
+    pool: Debt,
+}
+
+impl Ledger {
+    fn charge(&mut self, namespace: &str, bytes: u64, now: Instant) -> Duration {
+        let Some(account) = self.namespaces.get_mut(namespace) else {
+            return Duration::ZERO;
+        };
+        let mut pause = account.debt.charge(bytes, account.rate, BURST, now);
+        if namespace != DEFAULT_NAMESPACE {
+            pause = pause.max(self.pool.charge(bytes, LOG_POOL, POOL_BURST, now));
+        }
+        if !pause.is_zero() {
+            account.paused_at = Some(now);
+        }
+        pause
+    }
+}
+
+/// Watches the output of the containers that have a share.
+#[derive(Debug, Default)]
+pub(super) struct LogShares {
+    ledger: Arc<Mutex<Ledger>>,
+    /// By container id; `None` while a container is being stopped.
+    readers: Mutex<HashMap<String, Option<AbortOnDropHandle<()>>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the namespace of a container and its share, if it has one.
+fn share_of(container: &ContainerSummary) -> Option<(String, u64)> {
+    let labels = container.labels.as_ref()?;
+    let function: FunctionName = labels.get(FUNCTION)?.parse().ok()?;
+    Some((
+        function.namespace().to_owned(),
+        labels.get(LOG_SHARE_LABEL)?.parse().ok()?,
+    ))
+}
+
+impl LogShares {
+    /// Attaches to the running `containers` that are not watched yet, and forgets those that have ended.
+    pub(super) fn watch(&self, docker: &Docker, containers: &[ContainerSummary]) {
+        let alive = containers
+            .iter()
+            .filter(|it| matches!(it.state, Some(Shown::RUNNING | Shown::PAUSED)));
+        let mut limited: Vec<_> = alive
+            .filter_map(|it| Some((it, it.id.as_ref()?, share_of(it)?)))
+            .collect();
+        limited.sort_by_key(|(container, ..)| container.created);
+        let (mut readers, mut ledger) = (lock(&self.readers), lock(&self.ledger));
+        let ids: HashSet<_> = limited.iter().map(|(_, id, _)| *id).collect();
+        readers
+            .retain(|id, reader| ids.contains(id) && reader.as_ref().is_none_or(|task| !task.is_finished()));
+        // Debts outlive containers, so that a restart does not renew the burst.
+        let now = Instant::now();
+        ledger
+            .namespaces
+            .retain(|_, account| account.debt.0.is_some_and(|paid_off| paid_off > now));
+        for (container, id, (namespace, rate)) in limited {
+            ledger.namespaces.entry(namespace.clone()).or_default().rate = rate;
+            if container.state == Some(Shown::RUNNING) && !readers.contains_key(id) {
+                let read = read(docker.clone(), id.clone(), namespace, Arc::clone(&self.ledger));
+                readers.insert(id.clone(), Some(AbortOnDropHandle::new(tokio::spawn(read))));
+            }
+        }
+    }
+
+    /// Detaches from a container that is about to be stopped: Docker would wait until its output has been read.
+    pub(super) fn detach(&self, id: &str) {
+        lock(&self.readers).insert(id.to_owned(), None);
+    }
+
+    /// Forgets a container that has been stopped, so that it is watched again if it starts again.
+    pub(super) fn forget(&self, id: &str) {
+        lock(&self.readers).remove(id);
+    }
+
+    /// Returns a line for the log of `container` if its namespace has been slowed down lately.
+    pub(super) fn notice(&self, container: &ContainerSummary) -> Option<Written> {
+        let (namespace, _) = share_of(container)?;
+        let ledger = lock(&self.ledger);
+        let account = ledger.namespaces.get(&namespace)?;
+        account.paused_at.filter(|at| at.elapsed() < NOTICE_FOR)?;
+        Some(Written {
+            time: crate::logs::ago(Duration::ZERO).to_rfc3339(),
+            text: format!(
+                "bramble: output is being slowed down, because the namespace {namespace} logs more than its share of {} per second. \
+                 Print less, or ask an admin for a larger share.",
+                Resource::Logs.amount(account.rate)
+            ),
+        })
+    }
+}
+
+/// Reads a container's output as fast as its namespace's share allows.
+async fn read(docker: Docker, id: String, namespace: String, ledger: Arc<Mutex<Ledger>>) {
+    let options = AttachContainerOptionsBuilder::default()
+        .stream(true)
+        .stdout(true)
+        .stderr(true);
+    // After an error, the next list of containers attaches again.
+    let Ok(mut attached) = docker.attach_container(&id, Some(options.build())).await else {
+        return;
+    };
+    while let Some(Ok(output)) = attached.output.next().await {
+        let output = output.into_bytes();
+        let lines = output.iter().filter(|byte| **byte == b'\n').count() as u64;
+        let pause = lock(&ledger).charge(&namespace, output.len() as u64 + lines * PER_LINE, Instant::now());
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ledger(namespaces: &[&str], rate: u64) -> Ledger {
+        let account = |name: &&str| {
+            (
+                (*name).to_owned(),
+                Account {
+                    rate,
+                    ..Account::default()
+                },
+            )
+        };
+        Ledger {
+            namespaces: namespaces.iter().map(account).collect(),
+            pool: Debt::default(),
+        }
+    }
+
+    #[test]
+    fn a_namespace_pauses_for_its_own_output_only() {
+        let (mut ledger, now) = (ledger(&["ada", "ben"], 1 << 16), Instant::now());
+        assert_eq!(ledger.charge("ada", BURST, now), Duration::ZERO);
+        assert_eq!(ledger.charge("ada", 2 << 16, now), Duration::from_secs(2));
+        assert_eq!(ledger.charge("ben", 100, now), Duration::ZERO);
+        assert_eq!(
+            ledger.charge("ada", 100, now + Duration::from_secs(3)),
+            Duration::ZERO
+        );
+    }
+
+    #[test]
+    fn all_namespaces_together_have_a_limit() {
+        let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+        let (mut ledger, now) = (ledger(&names, LOG_POOL), Instant::now());
+        let pauses = names.map(|name| ledger.charge(name, BURST, now));
+        assert!(pauses[0].is_zero() && !pauses[9].is_zero(), "{pauses:?}");
+    }
+}

@@ -1,0 +1,62 @@
+//! The share of the card that a namespace's logs get.
+
+use std::time::Duration;
+
+use agent::engine::{Engine, LogsWanted};
+use futures_util::StreamExt;
+use tokio::{
+    io::AsyncWriteExt,
+    net::TcpStream,
+    time::{sleep, timeout},
+};
+
+use super::{
+    sh,
+    world::{R1, start, stop, with_docker},
+};
+
+#[test]
+fn a_container_that_floods_its_log_is_slowed_down_told_why_and_can_still_be_stopped() {
+    with_docker(async |world| {
+        // Without prefixes, the output goes straight to Docker, as that of any other image does.
+        let limited = r#","labels":{"bramble.log-share":"16384"},"envVars":{"prefix_logs":"false","exec_timeout":"5m","write_timeout":"5m"}"#;
+        world.run(start(R1, sh("tee /dev/stderr", limited))).await;
+        let address = world.ready(R1).await;
+        // Half an hour's worth, and far more than Docker buffers.
+        let flood = format!("{}\n", "x".repeat(999)).repeat(30_000);
+        let call = tokio::spawn(async move {
+            let (mut answer, mut request) = TcpStream::connect(address).await?.into_split();
+            let head = format!(
+                "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+                flood.len()
+            );
+            let (request_text, mut sink) = (head + &flood, tokio::io::sink());
+            tokio::try_join!(
+                request.write_all(request_text.as_bytes()),
+                tokio::io::copy(&mut answer, &mut sink)
+            )
+        });
+        let notice = async {
+            loop {
+                let wanted = LogsWanted {
+                    tail: Some(1),
+                    ..LogsWanted::default()
+                };
+                let first = world.engine.logs(R1, wanted).await.unwrap().next().await;
+                if first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second")) {
+                    return;
+                }
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(Duration::from_secs(120), notice)
+            .await
+            .expect("a notice in its log");
+        // Unthrottled, the rest would take a fraction of this.
+        sleep(Duration::from_secs(2)).await;
+        assert!(!call.is_finished(), "it was not slowed down");
+        call.abort();
+        world.run(stop(R1)).await;
+        assert!(world.list().await.is_empty());
+    });
+}
