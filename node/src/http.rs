@@ -11,6 +11,7 @@ use hyper::{Request, Response, StatusCode, body::Incoming};
 use tower::ServiceExt;
 
 use crate::{
+    caller,
     connections::Coming,
     https::{Https, plain},
     kv::{KeyValueRequests, is_for_store},
@@ -171,6 +172,7 @@ impl RequestRouter {
         // Only nodes may set this header, for the visitors whose requests they pass on.
         request.headers_mut().remove(pass_on::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));
+        caller::identify(&mut request, client.ip(), self.kv.callers()).await;
         match self
             .https
             .port()

@@ -22,7 +22,7 @@ use tokio::{
 };
 use transport::{Client, Peer};
 
-use crate::{pass_on::NO_CONTROLLER, running::Running};
+use crate::{caller, pass_on::NO_CONTROLLER, running::Running};
 
 /// The path of the store. Keys follow; behind `~` and a slash those of a replica that shares its address with others.
 const PATH: &str = "/kv";
@@ -36,10 +36,7 @@ const BODY_LIMIT: Duration = Duration::from_secs(10);
 /// How long a request waits for a leader: several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long an unknown replica is waited for: it may ask before this node has seen that it runs.
-const RECOGNISED_WITHIN: Duration = Duration::from_secs(2);
-
-/// Time between two attempts at either.
+/// Time between two attempts to reach the leader.
 const AGAIN: Duration = Duration::from_millis(50);
 
 /// Passes requests on. Clones share the limits.
@@ -67,6 +64,10 @@ impl KeyValueRequests {
             callers,
             turns: Arc::default(),
         }
+    }
+
+    pub(crate) fn callers(&self) -> &Callers {
+        &self.callers
     }
 
     /// Answers a request that came from `client`.
@@ -135,14 +136,7 @@ impl KeyValueRequests {
             let (token, key) = token.filter(|_| client.is_loopback())?;
             Some((self.callers.function(Sign::Token(token))?, key))
         };
-        let deadline = Instant::now() + RECOGNISED_WITHIN;
-        loop {
-            let found = look();
-            if found.is_some() || Instant::now() >= deadline {
-                return found;
-            }
-            sleep(AGAIN).await;
-        }
+        caller::wait_for(look).await
     }
 
     fn turns(&self, function: &FunctionName) -> Arc<Semaphore> {

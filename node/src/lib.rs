@@ -21,6 +21,7 @@
 
 mod alone;
 mod ask;
+mod caller;
 mod candidate;
 pub mod card;
 #[cfg(test)]

@@ -1,0 +1,104 @@
+//! The callback of a call that a function queues obeys that function's network rules.
+
+use std::{io::Write, net::TcpListener};
+
+use serde_json::{Value, json};
+use tests::demo::{Demo, engine};
+
+/// Queues a call with the headers in its request. At `/relay`, it asks for a callback in its response instead.
+const HANDLER: &str = r#"
+import http.client, json
+
+def handle(event, context):
+    if event.path == "/queued":
+        return "done"
+    if event.path == "/relay":
+        return {"statusCode": 200, "body": "", "headers": json.loads(event.body)}
+    gateway = http.client.HTTPConnection("gateway", 8080)
+    gateway.request("POST", "/async-function/sender.lab/queued", "", json.loads(event.body))
+    answer = gateway.getresponse()
+    return f"{answer.status} {answer.read().decode()}"
+"#;
+
+#[test]
+fn a_callback_reaches_only_what_the_function_that_queued_it_reaches() {
+    if engine() != "docker" {
+        _ = std::io::stderr().write_all(b"\nnot run: callbacks from closed networks (no Docker)\n");
+        return;
+    }
+    let demo = Demo::builder().nodes(2).start();
+    let admin = demo.client();
+    let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
+    receiver.set_nonblocking(true).unwrap();
+    let port = receiver.local_addr().unwrap().port();
+    assert_eq!(
+        admin
+            .post_json("/system/namespace/", &json!({"name": "lab"}))
+            .status,
+        201
+    );
+    // On the other node, so that its requests are forwarded to the leader.
+    let other = demo
+        .node_names()
+        .into_iter()
+        .find(|name| *name != demo.leader())
+        .unwrap();
+    let function = json!({
+        "service": "sender",
+        "namespace": "lab",
+        "constraints": [format!("node={other}")],
+        "source": {"runtime": "python", "files": {"handler.py": HANDLER}},
+    });
+    assert_eq!(admin.post_json("/system/functions", &function).status, 202);
+    let queue = |headers: Value| {
+        demo.wait("the function to answer", || {
+            let answer = admin.post_json("/function/sender.lab", &headers);
+            (answer.status == 200).then(|| answer.text())
+        })
+    };
+
+    let refused = queue(json!({"X-Callback-Url": format!("http://127.0.0.1:{port}/")}));
+    assert!(
+        refused.starts_with("403 ") && refused.contains("its egress is internet"),
+        "{refused}"
+    );
+    // A name is resolved only when the result is sent.
+    let by_name = format!("http://localhost:{port}/");
+    for mut headers in [
+        json!({}),
+        json!({"X-Bramble-Caller": "env.openfaas-fn"}),
+        json!({"Connection": "x-bramble-caller"}),
+    ] {
+        headers["X-Callback-Url"] = json!(by_name);
+        assert_eq!(queue(headers), "202 ");
+    }
+    let chained = admin
+        .clone()
+        .with("x-callback-url", "http://gateway:8080/function/sender.lab/queued");
+    let asks_for = json!({"X-Callback-Url": by_name});
+    assert_eq!(
+        chained
+            .post_json("/async-function/sender.lab/relay", &asks_for)
+            .status,
+        202
+    );
+    let given_up = demo.wait("all four calls to be given up", || {
+        let calls = admin.get("/api/v1/calls?state=failed").json();
+        calls.as_array().filter(|calls| calls.len() == 4).cloned()
+    });
+    for call in &given_up {
+        assert!(
+            call["reason"].as_str().unwrap().contains("may not reach"),
+            "{call}"
+        );
+    }
+    assert!(receiver.accept().is_err(), "a callback got through");
+
+    let open = json!({"egress": "127.0.0.1"}).to_string();
+    assert_eq!(admin.send("PUT", "/api/v1/namespaces/lab", open).status, 204);
+    let retry = format!("/api/v1/calls/{}/retry", given_up[0]["number"]);
+    assert_eq!(admin.post(&retry, "").status, 204);
+    demo.wait("the callback that an admin has allowed", || {
+        receiver.accept().ok()
+    });
+}
