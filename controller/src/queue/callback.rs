@@ -22,6 +22,9 @@ const START_TIME: HeaderName = HeaderName::from_static("x-start-time");
 /// How long the receiver may take.
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// The limit of DNS. The host ends up in the state if the call is given up.
+const MAX_HOST_BYTES: usize = 255;
+
 /// Pauses between attempts.
 const PAUSES: [Duration; 4] = [
     Duration::from_secs(1),
@@ -71,7 +74,10 @@ pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, String> {
         .to_str()
         .ok()
         .and_then(|text| text.trim().parse::<Uri>().ok());
-    let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
+    let is_http = |url: &Uri| {
+        matches!(url.scheme_str(), Some("http" | "https"))
+            && url.host().is_some_and(|host| host.len() <= MAX_HOST_BYTES)
+    };
     url.filter(is_http).ok_or_else(|| {
         "X-Callback-Url has to be a whole address, such as http://gateway:8080/function/figlet".to_owned()
     })
@@ -212,8 +218,8 @@ impl Controller {
         let rest = path
             .strip_prefix("/async-function/")
             .or_else(|| path.strip_prefix("/function/"));
-        let rest = rest.ok_or("the gateway takes results only at /function/NAME")?;
-        let (function, path) = super::http::target(rest)?;
+        let target = rest.and_then(|rest| super::http::target(rest).ok());
+        let (function, path) = target.ok_or("the gateway takes results only at /function/NAME")?;
         let call = QueuedCall {
             id: super::http::call_id(&headers),
             function,

@@ -18,6 +18,9 @@ use crate::{Controller, Visitor, auth::SignedIn, http::ApiError, outbound::origi
 /// Longest body of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 
+/// Longest `X-Call-Id` of a queued call. Unlike the rest of the request, it is part of the state that every controller has in memory.
+const MAX_ID_BYTES: usize = 256;
+
 /// The function, and the path of its invocation, for the part of a path behind `/async-function/`.
 ///
 /// # Errors
@@ -82,6 +85,11 @@ pub(crate) async fn enqueue(
         function,
         failed: None,
     };
+    if call.id.len() > MAX_ID_BYTES {
+        return Err(ApiError::bad_request(format!(
+            "X-Call-Id may have {MAX_ID_BYTES} characters in a queued call: send a shorter one, or none"
+        )));
+    }
     let request = StoredRequest { path, headers, body };
     match controller.queue_call(call, request, None).await {
         Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),

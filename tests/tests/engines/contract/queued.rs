@@ -57,6 +57,21 @@ fn what_cannot_be_queued_is_refused_with_the_reason() {
         status == 400 && words.contains("X-Callback-Url"),
         "{status} {words}"
     );
+    for (header, value) in [
+        ("x-call-id", "1".repeat(257)),
+        ("x-callback-url", format!("http://{}/", "a".repeat(256))),
+    ] {
+        let (status, words) = refused(
+            client
+                .clone()
+                .with(header, &value)
+                .post("/async-function/env", ""),
+        );
+        assert!(
+            status == 400 && words.to_lowercase().contains(header),
+            "{status} {words}"
+        );
+    }
     assert_eq!(client.get("/async-function/env").status, 405);
     assert_eq!(client.post("/async-function/No!", "").status, 404);
     assert_eq!(client.send("DELETE", "/async-function/nobodys", "").status, 404);
