@@ -254,7 +254,7 @@ fn check_directories(world: &World) {
          FROM base\nWORKDIR /usr/app/new\n\
          COPY package*.json .\nADD [\"package.json\", \"passwd\", \"..\"]\nCOPY --from=0 /etc/passwd copied\n\
          RUN [\"/usr/bin/python3\", \"-c\", \"import os; open('x', 'w'); open('../x', 'w'); \
-         assert not os.access('/usr', os.W_OK); open('package-lock.json'); open('../passwd'); open('copied')\"]\n",
+         assert not os.access('/usr', os.W_OK); os.stat('package-lock.json'); os.stat('../passwd'); os.stat('copied')\"]\n",
     );
     assert_eq!(answer.status, 200, "{}", answer.text());
 
