@@ -176,6 +176,10 @@ async fn freeze_until_called(
     let run =
         async |step: Step| -> Result<(), EngineError> { engine.run(&step, &(Arc::new(|_| {}) as _)).await };
     let mut worked = run(Step::Freeze { replica }).await;
+    if matches!(worked, Err(EngineError::Unreachable { .. })) {
+        // Resuming it would need the engine too, and its calls must not wait for that. The next look tries again.
+        return true;
+    }
     if worked.is_ok() {
         let is_called = tokio::select! {
             biased;
@@ -194,8 +198,10 @@ async fn freeze_until_called(
         warn!(%replica, error = error.in_words(), "failed to have a replica sleep");
     }
     let mut pause = AGAIN.0;
+    let mut report = shared.report.subscribe();
     while !thaw(&*engine, replica).await {
-        sleep(pause).await;
+        // The report changes when the engine is back.
+        _ = timeout(pause, report.changed()).await;
         pause = (pause * 2).min(AGAIN.1);
     }
     // Else the reconciler would have the engine resume it once more, and list everything, beside the call that it was resumed for.

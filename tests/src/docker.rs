@@ -21,6 +21,7 @@ pub fn builtin_dir() -> PathBuf {
 /// A running Docker Engine.
 #[derive(Debug)]
 pub struct DockerEngine {
+    command: Command,
     child: Child,
     place: String,
     folder: PathBuf,
@@ -47,7 +48,28 @@ impl DockerEngine {
             .stderr(log)
             .spawn()
             .expect("dockerd is installed: `make test` does that");
-        Self { child, place, folder }
+        Self {
+            command: dockerd,
+            child,
+            place,
+            folder,
+        }
+    }
+
+    /// Ends dockerd with `signal`, and waits until it is gone.
+    pub fn stop(&mut self, signal: Signal) {
+        if let Ok(None) = self.child.try_wait() {
+            _ = kill_process(Pid::from_child(&self.child), signal);
+        }
+        _ = self.child.wait();
+    }
+
+    /// Starts it again after [`stop`](Self::stop), with `more` arguments from now on, and waits until it answers.
+    pub fn start_again(&mut self, more: &[&str]) {
+        // A killed dockerd takes its containerd along. The next one would wait for that in vain until it has been reaped.
+        _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
+        self.child = self.command.args(more).spawn().expect("it has started before");
+        self.wait();
     }
 
     /// Where it is reached, as `DOCKER_HOST` has it.
@@ -99,10 +121,7 @@ impl Drop for DockerEngine {
                 _ = self.docker(&["network", "rm", id]);
             }
         }
-        if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
-            _ = kill_process(pid, Signal::TERM);
-        }
-        _ = self.child.wait();
+        self.stop(Signal::TERM);
         let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
         let its = self.folder.display().to_string();
         for mount in mounts.lines().filter_map(|line| line.split(' ').nth(1)) {

@@ -21,6 +21,22 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Silence shorter than this is not reported: every start takes a moment.
 const NOT_WORTH_A_WORD: Duration = Duration::from_secs(3);
 
+/// An engine that shuts down ends its containers and refuses steps before it is found to be gone. So a failure is final only
+/// once the engine has answered this long after it.
+const FINAL_AFTER: Duration = Duration::from_secs(10);
+
+/// Outages of the engine in a row that excuse a replica that is never ready in between. Beyond that, it may be their cause.
+const EXCUSED_OUTAGES: u32 = 3;
+
+/// A replica's record before the failures that are not final yet.
+#[derive(Clone, Debug)]
+struct Checkpoint {
+    at: Now,
+    deaths: u32,
+    restarts: u32,
+    trouble: String,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     run: String,
@@ -41,6 +57,13 @@ pub(super) struct History {
     deaths: u32,
     restarts: u32,
     trouble: String,
+    checkpoint: Option<Checkpoint>,
+    /// Outages of the engine since it was last ready.
+    outages: u32,
+    /// This run ended with the engine, so the next start is no restart.
+    end_excused: bool,
+    /// The engine went away during the step under way.
+    step_excused: bool,
 }
 
 impl History {
@@ -58,14 +81,53 @@ impl History {
         self.wakes
     }
 
-    /// Takes in the engine's listing `seen`; `actual` still holds the previous one.
-    pub(super) fn observe(&mut self, actual: &mut Actual, seen: Option<&Seen>, busy: bool, now: Now) {
+    /// The engine has gone away: takes back the failures that its shutdown may have caused.
+    pub(super) fn engine_lost(&mut self, actual: &mut Actual) {
+        self.outages = match self.is_ready() {
+            true => 0,
+            false => self.outages.saturating_add(1),
+        };
+        // The count starts again, and zero would mean that health checks have not begun.
+        self.liveness_failures = self.liveness_failures.min(1);
+        self.unready = 0;
+        actual.must_restart = false;
+        if self.outages > EXCUSED_OUTAGES {
+            return;
+        }
+        self.step_excused = matches!(actual.busy, Some(Busy::Starting(_) | Busy::Changing));
+        if let Some(before) = self.checkpoint.take() {
+            (self.deaths, self.restarts, self.trouble) = (before.deaths, before.restarts, before.trouble);
+            self.end_excused = true;
+            actual.retry_at = Now::ZERO;
+        }
+    }
+
+    /// Remembers the record as it is before a failure, in case the engine turns out to be the cause.
+    fn keep_checkpoint(&mut self, now: Now) {
+        self.checkpoint.get_or_insert_with(|| Checkpoint {
+            at: now,
+            deaths: self.deaths,
+            restarts: self.restarts,
+            trouble: self.trouble.clone(),
+        });
+    }
+
+    /// Takes in the engine's listing `seen`; `actual` still holds the previous one. `after_gap` says that this is the first
+    /// listing since the agent or the engine started: a replica that has ended by then most likely ended with the engine or
+    /// the machine.
+    pub(super) fn observe(&mut self, actual: &mut Actual, seen: Option<&Seen>, after_gap: bool, now: Now) {
+        self.checkpoint.take_if(|before| now >= before.at + FINAL_AFTER);
+        let busy = actual.busy.is_some();
+        let is_excused = after_gap && self.outages <= EXCUSED_OUTAGES;
         let Some(seen) = seen else {
             // Removed by hand: it is created again, as if it had died.
             let was_there = self.expected || actual.seen.is_some() && !self.end_counted;
             if was_there && !busy && actual.unwanted_since.is_none() {
                 self.expected = false;
-                self.died("was removed by hand and is created again".to_owned(), actual, now);
+                match is_excused {
+                    true => self.went_down(actual),
+                    false => self.died("was removed by hand and is created again".to_owned(), actual, now),
+                }
             }
             self.silent();
             return;
@@ -75,15 +137,27 @@ impl History {
             self.run.clone_from(&seen.run);
             self.run_since = now;
             self.end_counted = false;
+            self.end_excused = false;
+            actual.must_restart = false;
             self.silent();
         }
         match &seen.state {
+            // The agent is stopping it, and counts that when it is done.
+            State::Ended(_) if actual.must_restart && busy => {}
+            State::Ended(ending) if !self.end_counted && is_excused && !ending.out_of_memory => {
+                self.settle(now);
+                self.went_down(actual);
+                self.end_counted = true;
+                self.end_excused = true;
+            }
             State::Ended(ending) if !self.end_counted => {
                 self.settle(now);
                 let life = now.saturating_sub(self.run_since);
                 let text = words::death(ending, life, self.deaths + 1);
                 self.died(text, actual, now);
+                actual.must_restart = false;
                 self.end_counted = true;
+                self.end_excused = false;
             }
             State::Running { .. } if self.end_counted => {
                 // Started again by hand.
@@ -113,11 +187,17 @@ impl History {
         }
     }
 
-    fn died(&mut self, trouble: String, actual: &mut Actual, now: Now) {
-        self.trouble = trouble;
+    /// It does not serve any more, whatever the cause.
+    fn went_down(&mut self, actual: &mut Actual) {
         self.wakes = false;
         self.silent();
         actual.routable = false;
+    }
+
+    fn died(&mut self, trouble: String, actual: &mut Actual, now: Now) {
+        self.keep_checkpoint(now);
+        self.trouble = trouble;
+        self.went_down(actual);
         self.deaths = self.deaths.saturating_add(1);
         let (first, longest) = RETRY;
         let pause = first.saturating_mul(1 << (self.deaths - 1).min(10)).min(longest);
@@ -126,7 +206,7 @@ impl History {
 
     pub(super) fn starts(&mut self, actual: &Actual, now: Now) {
         match actual.seen.as_ref().map(|seen| &seen.state) {
-            Some(State::Ended(_)) => self.restarts = self.restarts.saturating_add(1),
+            Some(State::Ended(_)) if !self.end_excused => self.restarts = self.restarts.saturating_add(1),
             Some(State::Unloaded) => {
                 self.wakes = true;
                 self.run_since = now;
@@ -151,6 +231,7 @@ impl History {
                     self.successes = self.successes.saturating_add(1);
                     if self.ready_since.is_some() || self.successes >= ready.successes {
                         self.wakes = false;
+                        self.outages = 0;
                         self.ready_since.get_or_insert(now);
                         self.settle(now);
                         actual.routable = true;
@@ -176,6 +257,7 @@ impl History {
                     self.ready_since = None;
                 }
                 if self.liveness_failures >= alive.failures && !actual.must_restart {
+                    self.keep_checkpoint(now);
                     actual.must_restart = true;
                     self.trouble = format!(
                         "stopped answering ({} times in a row) and was restarted; the last time: {}",
@@ -193,7 +275,13 @@ impl History {
         result: Result<(), String>,
         now: Now,
     ) {
+        let is_excused = std::mem::take(&mut self.step_excused);
         match (step, result) {
+            (Step::Start { .. }, Err(_)) if is_excused => {
+                self.went_down(actual);
+                self.end_counted = true;
+            }
+            (_, Err(_)) if is_excused => {}
             (_, Err(trouble)) => {
                 self.died(trouble, actual, now);
                 // The start removes its own remains, perhaps after a listing has shown them.

@@ -134,18 +134,21 @@ impl Replicas {
             if known.actual.busy == Some(Busy::Settling) {
                 known.actual.busy = None;
             }
-            let busy = known.actual.busy.is_some();
             known
                 .history
-                .observe(&mut known.actual, shown.as_ref(), busy, now);
+                .observe(&mut known.actual, shown.as_ref(), adopting, now);
             known.actual.seen = shown;
         }
         self.mark_unwanted(now);
     }
 
-    /// The engine cannot be reached: the listing is no longer valid.
+    /// The engine cannot be reached: the listing is no longer valid, and no replica is to blame for what happens to it.
     pub fn lost_sight(&mut self) {
-        self.looked = false;
+        if std::mem::take(&mut self.looked) {
+            for Known { actual, history } in self.known.values_mut() {
+                history.engine_lost(actual);
+            }
+        }
     }
 
     /// Whether the engine's listing is known.
@@ -169,6 +172,7 @@ impl Replicas {
             }
             if is_another {
                 known.actual.retry_at = Now::ZERO;
+                known.actual.must_restart = false;
                 known.history = History::default();
             }
         }
@@ -217,7 +221,7 @@ impl Replicas {
     }
 
     /// Takes over the replica's answer to a probe: `Err` describes the failure. An answer of an earlier `run` is
-    /// ignored.
+    /// ignored, and so is a failure while the engine is away.
     pub fn answered(
         &mut self,
         replica: ReplicaId,
@@ -226,6 +230,9 @@ impl Replicas {
         answer: Result<(), String>,
         now: Now,
     ) {
+        if answer.is_err() && !self.looked {
+            return;
+        }
         let probes = self.probes(replica);
         let Some(known) = self.known.get_mut(&replica) else {
             return;

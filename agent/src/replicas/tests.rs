@@ -1,6 +1,7 @@
 //! Tests plan and memory together, with a simulated engine and a clock that the test sets.
 
 mod admission;
+mod outages;
 
 use super::*;
 use crate::engine::{Ending, fake::FakeEngine};

@@ -6,6 +6,7 @@
 mod archive;
 mod building;
 mod registry;
+mod restarting;
 mod world;
 
 use std::{

@@ -1,13 +1,20 @@
 //! Docker's events, as a wake-up only: the agent then looks for the changes itself.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use api::NodeId;
 use bollard::{Docker, query_parameters::EventsOptionsBuilder};
 use futures_util::{Stream, StreamExt};
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
-use super::labels;
+use super::{client::status, labels};
 
 /// Docker reports a death before its list shows it: it frees the container's network first. An immediate look sees it
 /// running, so there is another look this long after the last event, and one more.
@@ -15,7 +22,10 @@ const AFTERTHOUGHTS: [Duration; 2] = [Duration::from_millis(300), Duration::from
 
 /// Listens until it is dropped, or until Docker ends.
 #[derive(Debug)]
-pub(super) struct Listener([JoinHandle<()>; 2]);
+pub(super) struct Listener {
+    tasks: [JoinHandle<()>; 2],
+    has_ended: Arc<AtomicBool>,
+}
 
 impl Listener {
     /// Wakes `changed` when something happens to a container of `node`, and once when Docker ends; wakes
@@ -44,6 +54,8 @@ impl Listener {
                 }
             })
         };
+        let has_ended = Arc::<AtomicBool>::default();
+        let ended = Arc::clone(&has_ended);
         let listens = tokio::spawn(async move {
             let filters = HashMap::from([
                 ("type".to_owned(), text(&["container"])),
@@ -54,12 +66,24 @@ impl Listener {
                 ("label".to_owned(), vec![format!("{}={node}", labels::NODE)]),
             ]);
             let options = EventsOptionsBuilder::default().filters(&filters).build();
-            let events = docker
-                .events(Some(options))
-                .take_while(|event| std::future::ready(event.is_ok()));
+            // A Docker that refuses to send events is still there, and the agent's timer has to do.
+            let mut is_refused = false;
+            let events = docker.events(Some(options)).take_while(|event| {
+                is_refused = event.as_ref().err().and_then(status).is_some();
+                std::future::ready(event.is_ok())
+            });
             wake(std::pin::pin!(events), &changed).await;
+            ended.store(!is_refused, Ordering::Relaxed);
+            changed.notify_one();
         });
-        Self([listens, listens_to_images])
+        let tasks = [listens, listens_to_images];
+        Self { tasks, has_ended }
+    }
+
+    /// Whether the Docker that it listened to has ended. That may be the only sign of a restart: systemd keeps Docker's socket
+    /// open, and requests wait for the next Docker instead of failing.
+    pub(super) fn has_ended(&self) -> bool {
+        self.has_ended.load(Ordering::Relaxed)
     }
 }
 
@@ -82,7 +106,7 @@ async fn wake(mut events: impl Stream + Unpin, changed: &Notify) {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        self.0.iter().for_each(JoinHandle::abort);
+        self.tasks.iter().for_each(JoinHandle::abort);
     }
 }
 

@@ -135,7 +135,7 @@ struct Open {
     /// The platforms that this node runs, the best first.
     platforms: Arc<[Platform]>,
     /// Ends with the last clone.
-    _events: Arc<events::Listener>,
+    events: Arc<events::Listener>,
 }
 
 impl DockerEngine {
@@ -486,7 +486,7 @@ impl Engine for DockerEngine {
             can: Arc::new(can),
             platform: platform.to_string().into(),
             platforms: node_platforms(std::slice::from_ref(&platform)).into(),
-            _events: Arc::new(events),
+            events: Arc::new(events),
         });
         Ok(EngineFacts {
             platforms: vec![platform],
@@ -500,6 +500,10 @@ impl Engine for DockerEngine {
         let open = self.opened()?;
         let mut list = BTreeMap::new();
         let containers = self.containers(&open.docker, None).await?;
+        if open.events.has_ended() {
+            let closed = std::io::Error::other("it has restarted");
+            return Err(self.failed("list the containers", closed.into()));
+        }
         self.endings.keep_only(&containers);
         self.log_shares.watch(&open.docker, &containers);
         for container in containers {
