@@ -12,7 +12,7 @@
 //! conditions (a node that is silent for a moment, a power supply that is weak for a moment) change neither the number of
 //! controllers nor which of them stay; they count only when a new one is chosen. Between two fitting numbers the present
 //! one is kept: controllers are added when enough nodes are up, and removed when too many are gone. A node that was gone
-//! becomes a controller again once it has been back for a while, which is longer each time ([`Patience`]).
+//! becomes a controller again within seconds the first time, and after a longer wait each further time ([`Patience`]).
 //!
 //! One step at a time, each safe by itself: a new controller catches up before it votes, a replacement is one change
 //! of the voters, and a leader that is to be removed transfers leadership first. A learner that makes no progress is
@@ -26,6 +26,7 @@ mod choice;
 mod patience;
 #[cfg(test)]
 mod plugs;
+mod progress;
 #[cfg(test)]
 mod stability;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use serde::{Deserialize, Serialize};
 
 pub use candidates::candidates;
 pub use patience::{LEARNING, Patience};
+pub use progress::{Position, Progress};
 
 use choice::{choose, copy_keeper, fitting_now, make_odd};
 

@@ -73,6 +73,8 @@ pub struct LeaderMemory {
     strained: BTreeMap<NodeId, Moment>,
     /// The controllers that have a vote.
     voters: BTreeSet<NodeId>,
+    /// The nodes whose controllers are not catching up.
+    pub stuck: BTreeSet<NodeId>,
     /// Whether nobody can lead at present ([`crate::standstill`]).
     pub standstill: bool,
 }
@@ -115,6 +117,7 @@ impl LeaderMemory {
             holdings_heard: 0,
             strained: BTreeMap::new(),
             voters: BTreeSet::new(),
+            stuck: BTreeSet::new(),
             standstill: false,
         }
     }

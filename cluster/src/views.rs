@@ -305,6 +305,14 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
         let facts = &node.facts;
         let vitals = memory.vitals(*id).filter(|_| node.phase == NodePhase::Up);
+        let mut problems = vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default();
+        // A controller that does not run has a warning of its own, which names the cause.
+        let runs = problems
+            .iter()
+            .all(|it| it.code != api::sensors::CONTROLLER_STOPPED);
+        if vitals.is_some() && runs && memory.stuck.contains(id) {
+            problems.insert(0, crate::autopilot::Progress::warning());
+        }
         v1::Node {
             name: facts.name.clone(),
             id: *id,
@@ -342,8 +350,10 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             address: facts.address.to_string(),
             version: facts.version.clone(),
             replicas: count(state.replicas_on(*id).count()),
-            warnings: vitals.map(warnings).unwrap_or_default(),
-            problems: vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default(),
+            warnings: vitals
+                .map(|vitals| warnings(&problems, vitals))
+                .unwrap_or_default(),
+            problems,
             sensors: vitals.map(|vitals| vitals.sensors.clone()),
             replaces: state
                 .formerly(*id, facts)
@@ -363,8 +373,8 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
 }
 
 /// All warnings of a node, in sentences.
-fn warnings(vitals: &NodeVitals) -> Vec<String> {
-    let machine = vitals.problems.iter().map(ToString::to_string);
+fn warnings(problems: &[api::sensors::Warning], vitals: &NodeVitals) -> Vec<String> {
+    let machine = problems.iter().map(ToString::to_string);
     machine.chain(vitals.warnings.iter().cloned()).collect()
 }
 

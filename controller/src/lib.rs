@@ -123,9 +123,6 @@ use waiting_nodes::WaitingNodes;
 /// Path prefix of calls between controllers on the node-to-node port; the name of the call follows.
 pub const RAFT_PREFIX: &str = "/v1/raft/";
 
-/// Longest call between controllers, in bytes: a snapshot of the largest bramble stays far below.
-const MAX_RAFT_BYTES: usize = 64 << 20;
-
 /// The configuration of a controller.
 #[derive(Clone)]
 pub struct ControllerConfig {
@@ -488,7 +485,7 @@ impl Controller {
         let Some(call) = path.strip_prefix(RAFT_PREFIX) else {
             return StatusCode::NOT_FOUND.into_response();
         };
-        let Ok(body) = to_bytes(request.into_body(), MAX_RAFT_BYTES).await else {
+        let Ok(body) = to_bytes(request.into_body(), raft::network::MAX_CALL_BYTES).await else {
             return StatusCode::PAYLOAD_TOO_LARGE.into_response();
         };
         match self.raft.handle(from, call, body).await {

@@ -3,16 +3,17 @@
 //! A node is told to start a controller before it becomes a member, and told to stop it only after it has left: in
 //! between it has to answer. The membership is Raft's own; the state says which nodes run a controller.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use api::NodeId;
 use cluster::{
     Action,
-    autopilot::{Membership, MembershipStep, Patience, candidates, step},
+    autopilot::{Membership, MembershipStep, Patience, Progress, candidates, step},
+    state::NodePhase,
 };
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use crate::{Controller, http::ApiError, raft::MembersError};
 
@@ -29,7 +30,7 @@ const LEAVE_PATIENCE: Duration = Duration::from_secs(20);
 /// Runs until `stop`: while this controller leads, it takes the next step. Not without a majority: silent nodes may still count as up
 /// then, and one of them would be asked to lead.
 pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let mut patience = Patience::default();
+    let (mut patience, mut progress) = Default::default();
     let mut pause = LOOK;
     loop {
         tokio::select! {
@@ -38,10 +39,10 @@ pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
         }
         pause = LOOK;
         if !controller.raft.leadership().borrow().is_me {
-            patience = Patience::default();
+            (patience, progress) = Default::default();
         } else if controller.is_followed()
             && controller.state().is_founded()
-            && pass(controller, &mut patience).await
+            && pass(controller, &mut patience, &mut progress).await
         {
             pause = NEXT_LOOK;
         }
@@ -49,16 +50,27 @@ pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
 }
 
 /// Takes one step; returns whether another one is expected soon.
-async fn pass(controller: &Controller, patience: &mut Patience) -> bool {
-    let mut members = controller.raft.members();
+async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut Progress) -> bool {
+    let (mut members, mut lagging) = (controller.raft.members(), controller.raft.lagging());
     let (next, learns) = {
         let (state, now) = (controller.state(), controller.clock.now());
+        lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
+        // Keeping up with the log is no progress for a learner that only lacks the key.
+        for id in progress.look(&lagging, now).difference(&members.caught_up) {
+            patience.note_progress(*id, now);
+        }
         // A voter may lead next, and needs the key of all secrets for it. The only node that has it may be unplugged
         // at any time.
         members.caught_up.retain(|id| state.keyring().serves(*id));
         let mut memory = controller.sync_server.memory();
         memory.note_voters(&members);
         let candidates = candidates(&state, &memory, &members, patience, now);
+        let is_stuck = |id: &NodeId| progress.is_stuck(*id, now) || patience.is_set_aside(*id, now);
+        let stuck: BTreeSet<NodeId> = state.nodes().keys().copied().filter(is_stuck).collect();
+        for node in stuck.difference(&memory.stuck) {
+            warn!(%node, "a controller is not catching up");
+        }
+        memory.stuck = stuck;
         let lacks = |id: &NodeId| members.learners.contains(id) && !members.caught_up.contains(id);
         (
             step(&candidates, &members, state.controllers_wanted()),

@@ -7,14 +7,22 @@ use api::NodeId;
 use super::{GONE, Membership};
 use crate::liveness::Moment;
 
-/// How long a learner may take to catch up: a few megabytes, over the worst radio, onto the worst card.
+/// How long a learner may go without progress.
 pub const LEARNING: Duration = Duration::from_secs(120);
+
+/// How long progress excuses a learner on its first attempt: the log may grow faster than it learns. Later attempts have no
+/// such limit, since the other nodes have had their turn by then.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(3600);
 
 /// How long a node that did not catch up is set aside, at first and at most; each time doubles it.
 const REST: (Duration, Duration) = (Duration::from_secs(120), Duration::from_secs(3600));
 
-/// How long a node that was gone has to be back before it may become a controller, at first and at most; each time doubles it.
-const SETTLING: (Duration, Duration) = (GONE, Duration::from_secs(900));
+/// How long a node that was gone once has to be back before it may become a controller. Short, because the bramble may depend
+/// on a single voter meanwhile.
+const FIRST_SETTLING: Duration = Duration::from_secs(2);
+
+/// The same when it was gone again: the second time, and at most; each time doubles it.
+const SETTLING: (Duration, Duration) = (Duration::from_secs(32), Duration::from_secs(900));
 
 /// A node that has stayed for so long counts as one that was never gone.
 const STAYED: Duration = Duration::from_secs(3600);
@@ -22,10 +30,17 @@ const STAYED: Duration = Duration::from_secs(3600);
 /// The leader's record of learners, and of nodes that come and go; a new leader starts with an empty one.
 #[derive(Clone, Debug, Default)]
 pub struct Patience {
-    /// Learners that have not caught up, and since when they have been trying.
-    learning: BTreeMap<NodeId, Moment>,
+    /// Learners that have not caught up, and how each is doing.
+    learning: BTreeMap<NodeId, Attempt>,
     set_aside: BTreeMap<NodeId, PostponedNode>,
     returns: BTreeMap<NodeId, Return>,
+}
+
+/// A learner's attempt to catch up.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    began: Moment,
+    advanced: Moment,
 }
 
 /// A node that did not catch up in time.
@@ -63,14 +78,18 @@ impl Patience {
         };
         self.learning.retain(|id, _| lacks(id));
         for id in membership.learners.iter().filter(|id| lacks(id)) {
-            let since = *self.learning.entry(*id).or_insert(now);
+            let new = Attempt {
+                began: now,
+                advanced: now,
+            };
+            let since = self.learning.entry(*id).or_insert(new).advanced;
             let rests = self.is_set_aside(*id, now);
             if now.since(since) >= LEARNING && !rests {
                 let before = self.set_aside.get(id).map(|aside| aside.rest);
                 let rest = before.map_or(REST.0, |rest| (rest * 2).min(REST.1));
                 let until = now.after(rest);
                 self.set_aside.insert(*id, PostponedNode { until, rest });
-                self.learning.insert(*id, now);
+                self.learning.insert(*id, new);
             }
         }
         for (id, silence) in silence {
@@ -82,16 +101,26 @@ impl Patience {
         });
     }
 
+    /// Gives a learner that has made progress more time.
+    pub fn note_progress(&mut self, node: NodeId, now: Moment) {
+        let has_failed = self.has_failed(node);
+        if let Some(attempt) = self.learning.get_mut(&node)
+            && (has_failed || now.since(attempt.began) < FIRST_ATTEMPT)
+        {
+            attempt.advanced = now;
+        }
+    }
+
     fn see_return(&mut self, id: NodeId, silence: Option<Duration>, now: Moment) {
         match silence {
             Some(silence) if silence >= GONE => {
                 let new = Return {
                     back: None,
-                    settling: SETTLING.0,
+                    settling: FIRST_SETTLING,
                 };
                 let it = self.returns.entry(id).or_insert(new);
                 if it.back.take().is_some() {
-                    it.settling = (it.settling * 2).min(SETTLING.1);
+                    it.settling = (it.settling * 2).clamp(SETTLING.0, SETTLING.1);
                 }
             }
             None => {

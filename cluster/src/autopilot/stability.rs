@@ -191,6 +191,44 @@ fn one_that_never_learns_everything_makes_way_for_another_and_is_tried_again_mor
 }
 
 #[test]
+fn a_slow_learner_keeps_its_turn_while_it_makes_progress_but_not_for_ever() {
+    let mut hours = Hours::of(4).without_broken(&[2]);
+    let learn = |hours: &mut Hours, minutes: u64| {
+        for _ in 0..minutes {
+            hours.pass(60);
+            let now = Moment::new(Duration::from_secs(hours.second));
+            hours.patience.note_progress(id(2), now);
+        }
+    };
+    learn(&mut hours, 30);
+    assert!(hours.membership.learners.contains(&id(2)));
+    assert_eq!(hours.is_asked(2), 1);
+    learn(&mut hours, 35);
+    assert_eq!(hours.membership.voters, ids(&[1, 3, 4]));
+}
+
+#[test]
+fn three_vote_within_seconds_after_one_partition_and_later_after_each_further_one() {
+    let mut hours = Hours::settled(4);
+    let mut waits = Vec::new();
+    for _ in 0..4 {
+        let apart = [3, 4];
+        apart.into_iter().for_each(|number| hours.unplug(number));
+        hours.pass(GONE.as_secs() + 5);
+        assert_eq!(hours.membership.voters.len(), 1);
+        apart.into_iter().for_each(|number| hours.plug_in(number));
+        let healed = hours.second;
+        while hours.membership.voters.len() < 3 {
+            hours.second();
+        }
+        waits.push(hours.second - healed);
+        hours.pass(10);
+    }
+    assert!(waits[0] <= 5, "{waits:?}");
+    assert!(waits[1] > 30 && waits[2] > 60 && waits[3] > 120, "{waits:?}");
+}
+
+#[test]
 fn one_that_never_learns_does_not_keep_others_from_being_replaced() {
     let mut hours = Hours::settled(5).without_broken(&[4]);
     hours.unplug(2);

@@ -43,7 +43,7 @@ pub fn begin_alone<M: Machine>(
 ) -> Result<(), StoreError> {
     let (_, Recovered { memory, entries, .. }) = Wal::<Types<M>>::open(Arc::clone(&last))?;
     let needed = memory.purged.map_or(0, |id| id.index + 1);
-    let (_, stored) = Snapshots::open::<M, NodeId>(last, needed)?;
+    let (_, stored) = Snapshots::<M>::open(last, needed)?;
     let (snapshot, mut state) = stored.map_or_else(Default::default, |stored| (stored.meta, stored.state));
     let contained = snapshot.last_log_id.map(|id| id.index);
     for (index, entry) in entries {
@@ -63,8 +63,8 @@ pub fn begin_alone<M: Machine>(
         last_log_id: begins,
         last_membership: StoredMembership::new(begins, alone),
     };
-    let (snapshots, _) = Snapshots::open::<M, NodeId>(Arc::clone(&next), 0)?;
-    snapshots.save::<M, NodeId>(&meta, &state)?;
+    let (snapshots, _) = Snapshots::<M>::open(Arc::clone(&next), 0)?;
+    snapshots.save(&meta, &state)?;
     let memory = Memory {
         vote: Some(Vote {
             leader_id: leader,

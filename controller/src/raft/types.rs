@@ -41,18 +41,21 @@ pub struct Member {}
 pub struct Enveloped<T>(pub T);
 
 #[derive(Serialize, Deserialize)]
-struct Envelope<B> {
+pub(super) struct Envelope<B> {
     v: u32,
     body: B,
 }
 
+impl<'a, T: Versioned> Envelope<&'a T> {
+    pub(super) fn of(body: &'a T) -> Self {
+        let v = body.version();
+        Self { v, body }
+    }
+}
+
 impl<T: Versioned> Serialize for Enveloped<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Envelope {
-            v: self.0.version(),
-            body: &self.0,
-        }
-        .serialize(serializer)
+        Envelope::of(&self.0).serialize(serializer)
     }
 }
 
@@ -60,8 +63,8 @@ impl<'de, T: Versioned> Deserialize<'de> for Enveloped<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         const { assert!(T::EXACT, "controllers would understand it differently") };
         // Raw, so that the version is checked before the body is decoded.
-        let envelope = Envelope::<Box<serde_json::value::RawValue>>::deserialize(deserializer)?;
-        let body = decode_body(envelope.v, &envelope.body);
+        let envelope = Envelope::<&serde_json::value::RawValue>::deserialize(deserializer)?;
+        let body = decode_body(envelope.v, envelope.body);
         // The caller's error keeps only the text.
         body.map(Self).map_err(|error| {
             let cause = error.source().map(|cause| format!(" ({cause})"));

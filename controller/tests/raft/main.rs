@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod alone;
+mod catching_up;
 mod members;
 #[path = "../raft_support/mod.rs"]
 mod raft_support;

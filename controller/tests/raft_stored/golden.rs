@@ -11,8 +11,8 @@ use controller::raft::{
     log::{Batch, Begin, Record},
     machine::SnapshotHeader,
     network::{
-        AppendAnswer, AppendRequest, ProposeAnswer, ProposeRequest, SnapshotAnswer, SnapshotRequest,
-        TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+        AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, ProposeAnswer, ProposeRequest,
+        SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
     },
 };
 use fixtures::golden;
@@ -92,6 +92,7 @@ fn state() -> Numbers {
     Numbers {
         told: BTreeMap::from([(42, 1)]),
         applied: 1,
+        ballast: Vec::new(),
     }
 }
 
@@ -119,6 +120,34 @@ fn the_log() {
         acknowledged: Some(id(7)),
     }));
     matches_golden("log-after-another", &Batch::<C>(vec![after_another]));
+}
+
+#[test]
+fn pieces() {
+    let vote = vote(true);
+    for (name, content) in [
+        ("append", Content::Append { checksum: 7 }),
+        ("snapshot", Content::Snapshot { next_index: 11 }),
+    ] {
+        let header = PieceHeader::<Numbers> {
+            vote,
+            content,
+            total: 50_000,
+            offset: 16_384,
+        };
+        matches_golden(&format!("piece-header-{name}"), &header);
+    }
+    for (name, answer) in [
+        ("continue", PieceAnswer::<Numbers>::Continue { offset: 16_384 }),
+        (
+            "appended",
+            PieceAnswer::Appended(raft::AppendEntriesResponse::Success),
+        ),
+        ("installed", PieceAnswer::Installed { vote }),
+        ("damaged", PieceAnswer::Damaged),
+    ] {
+        matches_golden(&format!("piece-answer-{name}"), &answer);
+    }
 }
 
 #[test]

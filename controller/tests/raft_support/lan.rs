@@ -39,6 +39,36 @@ struct Lan {
     barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
     elections: AtomicU64,
     luck: Mutex<fastrand::Rng>,
+    links: BTreeMap<NodeId, Link>,
+}
+
+/// The link to one member.
+#[derive(Default)]
+pub(crate) struct Link {
+    /// Its speed; 0: unlimited.
+    pub(crate) bytes_per_second: AtomicU64,
+    /// Whether the member runs version 0.6, which knows no pieces.
+    pub(crate) is_old: AtomicBool,
+    /// The name and size of each call that has arrived.
+    pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
+    /// Calls wait for the ones before them.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Link {
+    async fn carry(&self, bytes: usize) {
+        let speed = self.bytes_per_second.load(Ordering::SeqCst);
+        if let Some(micros) = (bytes as u64 * 1_000_000).checked_div(speed) {
+            let _turn = self.turn.lock().await;
+            sleep(Duration::from_micros(micros)).await;
+        }
+    }
+
+    /// The bytes that have arrived in calls named `rpc`.
+    pub(crate) fn bytes_of(&self, rpc: &str) -> usize {
+        let calls = self.calls.lock().unwrap();
+        calls.iter().filter(|call| call.0 == rpc).map(|call| call.1).sum()
+    }
 }
 
 /// The LAN as one member sees it, from one start to the next.
@@ -76,10 +106,18 @@ impl Peers for Port {
             if matches!(rpc, call::PRE_VOTE | call::VOTE) {
                 self.lan.elections.fetch_add(1, Ordering::SeqCst);
             }
+            let link = &self.lan.links[&to];
+            link.carry(body.len()).await;
             self.way(to).await;
             let peer = self.lan.running.lock().unwrap().get(&to).cloned();
             let peer = peer.filter(|_| !self.lan.barred.lock().unwrap().contains(&(self.me, to)));
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
+            link.calls.lock().unwrap().push((rpc, body.len()));
+            if rpc == call::PIECE && link.is_old.load(Ordering::SeqCst) {
+                return Err(io::Error::other(
+                    "this controller knows no call `piece`: update it",
+                ));
+            }
             let answer = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
             self.way(to).await;
             if !self.lan.running.lock().unwrap().contains_key(&to) {
@@ -128,6 +166,7 @@ impl Bramble {
             barred: Mutex::default(),
             elections: AtomicU64::new(0),
             luck: Mutex::new(luck.fork()),
+            links: ids.iter().map(|id| (*id, Link::default())).collect(),
         };
         let mut bramble = Self {
             lan: Arc::new(lan),
@@ -152,6 +191,10 @@ impl Bramble {
 
     pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
         self.lan.running.lock().unwrap()[&id].clone()
+    }
+
+    pub(crate) fn link(&self, to: NodeId) -> &Link {
+        &self.lan.links[&to]
     }
 
     /// Number of requests for votes and pre-votes.

@@ -29,6 +29,9 @@ pub(crate) struct Numbers {
     pub(crate) told: BTreeMap<u64, u64>,
     /// How many commands were applied.
     pub(crate) applied: u64,
+    /// The ballast of the commands with the number [`KEEP`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ballast: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +69,9 @@ impl Machine for Numbers {
 
     fn apply(&mut self, command: Tell) -> Told {
         self.applied += 1;
+        if command.number == KEEP {
+            self.ballast.push(command.ballast);
+        }
         let times = self.told.entry(command.number % KEPT).or_default();
         *times += 1;
         Told { times: *times }
@@ -74,6 +80,9 @@ impl Machine for Numbers {
 
 /// Numbers are stored modulo this, so that the state stays as small as a bramble's.
 pub(crate) const KEPT: u64 = 100_000;
+
+/// The number of commands whose ballast stays in the state.
+pub(crate) const KEEP: u64 = u64::MAX;
 
 /// The types of a log that openraft's own suite can use, too.
 pub(crate) type Counted = Types<Numbers, u64>;

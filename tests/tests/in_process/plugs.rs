@@ -100,3 +100,54 @@ fn a_controller_that_is_away_for_ten_seconds_stays_one_and_no_other_learns() {
     nodes.wait_for_up(0, 4);
     assert_eq!((changes(&nodes), voters(&mut nodes, 0)), before);
 }
+
+#[test]
+fn three_vote_again_soon_after_a_split_into_halves_has_healed() {
+    let mut nodes = with_three_voters(4);
+    let up = nodes.up(0);
+    let leader = nodes.number(&that(&up, "leader", true));
+    let voter = up
+        .iter()
+        .find(|node| node["votes"] == true && node["leader"] == false);
+    let voter = nodes.number(voter.unwrap());
+    let apart: Vec<_> = (0..4).filter(|node| ![leader, voter].contains(node)).collect();
+    nodes.cut_off(&apart);
+    nodes.wait("one to vote alone", |nodes| {
+        (voters(nodes, leader).len() == 1).then_some(())
+    });
+    nodes.cut_off(&[]);
+    nodes.wait_for_up(leader, 4);
+    let heard = nodes.now();
+    wait_for_voters(&mut nodes, 4);
+    // By the test's clock.
+    let took = nodes.now() - heard;
+    assert!(took < Duration::from_secs(6), "{took:?}");
+}
+
+#[test]
+fn a_controller_that_does_not_catch_up_is_reported_until_it_does() {
+    let mut nodes = with_three_voters(3);
+    let follower = that(&nodes.up(0), "leader", false);
+    let number = nodes.number(&follower);
+    // It cannot remove this, and so cannot begin to take anything in pieces.
+    let obstacle = nodes
+        .machine(number)
+        .with_extension("")
+        .join("raft/snapshot.incoming");
+    std::fs::create_dir(&obstacle).unwrap();
+    let secret = json!({"name": "large", "value": "x".repeat(100_000)});
+    nodes.change(0, "POST", "/system/secrets", &secret);
+    let reported = |nodes: &mut Nodes| {
+        let mut up = nodes.up(0);
+        up.retain(|node| node["problems"][0]["code"] == "controller-behind");
+        up
+    };
+    let stuck = nodes.wait("it to be reported", |nodes| reported(nodes).pop());
+    assert_eq!(name(&stuck), name(&follower));
+    assert!(
+        stuck["warnings"].to_string().contains("not catching up"),
+        "{stuck}"
+    );
+    std::fs::remove_dir(obstacle).unwrap();
+    nodes.wait("it to catch up", |nodes| reported(nodes).is_empty().then_some(()));
+}

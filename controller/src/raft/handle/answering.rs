@@ -7,17 +7,19 @@ use std::sync::{Arc, atomic::Ordering};
 
 use api::{
     NodeId,
-    versioned::{self, Versioned},
+    versioned::{self, DecodeError, Versioned},
 };
 use bytes::Bytes;
 use openraft::{
     Instant as _,
     alias::{SnapshotOf, VoteOf},
     async_runtime::WatchReceiver,
+    raft::AppendEntriesResponse,
 };
 
 use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
 use crate::raft::{
+    machine::{SnapshotData, Source},
     network::{
         AppendAnswer, AppendRequest, ProposeAnswer, ProposeRequest, SnapshotAnswer, SnapshotRequest,
         TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
@@ -26,7 +28,7 @@ use crate::raft::{
     types::{Machine, Types},
 };
 
-fn read<T: Versioned>(rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
+pub(super) fn read<T: Versioned>(rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
     versioned::decode(body).map_err(|source| CallError::Unreadable { rpc, source })
 }
 
@@ -34,7 +36,7 @@ fn answer<T: Versioned>(value: &T) -> Bytes {
     Bytes::from(versioned::encode(value))
 }
 
-fn stopped(error: impl std::fmt::Display) -> CallError {
+pub(super) fn stopped(error: impl std::fmt::Display) -> CallError {
     CallError::Fatal {
         reason: error.to_string(),
     }
@@ -52,14 +54,8 @@ impl<M: Machine> RaftHandle<M> {
             return Err(CallError::Learns);
         }
         match rpc {
-            call::APPEND => {
-                let AppendRequest::<M>(request) = self.understand(from, call::APPEND, &body)?;
-                self.check_vote(from, call::APPEND, &request.vote)?;
-                elections.called_with(&request.vote);
-                Ok(answer(&AppendAnswer::<M>(
-                    raft.append_entries(request).await.map_err(stopped)?,
-                )))
-            }
+            call::APPEND => Ok(answer(&AppendAnswer::<M>(self.append(from, &body).await?))),
+            call::PIECE => Ok(answer(&self.receive(from, body).await?)),
             call::VOTE => {
                 let VoteRequest::<M>(request) = read(call::VOTE, &body)?;
                 self.check_vote(from, call::VOTE, &request.vote)?;
@@ -82,10 +78,11 @@ impl<M: Machine> RaftHandle<M> {
             call::SNAPSHOT => {
                 let SnapshotRequest::<M> { vote, meta, state } =
                     self.understand(from, call::SNAPSHOT, &body)?;
+                drop(body);
                 self.check_vote(from, call::SNAPSHOT, &vote)?;
                 let snapshot = SnapshotOf::<Types<M>, _> {
                     meta,
-                    snapshot: Arc::new(state.0),
+                    snapshot: SnapshotData(Source::Memory(Arc::new(state.0))),
                 };
                 let installed = raft
                     .install_full_snapshot(vote, snapshot)
@@ -121,6 +118,18 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
+    /// Hands an encoded append request to Raft.
+    pub(super) async fn append(
+        &self,
+        from: NodeId,
+        body: &[u8],
+    ) -> Result<AppendEntriesResponse<Types<M>>, CallError> {
+        let AppendRequest::<M>(request) = self.understand(from, call::APPEND, body)?;
+        self.check_vote(from, call::APPEND, &request.vote)?;
+        self.inner.elections.called_with(&request.vote);
+        self.inner.raft.append_entries(request).await.map_err(stopped)
+    }
+
     /// Whether a leader other than `candidate` has just been heard. Raft goes by its lease, which stays off for the rest of the term
     /// once the lookout has given it up by mistake.
     async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
@@ -133,7 +142,12 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Refuses a call whose vote belongs to another member than the caller, or to another era. A member with an empty log
     /// follows any later one.
-    fn check_vote(&self, from: NodeId, rpc: &'static str, vote: &VoteOf<Types<M>>) -> Result<(), CallError> {
+    pub(super) fn check_vote(
+        &self,
+        from: NodeId,
+        rpc: &'static str,
+        vote: &VoteOf<Types<M>>,
+    ) -> Result<(), CallError> {
         if vote.leader_id.node_id != from {
             return Err(CallError::NotYours { from, rpc });
         }
@@ -149,19 +163,23 @@ impl<M: Machine> RaftHandle<M> {
         Err(CallError::Recovered)
     }
 
-    /// Reads what this controller is to store. If only a newer version can, this one is outdated: its log ends before
-    /// what it does not know, so that it neither votes for less than the others have nor applies anything differently.
+    /// Reads what this controller is to store.
     fn understand<T: Versioned>(&self, from: NodeId, rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
-        versioned::decode(body).map_err(|source| {
-            if source.is_newer() && self.may_be_followed(from) {
-                self.inner.outdated.send_if_modified(|outdated| {
-                    let is_news = outdated.is_none();
-                    outdated.get_or_insert_with(|| source.to_string());
-                    is_news
-                });
-            }
-            CallError::Unreadable { rpc, source }
-        })
+        versioned::decode(body).map_err(|source| self.not_understood(from, rpc, source))
+    }
+
+    /// The error for something that this controller should store and cannot read. If only a newer version can, this one is
+    /// outdated: its log ends before what it does not know, so that it neither votes for less than the others have nor applies
+    /// anything differently.
+    pub(super) fn not_understood(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
+        if source.is_newer() && self.may_be_followed(from) {
+            self.inner.outdated.send_if_modified(|outdated| {
+                let is_news = outdated.is_none();
+                outdated.get_or_insert_with(|| source.to_string());
+                is_news
+            });
+        }
+        CallError::Unreadable { rpc, source }
     }
 
     /// Whether `id` is a member, or this controller is so new that it knows none.

@@ -18,7 +18,7 @@ const KEEP_BEHIND_SNAPSHOT: u64 = 256;
 /// snapshots.
 const TOO_FAR_BEHIND: u64 = 2 * SNAPSHOT_AFTER;
 
-/// Maximum number of entries in one append call.
+/// Maximum number of entries in one append call; the log also limits their size.
 const APPEND_AT_ONCE: u64 = 256;
 
 /// Configuration of a member.
@@ -64,7 +64,7 @@ impl Timings {
         self.heartbeat * 3 / 2
     }
 
-    pub(crate) fn to_openraft(self, snapshot_patience: Duration) -> Result<Arc<Config>, ConfigError> {
+    pub(crate) fn to_openraft(self) -> Result<Arc<Config>, ConfigError> {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: "bramble".to_owned(),
@@ -80,7 +80,6 @@ impl Timings {
             // A member may lose the end of its log in a power cut while the leader goes on. This makes the leader
             // send the entries again; without it, it never would.
             allow_log_reversion: Some(true),
-            install_snapshot_timeout: ms(snapshot_patience),
             max_payload_entries: APPEND_AT_ONCE,
             replication_lag_threshold: TOO_FAR_BEHIND,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_AFTER),

@@ -75,7 +75,7 @@ pub enum InitializeError {
 /// Why a call of another controller was not answered.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Unknown call; the caller runs a newer version.
+    /// Unknown call; the caller runs a newer version, which recognises this error by "knows no call".
     #[error("this controller knows no call `{0}`: update it")]
     Unknown(String),
     /// The body is corrupt or of another version.
@@ -87,6 +87,15 @@ pub enum CallError {
         #[source]
         source: DecodeError,
     },
+    /// A piece lies outside its content, or the content is larger than any that a controller sends.
+    #[error("the piece does not fit the size of its content")]
+    BadPiece,
+    /// A piece comes from a former leader.
+    #[error("another leader has been elected")]
+    Deposed,
+    /// A snapshot cannot be stored.
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
     #[error("this controller has a new log and takes no part in elections before it has everything")]
     Learns,

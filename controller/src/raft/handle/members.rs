@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::NodeId;
-use cluster::autopilot::{Membership, MembershipStep};
+use cluster::autopilot::{Membership, MembershipStep, Position};
 use openraft::{
     ChangeMembers, Instant as _,
     async_runtime::WatchReceiver,
@@ -23,7 +23,8 @@ use crate::raft::types::{Machine, Member};
 /// Time limit for a change of the membership: a majority of both the old and the new voters has to store it.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// A member that lacks no more entries than this has caught up: about as many arrive while it receives the last ones.
+/// A member that lacks no more entries than this has caught up, provided that they are small: about as many arrive while
+/// it receives the last ones.
 const CAUGHT_UP_WITHIN: u64 = 16;
 
 /// A leader that no majority has answered for this long does not count on one any more: three times as long as the
@@ -63,7 +64,8 @@ impl<M: Machine> RaftHandle<M> {
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
-        let has_all = |matched: u64| matched + CAUGHT_UP_WITHIN >= last;
+        let has_all =
+            |matched: u64| matched + CAUGHT_UP_WITHIN >= last && self.inner.log.has_little_after(matched);
         let caught_up = metrics.replication.iter().flatten();
         let (voters, before) = match &membership.get_joint_config()[..] {
             [] => (BTreeSet::new(), None),
@@ -80,6 +82,21 @@ impl<M: Machine> RaftHandle<M> {
                 .collect(),
             leader: metrics.current_leader.unwrap_or(self.inner.id),
         }
+    }
+
+    /// The other members that lack entries, and how far each has come; empty unless this member leads.
+    pub fn lagging(&self) -> BTreeMap<NodeId, Position> {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let members = metrics.replication.iter().flatten();
+        members
+            .map(|(id, matched)| (*id, matched.as_ref().map(|matched| matched.index)))
+            .filter(|(id, entry)| *id != self.inner.id && *entry < metrics.last_log_index)
+            .map(|(id, entry)| {
+                let pieces = self.inner.transfers.pieces(id);
+                (id, Position { entry, pieces })
+            })
+            .collect()
     }
 
     /// Whether a majority of the voters answers this member, provided that it leads. A leader that is cut off still

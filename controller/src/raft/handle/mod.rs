@@ -10,6 +10,7 @@ mod error;
 mod lookout;
 mod members;
 mod proposing;
+mod receiving;
 mod survey;
 
 use std::{
@@ -38,12 +39,13 @@ pub use survey::Survey;
 use super::{
     election::{Elections, VotingLog},
     log::{Disk, LogNews, LogStore, RealDisk, StoreError},
-    machine::MachineStore,
-    network::{Network, Peers, SNAPSHOT_PATIENCE},
+    machine::{MachineStore, Snapshots},
+    network::{Network, Peers, Transfers},
     types::{Machine, Member, Types},
 };
 use attendant::AttendantStatus;
 use lookout::Lookout;
+use receiving::Incoming;
 
 /// How long a card that is well may take for a write, while it makes room for itself.
 const STALL: Duration = Duration::from_secs(5);
@@ -57,6 +59,11 @@ struct Inner<M: Machine> {
     id: NodeId,
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
+    snapshots: Arc<Snapshots<M>>,
+    /// What the leader is sending in pieces.
+    incoming: Mutex<Option<Incoming<M>>>,
+    /// What this member is sending in pieces.
+    transfers: Arc<Transfers>,
     state: watch::Receiver<Arc<M>>,
     news: AttendantStatus,
     /// What this version did not understand, once there was something.
@@ -186,12 +193,12 @@ impl<M: Machine> RaftHandle<M> {
         log_news: mpsc::UnboundedReceiver<LogNews>,
         peers: Arc<dyn Peers>,
     ) -> Result<Self, OpenError> {
-        let config = timings
-            .to_openraft(SNAPSHOT_PATIENCE)
-            .map_err(OpenError::Timings)?;
-        let state = machine.watch();
+        let config = timings.to_openraft().map_err(OpenError::Timings)?;
+        let (state, snapshots) = (machine.watch(), machine.snapshots());
+        let transfers = Arc::<Transfers>::default();
         let elections = Arc::new(Elections::new(id, Arc::clone(&peers), timings.heartbeat));
         let network = Network {
+            transfers: Arc::clone(&transfers),
             peers: Arc::clone(&peers),
             elections: Arc::clone(&elections),
         };
@@ -217,6 +224,9 @@ impl<M: Machine> RaftHandle<M> {
             id,
             raft,
             log,
+            snapshots,
+            incoming: Mutex::new(None),
+            transfers,
             state,
             news,
             outdated: watch::Sender::default(),
@@ -370,6 +380,8 @@ impl<M: Machine> RaftHandle<M> {
         // An error here is a task that panicked; it has stopped all the same.
         _ = self.inner.raft.shutdown().await;
         self.inner.log.close().await;
+        // Waits for a piece that is being written.
+        self.inner.incoming.lock().await.take();
         let lock = self.inner.lock.lock().await.take();
         // Closing it is not enough: a process that is being started shares it until its program begins.
         _ = lock.map(|lock| lock.unlock());

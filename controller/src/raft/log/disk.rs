@@ -21,6 +21,17 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn list(&self) -> io::Result<Vec<String>>;
     /// The whole content of a file.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
+    /// `length` bytes of a file from `offset` on; an error if the file ends earlier.
+    fn read_at(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let content = self.read(name)?;
+        let rest = usize::try_from(offset).ok().and_then(|at| content.get(at..));
+        let part = rest.and_then(|rest| rest.get(..length));
+        Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+    }
+    /// The size of a file, in bytes.
+    fn size_of(&self, name: &str) -> io::Result<u64> {
+        Ok(self.read(name)?.len() as u64)
+    }
     /// Creates an empty file; none of that name may exist.
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     /// Opens an existing file for writing.
@@ -105,6 +116,16 @@ impl Disk for RealDisk {
         let mut content = Vec::new();
         file.read_to_end(&mut content)?;
         Ok(content)
+    }
+
+    fn read_at(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut part = vec![0; length];
+        File::open(self.dir.join(name))?.read_exact_at(&mut part, offset)?;
+        Ok(part)
+    }
+
+    fn size_of(&self, name: &str) -> io::Result<u64> {
+        Ok(std::fs::metadata(self.dir.join(name))?.len())
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {

@@ -4,17 +4,26 @@
 //! its files are zeros. A power cut can therefore corrupt the last frame, and no other: a bad frame with a good one
 //! behind it is damage, a bad one with none behind it is a torn write.
 //!
-//! Pure: bytes in, offsets out.
+//! Reading is pure: bytes in, offsets out.
 
-use std::iter;
+use std::{
+    io::{self, BufWriter, Write},
+    iter,
+};
 
 use api::versioned::{self, Versioned};
+
+use super::disk::DiskFile;
+use crate::raft::types::Envelope;
 
 /// Length and checksum.
 pub(crate) const HEADER_BYTES: usize = 8;
 
 /// The first bytes of every payload (the envelope of `api::versioned`); avoids checking for a frame at every byte.
 const PAYLOAD_BEGINS: &[u8] = b"{\"v\":";
+
+/// Size of the buffer for a frame that is written straight to a file.
+const WRITE_BYTES: usize = 128 << 10;
 
 /// Frames the versioned form of `value`.
 ///
@@ -30,6 +39,46 @@ pub(crate) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     frame.extend_from_slice(&checksum(length, &payload).to_le_bytes());
     frame.extend_from_slice(&payload);
     frame
+}
+
+/// Writes the same frame as [`encode`] at `offset` of `file`, without holding it in memory; returns the offset behind it.
+pub(crate) fn write<T: Versioned>(file: &mut dyn DiskFile, offset: u64, value: &T) -> io::Result<u64> {
+    let start = offset + HEADER_BYTES as u64;
+    let payload = Payload {
+        file,
+        end: start,
+        sum: crc32fast::Hasher::new(),
+    };
+    let mut payload = BufWriter::with_capacity(WRITE_BYTES, payload);
+    serde_json::to_writer(&mut payload, &Envelope::of(value))?;
+    let Payload { file, end, sum } = payload.into_inner()?;
+    let length = u32::try_from(end - start).map_err(io::Error::other)?;
+    let mut total = crc32fast::Hasher::new();
+    total.update(&length.to_le_bytes());
+    total.combine(&sum);
+    let header = [length.to_le_bytes(), total.finalize().to_le_bytes()];
+    file.write_at(offset, header.as_flattened())?;
+    Ok(end)
+}
+
+/// A payload that is being written, and its checksum so far.
+struct Payload<'a> {
+    file: &'a mut dyn DiskFile,
+    end: u64,
+    sum: crc32fast::Hasher,
+}
+
+impl Write for Payload<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_at(self.end, bytes)?;
+        self.end += bytes.len() as u64;
+        self.sum.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
@@ -157,6 +206,18 @@ mod tests {
         for cut in 0..whole.len() {
             let expected = if cut == 0 { Found::LogEnd } else { Found::Torn };
             assert_eq!(look(&whole[..cut], 0), expected, "cut at {cut}");
+        }
+    }
+
+    #[test]
+    fn a_frame_written_straight_to_a_file_has_the_same_bytes() {
+        use crate::raft::log::{Disk, sim::SimDisk};
+        for text in [String::new(), "a\n".repeat(WRITE_BYTES)] {
+            let disk = SimDisk::new();
+            let end = write(&mut *disk.create("file").unwrap(), 3, &Text(text.clone())).unwrap();
+            let file = disk.read("file").unwrap();
+            assert_eq!(end, file.len() as u64);
+            assert!(file[3..] == frame(&text));
         }
     }
 

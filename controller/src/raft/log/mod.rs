@@ -29,5 +29,5 @@ pub(crate) use recover::memory_of;
 pub use recover::{Recovered, TornWrite};
 pub use store::{LogStore, Opened};
 pub use wal::Wal;
-pub(crate) use wal::{SEGMENT_BYTES, segment_number};
+pub(crate) use wal::segment_number;
 pub use writer::LogNews;

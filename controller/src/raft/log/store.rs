@@ -1,6 +1,6 @@
 //! Implements openraft's log store.
 //!
-//! Reads are served from memory: entries since the last purge are few and small. Writes go into memory at once, so
+//! Reads are served from memory, which holds the entries since the last purge. Writes go into memory at once, so
 //! that they can be read before `append` returns, and then to the disk by the [`Writer`].
 
 use std::{
@@ -29,10 +29,42 @@ use super::{
     writer::{Done, LogNews, Writer},
 };
 
+/// Maximum size of the entries in one append call, in bytes. A larger entry is sent on its own.
+const APPEND_BYTES: u64 = 512 << 10;
+
+/// An entry in memory.
+struct Measured<C: RaftTypeConfig> {
+    entry: C::Entry,
+    /// The size of its encoded form.
+    bytes: u64,
+}
+
+impl<C: RaftTypeConfig> Measured<C> {
+    fn new(entry: C::Entry) -> Self {
+        let mut count = ByteCount(0);
+        serde_json::to_writer(&mut count, &entry).expect("entries can always be encoded");
+        let bytes = count.0;
+        Self { entry, bytes }
+    }
+}
+
+struct ByteCount(u64);
+
+impl io::Write for ByteCount {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// The content of the log, on the disk or on its way there.
 struct Contents<C: RaftTypeConfig> {
     memory: Memory<C>,
-    entries: BTreeMap<u64, C::Entry>,
+    entries: BTreeMap<u64, Measured<C>>,
     /// The vote that is known to be durable; whether it won the election may not be durable yet.
     safe_vote: Option<VoteOf<C>>,
     /// The record that this vote has won, until there is another record to write it with.
@@ -94,9 +126,10 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         };
         let Recovered { memory, entries, .. } = recovered;
         let (safe_vote, committed) = (memory.vote.clone(), memory.committed.clone());
+        let measure = |(index, entry)| (index, Measured::new(entry));
         let contents = Contents {
             memory,
-            entries,
+            entries: entries.into_iter().map(measure).collect(),
             safe_vote,
             won: None,
             committed,
@@ -134,6 +167,15 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// The log's state beside its entries.
     pub(crate) fn memory(&self) -> Memory<C> {
         self.contents().memory.clone()
+    }
+
+    /// Whether the log has all entries after `index`, and they are small enough for one append call.
+    pub(crate) fn has_little_after(&self, index: u64) -> bool {
+        let contents = self.contents();
+        let purged = contents.memory.purged.as_ref();
+        let later = contents.entries.range(index + 1..);
+        purged.is_none_or(|purged| purged.index <= index)
+            && later.map(|(_, it)| it.bytes).sum::<u64>() <= APPEND_BYTES
     }
 
     /// Whether the disk has space for what adds to the state.
@@ -188,8 +230,20 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogReader<C> for LogStore<C> {
             .contents()
             .entries
             .range(range)
-            .map(|(_, entry)| entry.clone())
+            .map(|(_, it)| it.entry.clone())
             .collect())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<C::Entry>, io::Error> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for (_, next) in self.contents().entries.range(start..end.max(start)) {
+            bytes += next.bytes;
+            if bytes > APPEND_BYTES && !entries.is_empty() {
+                break;
+            }
+            entries.push(next.entry.clone());
+        }
+        Ok(entries)
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<C>>, io::Error> {
@@ -257,7 +311,9 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
                 records.extend(contents.committed.clone().map(Record::Committed));
             }
             for entry in entries {
-                contents.entries.insert(entry.index(), entry.clone());
+                contents
+                    .entries
+                    .insert(entry.index(), Measured::new(entry.clone()));
                 records.push(Record::Entry(entry));
             }
             records

@@ -9,7 +9,7 @@ use std::{fmt, io, sync::Arc};
 use api::versioned::encode;
 use futures_util::{Stream, StreamExt};
 use openraft::{
-    EntryPayload, OptionalSend, RaftSnapshotBuilder, StoredMembership,
+    EntryPayload, LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder, StoredMembership,
     alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf},
     storage::{EntryResponder, RaftStateMachine},
 };
@@ -30,7 +30,7 @@ pub struct MachineStore<M: Machine, N: MemberId = api::NodeId> {
     state: watch::Sender<Arc<M>>,
     applied: Option<LogIdOf<Types<M, N>>>,
     members: StoredMembershipOf<Types<M, N>>,
-    snapshots: Arc<Snapshots>,
+    snapshots: Arc<Snapshots<M, N>>,
 }
 
 impl<M: Machine, N: MemberId> fmt::Debug for MachineStore<M, N> {
@@ -48,7 +48,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
     /// # Errors
     /// [`StoreError`] if the disk reports an error, or snapshot and log do not fit together.
     pub fn open(disk: Arc<dyn Disk>, log: &Opened) -> Result<Self, StoreError> {
-        let (snapshots, stored) = Snapshots::open::<M, N>(disk, log.purged.map_or(0, |index| index + 1))?;
+        let (snapshots, stored) = Snapshots::<M, N>::open(disk, log.purged.map_or(0, |index| index + 1))?;
         if stored.is_some() && log.fresh {
             // The log's votes are lost with it: this member could vote twice in one term.
             return Err(StoreError::Missing {
@@ -71,6 +71,10 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
     /// The applied state, now and after every change.
     pub fn watch(&self) -> watch::Receiver<Arc<M>> {
         self.state.subscribe()
+    }
+
+    pub(crate) fn snapshots(&self) -> Arc<Snapshots<M, N>> {
+        Arc::clone(&self.snapshots)
     }
 
     fn meta(&self) -> SnapshotMetaOf<Types<M, N>> {
@@ -123,25 +127,27 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
     }
 }
 
-/// Runs `work` on the snapshots, in a thread of its own if the disk may stall.
-async fn on_disk<T: Send + 'static>(
-    snapshots: &Arc<Snapshots>,
-    work: impl FnOnce(&Snapshots) -> Result<T, StoreError> + Send + 'static,
-) -> io::Result<T> {
-    let result = if snapshots.stall() {
-        let snapshots = Arc::clone(snapshots);
-        tokio::task::spawn_blocking(move || work(&snapshots))
-            .await
-            .map_err(io::Error::other)?
-    } else {
-        work(snapshots)
-    };
-    result.map_err(StoreError::into_io)
+/// A snapshot, as openraft passes it between the state machine and the network.
+pub struct SnapshotData<M: Machine, N: MemberId = api::NodeId>(pub(crate) Source<M, N>);
+
+/// Where the state of a snapshot is.
+pub(crate) enum Source<M: Machine, N: MemberId = api::NodeId> {
+    /// In a file of this store, from which it is read when needed.
+    File { store: Arc<Snapshots<M, N>>, bytes: u64 },
+    /// In memory only.
+    Memory(Arc<M>),
+    /// In memory, and in the file that it arrived in.
+    Incoming(Arc<M>),
+}
+
+impl<M: Machine, N: MemberId> fmt::Debug for SnapshotData<M, N> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SnapshotData").finish_non_exhaustive()
+    }
 }
 
 impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, N> {
-    /// The state itself: unreadable snapshots are refused before this point.
-    type SnapshotData = Arc<M>;
+    type SnapshotData = SnapshotData<M, N>;
     type SnapshotBuilder = SnapshotWriter<M, N>;
 
     async fn applied_state(
@@ -184,26 +190,42 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
         meta: &SnapshotMetaOf<Types<M, N>>,
         snapshot: Self::SnapshotData,
     ) -> Result<(), io::Error> {
-        let (stored, state) = (meta.clone(), Arc::clone(&snapshot));
-        on_disk(&self.snapshots, move |snapshots| {
-            snapshots.save::<M, N>(&stored, &state)
-        })
-        .await?;
+        let has_file = matches!(snapshot.0, Source::Incoming(_));
+        let state = match snapshot.0 {
+            Source::Memory(state) | Source::Incoming(state) => state,
+            Source::File { store, .. } => {
+                let next = meta.last_log_id.next_index();
+                let stored = store.on_disk(move |store| store.load(next)).await;
+                let stored = stored.map_err(StoreError::into_io)?;
+                Arc::new(stored.ok_or(io::ErrorKind::NotFound)?.state)
+            }
+        };
+        let (new_meta, new_state) = (meta.clone(), Arc::clone(&state));
+        let saved = self.snapshots.on_disk(move |snapshots| match has_file {
+            true => snapshots.adopt_incoming(&new_meta),
+            false => snapshots.save(&new_meta, &new_state),
+        });
+        saved.await.map_err(StoreError::into_io)?;
         self.applied = meta.last_log_id;
         self.members = meta.last_membership.clone();
-        self.state.send_replace(snapshot);
+        self.state.send_replace(state);
         Ok(())
     }
 
+    /// Reads nothing: openraft asks again and again while a member is unreachable, and applies no entries meanwhile.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types<M, N>, Self::SnapshotData>>, io::Error> {
-        // Read when needed and not kept: a second copy of the state would cost more.
-        let stored = on_disk(&self.snapshots, Snapshots::load::<M, N>).await?;
-        Ok(stored.map(|Stored { meta, state }| SnapshotOf::<Types<M, N>, _> {
-            meta,
-            snapshot: Arc::new(state),
-        }))
+        Ok(self
+            .snapshots
+            .newest()
+            .map(|newest| SnapshotOf::<Types<M, N>, _> {
+                meta: newest.meta,
+                snapshot: SnapshotData(Source::File {
+                    store: self.snapshots(),
+                    bytes: newest.bytes,
+                }),
+            }))
     }
 }
 
@@ -211,7 +233,7 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
 pub struct SnapshotWriter<M: Machine, N: MemberId = api::NodeId> {
     meta: SnapshotMetaOf<Types<M, N>>,
     state: Arc<M>,
-    snapshots: Arc<Snapshots>,
+    snapshots: Arc<Snapshots<M, N>>,
 }
 
 impl<M: Machine, N: MemberId> fmt::Debug for SnapshotWriter<M, N> {
@@ -223,17 +245,17 @@ impl<M: Machine, N: MemberId> fmt::Debug for SnapshotWriter<M, N> {
 }
 
 impl<M: Machine, N: MemberId> RaftSnapshotBuilder<Types<M, N>> for SnapshotWriter<M, N> {
-    type SnapshotData = Arc<M>;
+    type SnapshotData = SnapshotData<M, N>;
 
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types<M, N>, Arc<M>>, io::Error> {
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types<M, N>, Self::SnapshotData>, io::Error> {
         let (meta, state) = (self.meta.clone(), Arc::clone(&self.state));
-        on_disk(&self.snapshots, move |snapshots| {
-            snapshots.save::<M, N>(&meta, &state)
-        })
-        .await?;
+        let saved = self
+            .snapshots
+            .on_disk(move |snapshots| snapshots.save(&meta, &state));
+        saved.await.map_err(StoreError::into_io)?;
         Ok(SnapshotOf::<Types<M, N>, _> {
             meta: self.meta.clone(),
-            snapshot: Arc::clone(&self.state),
+            snapshot: SnapshotData(Source::Memory(Arc::clone(&self.state))),
         })
     }
 }

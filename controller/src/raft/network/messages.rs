@@ -11,6 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::types::{Enveloped, Machine, Types};
 
+/// Largest call that a controller accepts, in bytes. Only versions before 0.7 come near it, because they send a whole state
+/// or 256 entries of any size at once.
+pub(crate) const MAX_CALL_BYTES: usize = 256 << 20;
+
 /// The names of the calls, as used in paths and log lines.
 pub mod call {
     /// Append entries; also the leader's heartbeat.
@@ -19,7 +23,9 @@ pub mod call {
     pub const VOTE: &str = "vote";
     /// Ask whether a vote would be given.
     pub const PRE_VOTE: &str = "pre_vote";
-    /// Send the whole state to a member that is too far behind.
+    /// Send one piece of a snapshot, or of a large append request. Versions before 0.7 do not know it.
+    pub const PIECE: &str = "piece";
+    /// Send the whole state at once; used only by and for versions before 0.7.
     pub const SNAPSHOT: &str = "snapshot";
     /// Transfer leadership.
     pub const TRANSFER: &str = "transfer";
@@ -88,6 +94,68 @@ pub struct SnapshotRequest<M: Machine> {
 
 impl<M: Machine> Versioned for SnapshotRequest<M> {
     const NAME: &'static str = "snapshot request";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// What is sent in pieces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Content {
+    /// An encoded [`AppendRequest`].
+    Append {
+        /// Its CRC-32, which tells it apart from other requests.
+        checksum: u32,
+    },
+    /// The leader's snapshot file.
+    Snapshot {
+        /// The index of the first entry that is not in it.
+        next_index: u64,
+    },
+}
+
+/// The first line of the body of [`call::PIECE`]; the bytes of the piece follow.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct PieceHeader<M: Machine> {
+    /// The leader's vote.
+    pub vote: VoteOf<Types<M>>,
+    /// What the piece is a part of.
+    pub content: Content,
+    /// The size of the whole content, in bytes.
+    pub total: u64,
+    /// Where in it the piece begins.
+    pub offset: u64,
+}
+
+impl<M: Machine> Versioned for PieceHeader<M> {
+    const NAME: &'static str = "piece header";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// Answer to [`call::PIECE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", bound = "")]
+pub enum PieceAnswer<M: Machine> {
+    /// The receiver needs more.
+    Continue {
+        /// How many bytes it has, including those of earlier attempts.
+        offset: u64,
+    },
+    /// The append request is complete, and this is its answer.
+    Appended(raft::AppendEntriesResponse<Types<M>>),
+    /// The snapshot is complete, and Raft has dealt with it.
+    Installed {
+        /// The receiver's vote.
+        vote: VoteOf<Types<M>>,
+    },
+    /// The snapshot is complete but fails its checksum, so one of the two cards is at fault.
+    Damaged,
+}
+
+impl<M: Machine> Versioned for PieceAnswer<M> {
+    const NAME: &'static str = "piece answer";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
 }

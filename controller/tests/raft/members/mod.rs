@@ -10,7 +10,9 @@ use api::NodeId;
 use bramble::{Bramble, IDS, NEW, eventually};
 use bytes::Bytes;
 use controller::raft::{
-    CallError, Leadership, ProposeError, Store, Timings, call, log::sim::SimDisk, others_have_it,
+    CallError, Leadership, ProposeError, Store, Timings, call,
+    log::{Disk as _, sim::SimDisk},
+    others_have_it,
 };
 use futures_util::future::join_all;
 
@@ -68,7 +70,8 @@ async fn a_member_that_was_away_catches_up_from_the_log() {
     }
     bramble.start(away).await;
     assert_eq!(bramble.applied(away, 100).await.told.len(), 100);
-    assert_eq!(bramble.calls(call::SNAPSHOT), 0);
+    let files = bramble.disks[&away].list().unwrap();
+    assert!(!files.iter().any(|name| name.starts_with("snapshot")));
 }
 
 #[tokio::test]
@@ -79,7 +82,7 @@ async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
     let raft = bramble.at(leader);
     let mut commands = 0;
     // The leader tries to send the state once its log no longer goes back far enough.
-    while bramble.calls(call::SNAPSHOT) == 0 {
+    while bramble.calls(call::PIECE) == 0 {
         join_all((commands..commands + 500).map(|number| raft.propose(tell(number)))).await;
         commands += 500;
         assert!(
