@@ -140,6 +140,30 @@ mod tests {
         assert_eq!(woken, [0, 300, 2300, 60_000, 60_300, 62_300]);
     }
 
+    /// Whether Docker counts as ended after it has answered the request for events with `status` and no event.
+    async fn has_ended_after(status: &'static str) -> bool {
+        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let place = format!("tcp://{}", server.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = server.accept().await {
+                _ = stream.read(&mut [0; 4096]).await;
+                let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
+                _ = stream.write_all(answer.as_bytes()).await;
+            }
+        });
+        let docker = Docker::connect_with_http(&place, 120, bollard::API_DEFAULT_VERSION).unwrap();
+        let mut listener = Listener::new(docker, NodeId::from_number(1), Arc::default(), Arc::default());
+        (&mut listener.tasks[0]).await.unwrap();
+        listener.has_ended()
+    }
+
+    #[tokio::test]
+    async fn the_end_of_the_events_is_the_end_of_docker_unless_it_refused_to_send_them() {
+        assert!(has_ended_after("200 OK").await);
+        assert!(!has_ended_after("403 Forbidden").await);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn without_events_nobody_is_woken() {
         assert!(woken_at(stream::pending::<()>()).await.is_empty());
