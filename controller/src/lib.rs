@@ -438,7 +438,8 @@ impl Controller {
                 Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
             };
         }
-        if path == ROUTES_PATH && self.is_followed() {
+        // A new leader may not have applied the last deployment yet.
+        if path == ROUTES_PATH && self.is_followed() && self.raft.is_latest().await {
             let revision = self.raft.watch().borrow().routes_revision();
             return encode(&LatestRoutes { revision }).into_response();
         }

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use api::FunctionName;
 use bytes::Bytes;
-use http::{Response, StatusCode};
-use http1::{Name, name::CONTENT_TYPE};
+use http::{HeaderValue, Request, Response, StatusCode, header::HOST};
+use http1::{
+    Name,
+    name::{CONNECTION, CONTENT_TYPE},
+    server::check_host,
+};
 
 use crate::{
     Body,
@@ -70,6 +74,30 @@ pub(crate) fn nothing_known_yet() -> Answer {
         StatusCode::SERVICE_UNAVAILABLE,
         "this node does not know the functions yet: no controller leads; more than half of the controllers have to be on\n",
     )
+}
+
+/// The function is not in this node's routes, but these may be out of date.
+pub(crate) fn routes_unconfirmed() -> Answer {
+    let mut answer = platform_response(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "this node does not know the function, and cannot get the current list from the leader: check the name, or try again in a moment\n",
+    );
+    answer.headers.append(RETRY_AFTER, "2");
+    answer
+}
+
+/// The request's `Host` header is missing, repeated or malformed.
+pub(crate) fn bad_host(problem: &'static str) -> Answer {
+    let mut answer = platform_response(StatusCode::BAD_REQUEST, problem);
+    answer.headers.append(CONNECTION, "close");
+    answer
+}
+
+/// Returns the response to a request whose `Host` header is missing, repeated or malformed.
+pub fn refuse_bad_host<B>(request: &Request<B>) -> Option<Response<Body>> {
+    let hosts = request.headers().get_all(HOST).iter().map(HeaderValue::as_bytes);
+    let problem = check_host(request.version(), hosts).err()?;
+    Some((*bad_host(problem)).into())
 }
 
 /// Functions do not support this method.
@@ -153,6 +181,14 @@ pub(crate) fn unreachable(function: &str) -> Answer {
 pub(crate) fn broken(function: &str) -> Answer {
     let text = format!("{function} broke off before it answered: its logs may say why\n");
     platform_response(StatusCode::BAD_GATEWAY, text)
+}
+
+/// The function's response has a transfer coding that the gateway cannot pass on.
+pub(crate) fn unsupported_coding() -> Answer {
+    platform_response(
+        StatusCode::BAD_GATEWAY,
+        "the function's response has a Transfer-Encoding other than chunked: use Content-Encoding for compression\n",
+    )
 }
 
 /// The function did not answer in time.

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use http::StatusCode;
+use http1::client::take_transfer_encoding;
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
@@ -10,7 +11,7 @@ use tracing::debug;
 
 use crate::{
     Body,
-    answers::Answer,
+    answers::{self, Answer},
     counters::LocalCall,
     gateway::Inner,
     headers::{self, REFUSED},
@@ -70,16 +71,18 @@ impl Inner {
         } else {
             local.send(outgoing, path).await
         };
-        let mut answer = sent.map_err(|error| {
+        let sent = sent.inspect_err(|error| {
             debug!(
-                error = &error as &dyn std::error::Error,
+                error = error as &dyn std::error::Error,
                 "a replica did not answer"
             );
-            match error {
-                LocalError::Refused { .. } => AttemptError::Refused,
-                LocalError::Broken(_) => AttemptError::Broken,
-            }
-        })?;
+        });
+        let mut answer = match sent {
+            Ok(answer) => answer,
+            Err(LocalError::Encoded) => answers::unsupported_coding(),
+            Err(LocalError::Refused { .. }) => return Err(AttemptError::Refused),
+            Err(LocalError::Broken(_)) => return Err(AttemptError::Broken),
+        };
         if is_limited && headers::is_busy(&answer) && outgoing.source.is_short() {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
@@ -118,5 +121,8 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answe
     // Ends with the connection, or once it is handed over.
     tokio::spawn(connection.with_upgrades());
     let answer = sender.send_request(request).await.map_err(broken)?;
-    Ok(Box::new(answer.map(Body::from).into()))
+    let mut answer: Answer = Box::new(answer.map(Body::from).into());
+    take_transfer_encoding(&mut answer.headers, &outgoing.method, answer.status)
+        .map_err(|_| LocalError::Encoded)?;
+    Ok(answer)
 }

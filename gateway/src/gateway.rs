@@ -22,6 +22,7 @@ use tracing::warn;
 use transport::Client;
 
 use crate::{
+    arrival::LatestRevision,
     counters::ReplicaLoad,
     headers::NODE,
     table::{Maker, Table},
@@ -72,6 +73,7 @@ pub(crate) struct Inner {
     maker: Mutex<Maker>,
     /// Changes with every table: waiting calls check it again.
     pub(crate) changed: watch::Sender<()>,
+    pub(crate) latest_revision: LatestRevision,
     /// Notified when a call began to wait for a replica.
     pub(crate) wake: Notify,
     /// How many replicas of this node were woken from their sleep by a call.
@@ -99,6 +101,7 @@ impl Gateway {
             table: ArcSwap::default(),
             maker: Mutex::default(),
             changed: watch::Sender::new(()),
+            latest_revision: LatestRevision::default(),
             wake: Notify::new(),
             wakes: Arc::default(),
             start: Notify::new(),

@@ -62,6 +62,21 @@ impl Gateway {
         called.is_some_and(|entry| entry.is_public)
     }
 
+    /// Like [`Self::is_public`], but before it says no, it waits for any routes that are on their way. It does so for private and
+    /// unknown functions alike, so that outsiders cannot tell them apart.
+    ///
+    /// # Errors
+    /// The response for the client, if this node cannot tell whether its routes are current.
+    pub async fn confirm_public(&self, path: &str) -> Result<bool, Box<Response<Body>>> {
+        let Some(called) = path::public(path) else {
+            return Ok(false);
+        };
+        match self.0.arrives(called.function, |entry| entry.is_public).await {
+            Ok(entry) => Ok(entry.is_some()),
+            Err(answer) => Err(Box::new((*answer).into())),
+        }
+    }
+
     /// Prepares the headers of a request that is to be invoked later, by [`Gateway::invoke_queued`]; returns those for the
     /// answer that it is queued. What these headers say of other addresses was checked.
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
@@ -100,7 +115,11 @@ impl Inner {
         } else {
             self.dispatch(table, &mut outgoing, Duration::ZERO).await
         };
-        if answer.status != StatusCode::SWITCHING_PROTOCOLS {
+        // The type of a 304 would replace that of the cached response.
+        if !matches!(
+            answer.status,
+            StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED
+        ) {
             headers::give_type(&outgoing.headers, &mut answer.headers);
         }
         sandbox::confine(&mut answer.headers);
@@ -122,15 +141,13 @@ impl Inner {
         };
         let known = table.find(called.function).cloned();
         drop(table);
-        let Some(entry) = (match known {
-            Some(entry) => Some(entry),
-            None => Box::pin(self.arrives(called.function)).await,
-        }) else {
-            // A node that has received routes knows at least one node: itself.
-            return match self.table.load().routes.nodes.is_empty() {
-                true => answers::nothing_known_yet(),
-                false => answers::unknown_function(called.function),
-            };
+        let entry = match known {
+            Some(entry) => entry,
+            None => match Box::pin(self.arrives(called.function, |_| true)).await {
+                Ok(Some(entry)) => entry,
+                Ok(None) => return answers::unknown_function(called.function),
+                Err(answer) => return answer,
+            },
         };
         if !is_allowed(&outgoing.method) {
             return answers::method_not_allowed();

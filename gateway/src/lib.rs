@@ -22,6 +22,7 @@
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod answers;
+mod arrival;
 mod body;
 mod choose;
 mod counters;
@@ -48,7 +49,7 @@ mod threads;
 mod tunnel;
 mod waiting;
 
-pub use answers::{RUNS_BY_ITSELF, text_response};
+pub use answers::{RUNS_BY_ITSELF, refuse_bad_host, text_response};
 pub use body::Body;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
@@ -57,4 +58,5 @@ pub use holding::Hold;
 pub use ordinary::{Admission, IDLE_PATIENCE};
 pub use path::HOP_PREFIX;
 pub use request_body::{RequestBody, Source as RequestSource};
+pub use sandbox::sandbox_data;
 pub use threads::Threads;

@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
-use http1::client::{Error, HeadLimit};
+use http1::client::{Error, HeadLimit, Trust};
 use tokio::{net::TcpStream, time::timeout};
 use transport::BoxError;
 
@@ -39,6 +39,9 @@ pub(crate) enum LocalError {
     /// The response was invalid, incomplete or missing.
     #[error("the replica broke off")]
     Broken(#[source] BoxError),
+    /// The response has a transfer coding that cannot be passed on.
+    #[error("the replica used an unsupported transfer coding")]
+    Encoded,
 }
 
 /// One replica on this node.
@@ -55,11 +58,11 @@ impl Local {
         Self {
             address,
             host: address.to_string(),
-            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT),
+            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT, Trust::default()),
         }
     }
 
-    /// Sends a request for `path` to the replica; once more if it has closed an idle connection just then, and that does no harm.
+    /// Sends a request for `path` to the replica; again if an idle connection turns out to be unusable, and that does no harm.
     pub(crate) async fn send(&self, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
         let head = outgoing.head(path, self.host.as_bytes());
         let is_idempotent = head.method.is_idempotent();
@@ -75,7 +78,8 @@ impl Local {
             match self.idle.exchange(link, &head, body).await {
                 Ok(answer) => return Ok(answer),
                 Err(Error::Untouched) if is_reused => {}
-                Err(Error::Closed | Error::Unanswered) if is_reused && is_idempotent => {}
+                Err(Error::Closed | Error::Unanswered | Error::Invalid(_)) if is_reused && is_idempotent => {}
+                Err(Error::Encoded) => return Err(LocalError::Encoded),
                 Err(error) => return Err(LocalError::Broken(error.into())),
             }
         }

@@ -1,23 +1,29 @@
 //! Serves connections for as long as they bring ordinary invocations (`http1::server`): those of clients, and the serial ones of
 //! other nodes. hyper sees none of these requests.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
+use http::Version;
 use http1::{
     Response,
-    server::{self, Request, Rewound, Service},
+    name::HOST,
+    server::{self, Escaping, Request, Rewound, Service},
 };
 use tokio::{io::AsyncWriteExt as _, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
 use transport::{SerialHost, SerialPeer, Stream};
 
 use crate::{
-    Body, Caller, Gateway, HOP_PREFIX, Threads, gateway::Inner, path::PUBLIC_PREFIX, request::Outgoing,
+    Body, Caller, Gateway, HOP_PREFIX, Threads, answers, gateway::Inner, path::PUBLIC_PREFIX,
+    request::Outgoing,
 };
 
 /// How long a client is waited for: for its handshake, and for the head of each request.
 pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
+
+/// A client's connection at the start of a request that hyper has to serve.
+type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
 
 /// What a listener decides about one connection of a client.
 pub trait Admission: Sync {
@@ -40,18 +46,14 @@ impl Gateway {
         stream: Box<dyn Stream>,
         caller: &'a Caller,
         admission: &'a dyn Admission,
-    ) -> BoxFuture<'a, Option<Rewound<Box<dyn Stream>>>> {
+    ) -> BoxFuture<'a, Option<Unserved>> {
         let service = ForClient {
             gateway: &self.0,
             caller,
             admission,
         };
-        Box::pin(server::serve(
-            stream,
-            service,
-            Some(IDLE_PATIENCE),
-            admission.ends(),
-        ))
+        let served = server::serve(stream, service, Some(IDLE_PATIENCE), admission.ends());
+        Box::pin(served.map(|rest| rest.map(Escaping::new)))
     }
 
     /// Serves the hops that come on serial connections, on `threads`.
@@ -90,9 +92,11 @@ impl Service for ForClient<'_> {
     }
 
     fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
-        self.gateway
-            .invoke(Outgoing::from(request), self.caller)
-            .map(|answer| *answer)
+        if let Err(problem) = server::check_host(Version::HTTP_11, request.headers.all(HOST)) {
+            return ready(*answers::bad_host(problem)).left_future();
+        }
+        let answer = self.gateway.invoke(Outgoing::from(request), self.caller);
+        answer.map(|answer| *answer).right_future()
     }
 
     fn is_leaving(&self) -> bool {

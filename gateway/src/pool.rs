@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use http1::client::{Connection, Error, HeadLimit, RequestHead};
+use http1::client::{Connection, Error, HeadLimit, RequestHead, Trust};
 use tokio::{
     runtime::{self, Handle},
     time::{Instant, sleep},
@@ -43,6 +43,7 @@ pub(crate) struct Pool {
     /// Idle time after which a connection is closed.
     limit: Duration,
     head_limit: HeadLimit,
+    trust: Arc<Trust>,
     /// The last one was used last.
     idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
@@ -82,10 +83,11 @@ impl Link {
 
 impl Pool {
     /// Keeps connections until they have been idle for `limit`.
-    pub(crate) fn new(limit: Duration, head_limit: HeadLimit) -> Arc<Self> {
+    pub(crate) fn new(limit: Duration, head_limit: HeadLimit, trust: Trust) -> Arc<Self> {
         Arc::new(Self {
             limit,
             head_limit,
+            trust: Arc::new(trust),
             idle: Mutex::default(),
             sweeping: AtomicBool::new(false),
             all: Arc::default(),
@@ -95,7 +97,7 @@ impl Pool {
     /// A new connection of this pool, whose socket the present runtime watches.
     pub(crate) fn link(&self, stream: Box<dyn Stream>) -> Box<Link> {
         Box::new(Link {
-            connection: Connection::new(stream, self.head_limit),
+            connection: Connection::with_trust(stream, self.head_limit, self.trust.clone()),
             runtime: Handle::current().id(),
             _counted: self.all.clone(),
         })
@@ -117,7 +119,9 @@ impl Pool {
             let place = place.filter(|place| now - idle[*place].since <= limit)?;
             let mut link = idle.remove(place)?.link;
             drop(idle);
-            if link.connection.is_quiet() && (link.runtime == here || link.move_to(here)) {
+            if link.connection.is_reusable(|stream| stream.socket())
+                && (link.runtime == here || link.move_to(here))
+            {
                 return Some(link);
             }
         }
@@ -166,7 +170,7 @@ async fn sweep(pool: Weak<Pool>) {
         idle.retain_mut(|Idle { link, since }| {
             number += 1;
             let limit = if number <= many { IDLE_MANY } else { pool.limit };
-            since.elapsed() < limit && link.connection.is_quiet()
+            link.connection.is_quiet() && since.elapsed() < limit
         });
         if idle.is_empty() {
             // Frees the memory of the last peak as well.
@@ -237,7 +241,7 @@ mod tests {
         for is_closed in [false, true] {
             let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let pool = Pool::new(Duration::MAX, crate::local::HEAD_LIMIT);
+            let pool = Pool::new(Duration::MAX, crate::local::HEAD_LIMIT, Trust::default());
             other.block_on(async {
                 let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
                 pool.put(pool.link(Box::new(stream.await.unwrap())));

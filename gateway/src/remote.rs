@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use http1::client::{Error, HeadLimit};
+use http1::client::{Error, HeadLimit, Trust};
 use tokio::time::Instant;
 use tracing::debug;
 use transport::{Client, Peer};
@@ -81,7 +81,7 @@ impl Remote {
     pub(crate) fn new(peer: Peer) -> Self {
         Self {
             peer,
-            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT),
+            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT, Trust::node()),
             demand: Mutex::default(),
         }
     }

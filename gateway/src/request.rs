@@ -1,7 +1,7 @@
 //! One request under way, from which each attempt to send it is made.
 
 use http::{HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
-use http1::{Headers, client::RequestHead, server};
+use http1::{Headers, client::RequestHead, name::ESCAPES, server};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
@@ -94,9 +94,10 @@ impl Outgoing {
     /// The request for an upgrade by a replica on this node; `None` if its body cannot be sent again.
     pub(crate) fn to_replica(&self, path: PathAndQuery, host: &str) -> Option<Request<RequestBody>> {
         let mut request = self.attempt(path.into(), self.source.reader()?);
-        request
-            .headers_mut()
-            .insert(HOST, HeaderValue::from_str(host).ok()?);
+        let headers = request.headers_mut();
+        headers.insert(HOST, HeaderValue::from_str(host).ok()?);
+        // hyper can only send the target in its escaped form.
+        headers.remove(ESCAPES.as_str());
         Some(request)
     }
 

@@ -1,17 +1,18 @@
 //! Prevents a function's response from acting as the portal, which has the same origin. Pure.
 //!
 //! A function may return anything, and a browser gives all content of an origin the powers of that origin. So every
-//! response that a browser could run as a document carries a Content-Security-Policy with `sandbox`: scripts and
-//! forms work, but in an origin of their own, which has no access to the portal or its cookies. Other clients ignore
-//! the header. A policy set by the function is kept; browsers apply both.
+//! response carries a Content-Security-Policy with `sandbox`: scripts and forms work, but in an origin of their own,
+//! which has no access to the portal or its cookies. Other clients ignore the header. A policy set by the function is
+//! kept; browsers apply both.
 //!
-//! Requests that are no navigation get it too: browsers identify them (`Sec-Fetch-Mode`) only to trusted origins, and
-//! `http://bramble.local` is none.
+//! There are no exceptions by status, type or kind of request. Browsers have their own rules for finding a response's
+//! type, and the headers of a 304 or 206 replace those of a page in their cache.
 //!
 //! Besides, functions may not act for the whole origin: no cookies with the portal's names, no service worker, no
 //! headers that change or clear what the browser stores for the origin.
 
-use http1::{Headers, Name, name::CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, header};
+use http1::{Headers, Name};
 
 const CONTENT_SECURITY_POLICY: Name = Name::new("content-security-policy");
 const COOKIE: Name = Name::new("cookie");
@@ -32,9 +33,13 @@ const SESSION: &str = "bramble_session";
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
 
 /// Headers that affect the whole origin.
-const FOR_THE_ORIGIN: [Name; 4] = [
+const FOR_THE_ORIGIN: [Name; 7] = [
+    Name::new("accept-ch"),
     Name::new("alt-svc"),
     Name::new("clear-site-data"),
+    // These two would have the browser report the URLs of the portal's requests to any server.
+    Name::new("nel"),
+    Name::new("report-to"),
     Name::new("service-worker-allowed"),
     Name::new("strict-transport-security"),
 ];
@@ -47,45 +52,19 @@ pub(crate) fn wants_service_worker(request: &Headers) -> bool {
 
 /// Restricts what a browser may do with a function's response.
 pub(crate) fn confine(answer: &mut Headers) {
-    if !is_inert(answer) {
-        answer.append(CONTENT_SECURITY_POLICY, SANDBOX);
-    }
+    answer.append(CONTENT_SECURITY_POLICY, SANDBOX);
     answer.remove(&FOR_THE_ORIGIN);
     answer.remove_if(SET_COOKIE, sets_reserved);
 }
 
-/// Whether a browser that displays this response runs nothing in it: it has exactly one content type, and that is on
-/// a list of known ones. A type missing from the list costs a header, a wrong one would cost the portal.
-fn is_inert(answer: &Headers) -> bool {
-    let mut types = answer.all(CONTENT_TYPE);
-    let (Some(only), None) = (types.next(), types.next()) else {
-        return false;
-    };
-    let essence = only
-        .split(|byte| *byte == b';')
-        .next()
-        .unwrap_or(only)
-        .trim_ascii();
-    let is = |known: &str| essence.eq_ignore_ascii_case(known.as_bytes());
-    let begins = |known: &str| {
-        strip(essence, known)
-            .is_some_and(|rest| !rest.is_empty() && !rest.contains(&b',') && !rest.contains(&b' '))
-    };
-    const KNOWN: [&str; 12] = [
-        "text/plain",
-        "application/json",
-        "application/octet-stream",
-        "text/event-stream",
-        "application/x-ndjson",
-        "text/css",
-        "text/csv",
-        "text/javascript",
-        "image/png",
-        "image/jpeg",
-        "image/gif",
-        "image/webp",
-    ];
-    only.is_ascii() && (KNOWN.into_iter().any(is) || ["audio/", "video/", "font/"].into_iter().any(begins))
+/// Sandboxes a response that Bramble makes itself and that may contain a function's data, unless it has its own policy.
+pub fn sandbox_data(answer: &mut HeaderMap) {
+    let policy = answer.entry(header::CONTENT_SECURITY_POLICY);
+    policy.or_insert(HeaderValue::from_static("sandbox allow-downloads"));
+    answer.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
 }
 
 /// Whether this Set-Cookie sets a cookie with one of Bramble's names. Browsers send a cookie without a name as its
@@ -151,8 +130,6 @@ pub(crate) fn hide_session(request: &mut Headers) {
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderMap;
-
     use super::*;
 
     fn answer(headers: &[(&'static str, &str)]) -> HeaderMap {
@@ -163,52 +140,6 @@ mod tests {
         let mut headers = Headers::from(&map);
         confine(&mut headers);
         headers.into()
-    }
-
-    fn is_sandboxed(headers: &[(&'static str, &str)]) -> bool {
-        let map = answer(headers);
-        map.get_all(CONTENT_SECURITY_POLICY.as_str())
-            .iter()
-            .any(|policy| policy == SANDBOX)
-    }
-
-    #[test]
-    fn whatever_a_browser_could_run_is_sandboxed() {
-        for kind in [
-            "text/html",
-            "TEXT/HTML; charset=utf-8",
-            "application/xhtml+xml",
-            "image/svg+xml",
-            "text/xml",
-            "application/rss+xml",
-            "multipart/x-mixed-replace; boundary=x",
-            "application/pdf",
-            "*/*",
-            "",
-            "nonsense",
-            "text/plain, text/html",
-            "video/mp4, text/html",
-        ] {
-            assert!(is_sandboxed(&[("content-type", kind)]), "{kind}");
-        }
-        assert!(is_sandboxed(&[]));
-        assert!(is_sandboxed(&[
-            ("content-type", "text/plain"),
-            ("content-type", "text/html")
-        ]));
-    }
-
-    #[test]
-    fn what_no_browser_runs_stays_as_it_is() {
-        for kind in [
-            "application/json",
-            "text/plain; charset=utf-8",
-            "image/png",
-            "video/mp4",
-            "Text/CSS",
-        ] {
-            assert!(!is_sandboxed(&[("content-type", kind)]), "{kind}");
-        }
     }
 
     #[test]
@@ -250,10 +181,13 @@ mod tests {
             ("service-worker-allowed", "/"),
             ("strict-transport-security", "max-age=1"),
             ("alt-svc", "h3=\":443\""),
+            ("nel", "{}"),
+            ("report-to", "{}"),
+            ("accept-ch", "Sec-CH-UA-Model"),
             ("x-mine", "1"),
             ("content-type", "text/plain"),
         ]);
-        assert_eq!(map.len(), 2);
+        assert_eq!(map.len(), 3, "the last two, and the sandbox");
     }
 
     #[test]

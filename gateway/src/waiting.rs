@@ -1,13 +1,8 @@
-//! Calls that wait for other routes: to a replica that becomes ready, or to a function that was just deployed. The leader
-//! is asked whether there is anything to wait for.
+//! Calls that wait for a replica to become ready. The leader is asked whether there is anything to wait for.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use api::{
-    Generation,
-    sync::{LatestRoutes, PROBLEM_PREFIX, ROUTES_PATH},
-    versioned::decode,
-};
+use api::{NodeId, sync::PROBLEM_PREFIX};
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -24,20 +19,10 @@ use crate::{answers, gateway::Inner, table::Entry};
 const ASK_AGAIN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// How long the leader may take to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Longest text that says why a function cannot run.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
-
-/// How long the route of a new function may take to reach every node: each has an open sync request, so it takes the
-/// time of a response, and some more for a busy Pi.
-const ROUTES_TRAVEL: Duration = Duration::from_millis(400);
-
-/// How long an invocation waits for the first routes of a node that has just started.
-const FIRST_ROUTES: Duration = Duration::from_secs(3);
-
-/// Longest answer of a leader that is asked for the version of the latest routes.
-const MAX_LATEST_BYTES: usize = 1024;
 
 /// Why a function cannot run, if so, and when the leader was asked. Only one of the calls that wait asks at a time.
 #[derive(Debug, Default)]
@@ -86,29 +71,6 @@ impl RouteChanges {
 }
 
 impl Inner {
-    /// Waits a moment for an unknown function: another node may just have reported its deployment to a client, and
-    /// the route is on its way. The leader tells whether there are newer routes.
-    pub(crate) async fn arrives(&self, name: &str) -> Option<Arc<Entry>> {
-        let limit = match self.table.load().routes.nodes.is_empty() {
-            true => FIRST_ROUTES,
-            false => ROUTES_TRAVEL,
-        };
-        let mut news = RouteChanges::listen(&self.changed, limit);
-        let (mut latest, mut asked) = (None, false);
-        let mut asking = pin!(self.latest_routes());
-        loop {
-            let table = self.table.load_full();
-            let found = table.find(name).cloned();
-            if found.is_some() || latest.is_some_and(|latest| latest <= table.routes.revision) {
-                return found;
-            }
-            tokio::select! {
-                told = &mut asking, if !asked => (latest, asked) = (told, true),
-                came = news.came() => if !came { return None },
-            }
-        }
-    }
-
     /// Waits for other routes; returns the response once there is nothing to wait for.
     pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<answers::Answer> {
         let mut question = news.question;
@@ -145,20 +107,16 @@ impl Inner {
         }
     }
 
-    /// The version of the leader's routes; `None` if it does not answer.
-    async fn latest_routes(&self) -> Option<Generation> {
-        let body = self.ask_leader(ROUTES_PATH, MAX_LATEST_BYTES).await?;
-        Some(decode::<LatestRoutes>(&body).ok()?.revision)
-    }
-
     /// The leader's answer to GET `path`, if its status is 200.
     async fn ask_leader(&self, path: &str, max_bytes: usize) -> Option<Bytes> {
-        let (leader, address) = {
-            let table = self.table.load();
-            let leader = table.routes.leader?;
-            (leader, *table.routes.nodes.get(&leader)?)
-        };
-        let peer = Peer { id: leader, address };
+        let leader = self.table.load().routes.leader?;
+        self.ask_node(leader, path, max_bytes).await
+    }
+
+    /// The same for any node.
+    pub(crate) async fn ask_node(&self, id: NodeId, path: &str, max_bytes: usize) -> Option<Bytes> {
+        let address = *self.table.load().routes.nodes.get(&id)?;
+        let peer = Peer { id, address };
         let request = Request::get(path).body(transport::Body::from(Bytes::new()));
         let answer = self.client.request(peer, request.ok()?).await.ok()?;
         let is_answer = answer.status() == StatusCode::OK;

@@ -11,7 +11,7 @@
 //!
 //! May touch: the streams that it is given, and timers.
 //!
-//! Not here: sockets, pools, TLS, and what a proxy makes of a request.
+//! Not here: opening connections, pools, TLS, and what a proxy makes of a request.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
@@ -19,6 +19,7 @@ pub mod client;
 mod headers;
 mod response;
 pub mod server;
+pub mod target;
 
 pub use headers::{Headers, Name, name};
 pub use response::Response;

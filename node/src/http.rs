@@ -20,7 +20,7 @@ use crate::{
     running::Running,
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
-use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, text_response};
+use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, refuse_bad_host, sandbox_data, text_response};
 
 /// The answer to a recovery where it can begin from nothing.
 const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
@@ -122,6 +122,10 @@ impl RequestRouter {
         client: SocketAddr,
         coming: Option<Coming>,
     ) -> Response<Body> {
+        if let Some(answer) = refuse_bad_host(&request) {
+            drop(request.map(DrainedBody::from));
+            return answer;
+        }
         if self.door == Door::Encrypted {
             request.extensions_mut().insert(OverHttps);
         } else if self.door == Door::Plain
@@ -140,10 +144,17 @@ impl RequestRouter {
     }
 
     async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
-        match self.door == Door::Public && !self.gateway.is_public(request.uri().path()) {
-            true => nothing_here(request.map(DrainedBody::from)),
-            false => self.gateway.invoke(request, client).await,
+        if self.door == Door::Public {
+            match Box::pin(self.gateway.confirm_public(request.uri().path())).await {
+                Ok(true) => {}
+                Ok(false) => return nothing_here(request.map(DrainedBody::from)),
+                Err(answer) => {
+                    drop(request.map(DrainedBody::from));
+                    return *answer;
+                }
+            }
         }
+        self.gateway.invoke(request, client).await
     }
 
     async fn answer_other(
@@ -165,7 +176,9 @@ impl RequestRouter {
             return nothing_here(request);
         }
         if is_for_store(request.uri().path()) {
-            return self.kv.answer(request, client.ip()).await;
+            let mut answer = self.kv.answer(request, client.ip()).await;
+            sandbox_data(answer.headers_mut());
+            return answer;
         }
         let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
         drop(routes);

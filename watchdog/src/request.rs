@@ -1,12 +1,14 @@
 //! A request, whichever of the two servers has read it.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
+use http1::name::ESCAPES;
 use http1::{Headers, Name};
-use hyper::Method;
 use hyper::body::Incoming;
 use hyper::http::uri::PathAndQuery;
 use hyper::upgrade::OnUpgrade;
+use hyper::{Method, Version};
 
 use crate::upload::Upload;
 
@@ -21,7 +23,10 @@ pub(crate) struct Request {
 pub(crate) struct Head {
     pub(crate) method: Method,
     /// `None` where the request names only a host, as `CONNECT` does.
-    pub(crate) target: Option<PathAndQuery>,
+    target: Option<PathAndQuery>,
+    /// The target as it was sent, if it had to be [escaped](http1::target) for hyper.
+    original_target: Option<String>,
+    pub(crate) version: Version,
     pub(crate) headers: Headers,
 }
 
@@ -32,6 +37,8 @@ impl Request {
             head: Head {
                 method: request.method,
                 target: Some(request.target),
+                original_target: None,
+                version: Version::HTTP_11,
                 headers: request.headers,
             },
             body: Upload::whole(request.body),
@@ -52,25 +59,48 @@ impl Request {
 
 impl From<hyper::http::request::Parts> for Head {
     fn from(head: hyper::http::request::Parts) -> Self {
+        let target = head.uri.path_and_query();
+        let mut headers = Headers::from(&head.headers);
+        let original_target = match target.map(|target| http1::target::restore(target.as_str(), &headers)) {
+            Some(Cow::Owned(original)) => Some(original),
+            _ => None,
+        };
+        headers.remove(&[ESCAPES]);
         Self {
             method: head.method,
-            target: head.uri.path_and_query().cloned(),
-            headers: Headers::from(&head.headers),
+            target: target.cloned(),
+            original_target,
+            version: head.version,
+            headers,
         }
     }
 }
 
 impl Head {
     pub(crate) fn path(&self) -> &str {
-        self.target.as_ref().map_or("", PathAndQuery::path)
+        match &self.original_target {
+            Some(target) => target.split_once('?').map_or(target, |(path, _)| path),
+            None => self.target.as_ref().map_or("", PathAndQuery::path),
+        }
     }
 
     pub(crate) fn query(&self) -> Option<&str> {
-        self.target.as_ref()?.query()
+        Some(self.path_and_query().split_once('?')?.1)
     }
 
     pub(crate) fn path_and_query(&self) -> &str {
+        self.original_target
+            .as_deref()
+            .unwrap_or_else(|| self.escaped_target())
+    }
+
+    /// The path and query in a form that hyper can send.
+    pub(crate) fn escaped_target(&self) -> &str {
         self.target.as_ref().map_or("/", PathAndQuery::as_str)
+    }
+
+    pub(crate) fn set_target(&mut self, target: PathAndQuery) {
+        (self.target, self.original_target) = (Some(target), None);
     }
 
     /// The first header with this name, if it is text.

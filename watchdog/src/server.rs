@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use http1::Response;
 use http1::name::CONNECTION;
-use http1::server::Rewound;
+use http1::server::{Escaping, Rewound};
 use hyper::StatusCode;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
@@ -175,7 +175,7 @@ impl Connection {
                 .max_headers(MOST_HEADERS)
                 .max_header_size(MOST_HEADER_BYTES)
                 .max_buf_size(MOST_HEADER_BYTES)
-                .serve_connection(TokioIo::new(stream), answering)
+                .serve_connection(TokioIo::new(Escaping::new(stream)), answering)
                 .with_upgrades()
         );
         tokio::select! {

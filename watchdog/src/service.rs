@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use http1::name::{CONTENT_TYPE, USER_AGENT};
+use http1::name::{CONNECTION, CONTENT_TYPE, FRAMED, HOST, USER_AGENT};
+use http1::server::check_host;
 use http1::{Name, Response};
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, StatusCode};
@@ -61,6 +62,11 @@ impl Service {
         deadline: &Rc<Deadline>,
     ) -> Response<Answer> {
         let head = &mut request.head;
+        if let Err(problem) = check_host(head.version, head.headers.all(HOST)) {
+            let mut response = Response::new(StatusCode::BAD_REQUEST, Content::text(problem.to_owned()));
+            response.headers.append(CONNECTION, "close");
+            return own(response);
+        }
         if door == ListenerKind::Metrics {
             return own(self.figures(&head.method, head.path()));
         }
@@ -69,7 +75,7 @@ impl Service {
             "/_/ready" => match self.ready(&head.method) {
                 ControlFlow::Break(known) => return own(status(known)),
                 ControlFlow::Continue(path) => {
-                    head.target = Some(path.clone());
+                    head.set_target(path.clone());
                     request.body = Upload::empty();
                     (self.limiter.count(), None)
                 }
@@ -87,7 +93,7 @@ impl Service {
         let response = self.runner.call(request, call.started, &call.permit).await;
         call.status = response.status;
         call.deadline.add(response.body.limit());
-        response.map(|content| Answer::new(content, Some(call)))
+        finish(response, Some(call))
     }
 
     fn health(&self, method: &Method) -> Response<Content> {
@@ -166,7 +172,13 @@ impl Service {
 
 /// An answer of the watchdog itself, which is no invocation.
 fn own(response: Response<Content>) -> Response<Answer> {
-    response.map(|content| Answer::new(content, None))
+    finish(response, None)
+}
+
+/// Tells the gateway that it may reuse the connection without the precautions that it takes with a function's own server.
+fn finish(mut response: Response<Content>, call: Option<Box<Call>>) -> Response<Answer> {
+    response.headers.append(FRAMED, "1");
+    response.map(|content| Answer::new(content, call))
 }
 
 fn status(status: StatusCode) -> Response<Content> {

@@ -13,8 +13,8 @@ use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use http1::server::Escaping;
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
@@ -112,10 +112,10 @@ where
         let answer = service(request);
         async move { Ok::<_, Infallible>(answer.await) }
     });
-    let serving = http1::Builder::new()
+    let serving = hyper::server::conn::http1::Builder::new()
         .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEADER_BYTES)
-        .serve_connection(TokioIo::new(stream), answer);
+        .serve_connection(TokioIo::new(Escaping::new(stream)), answer);
     let mut serving = pin!(serving);
     let mut told = false;
     loop {

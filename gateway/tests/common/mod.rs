@@ -156,6 +156,19 @@ impl Bramble {
         self.latest.store(Some(Arc::new(self.routes.revision)));
     }
 
+    /// Makes the last node the leader, while the routes still name an earlier one that does not answer.
+    pub(crate) fn elect_unnoticed(&mut self) {
+        self.routes.controllers = self.nodes.last().iter().map(|node| node.id).collect();
+        self.routes.leader = Some(NodeId::from_number(1));
+        self.tell_all();
+        self.latest.store(Some(Arc::new(self.routes.revision)));
+    }
+
+    /// Leaves the bramble without a leader; the routes do not change.
+    pub(crate) fn lose_leader(&self) {
+        self.latest.store(None);
+    }
+
     /// Gives the leader newer routes, which the others have not received yet.
     pub(crate) fn leader_is_ahead(&self) {
         let number = self.routes.revision.number + 1;

@@ -53,12 +53,46 @@ async fn the_requests_own_content_type_cannot_smuggle_a_page_out() {
 }
 
 #[tokio::test]
-async fn an_answer_for_programs_is_left_as_it_is() {
+async fn every_response_is_sandboxed_whatever_its_status_or_type() {
     let (bramble, _replica) = world().await;
-    let answer = bramble
-        .get(0, "/function/evil?h=content-type:application/json")
-        .await;
-    assert!(!answer.headers.contains_key("content-security-policy"));
+    let paths = [
+        "evil?h=content-type:application/json",
+        "evil?h=content-type:text/plain;a=b,text/html",
+        "evil?h=connection:content-security-policy",
+        "evil/status/204",
+        "evil/status/206?h=content-type:image/png",
+        "evil/status/304",
+        "evil/status/500",
+        "evil/redirect",
+        "nobody",
+    ];
+    // The second pair of headers takes a request off the path for ordinary ones.
+    for (connection, upgrade) in [("keep-alive", "x-nothing"), ("upgrade", "upgrade")] {
+        let tunnel = (upgrade == "upgrade").then_some("evil/socket");
+        for (node, path) in paths
+            .into_iter()
+            .chain(tunnel)
+            .flat_map(|path| [(0, path), (1, path)])
+        {
+            let request = Request::get(format!("/function/{path}"))
+                .header("connection", connection)
+                .header(upgrade, "websocket");
+            let answer = bramble.ask(node, request.body(Bytes::new()).unwrap()).await;
+            assert!(
+                is_sandboxed(&[answer.header("content-security-policy")]),
+                "{path}: {answer:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_304_gets_no_content_type_that_would_replace_the_cached_one() {
+    let (bramble, _replica) = world().await;
+    for node in [0, 1] {
+        let answer = bramble.get(node, "/function/evil/status/304").await;
+        assert_eq!((answer.status.as_u16(), answer.header("content-type")), (304, ""));
+    }
 }
 
 #[tokio::test]

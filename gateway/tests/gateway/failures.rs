@@ -240,16 +240,27 @@ async fn connections_to_a_replica_are_used_again() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
+    let watchdog = Replica::start("r2").await;
+    bramble.place("framed", 2, 1, watchdog.address);
     for node in [0, 1, 0, 1, 0] {
         assert_eq!(
             bramble.ask(node, post("/function/env/echo", "x")).await.text(),
             "x"
         );
         assert_eq!(
-            bramble.get(node, "/function/env/status/204").await.status,
-            StatusCode::NO_CONTENT
+            bramble.get(node, "/function/env/redirect").await.status,
+            StatusCode::FOUND
+        );
+        // Bramble's watchdog sends this header. Without it, a connection is closed after a 204.
+        let framed = bramble
+            .get(node, "/function/framed/status/204?h=x-bramble-framed:1")
+            .await;
+        assert_eq!(
+            (framed.status.as_u16(), framed.header("x-bramble-framed")),
+            (204, "")
         );
     }
+    assert_eq!(watchdog.connections.load(Ordering::SeqCst), 1);
     assert_eq!(replica.connections.load(Ordering::SeqCst), 1);
 }
 

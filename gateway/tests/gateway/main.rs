@@ -2,12 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
+mod arrival;
 mod browser;
 #[path = "../common/mod.rs"]
 mod common;
 mod connections;
 mod counting;
 mod failures;
+mod framing;
 mod invoke;
 mod limits;
 mod serial;

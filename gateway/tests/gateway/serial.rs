@@ -42,11 +42,17 @@ async fn by_serial(bramble: &Bramble, request: Request<Bytes>) -> (Answer, bool)
 /// The same bramble, whose first node has an idle serial connection to the second.
 async fn busy_bramble() -> (Bramble, Replica) {
     let (bramble, replica) = bramble().await;
+    open_serial_connection(&bramble).await;
+    (bramble, replica)
+}
+
+/// Calls `env` at the first node until it has an idle serial connection to the second.
+pub(crate) async fn open_serial_connection(bramble: &Bramble) {
     for _ in 0..50 {
         let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
         futures_util::future::join_all(calls).await;
-        if by_serial(&bramble, post("/name", "")).await.1 {
-            return (bramble, replica);
+        if by_serial(bramble, post("/name", "")).await.1 {
+            return;
         }
     }
     panic!("no serial connection was opened");

@@ -1,4 +1,4 @@
-//! Finds the pieces and the end of a response's body in what has arrived. Pure.
+//! Finds the pieces and the end of a body in what has arrived. Pure.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use httparse::Status;
@@ -10,7 +10,7 @@ const LONGEST_LINE: usize = 16 << 10;
 
 /// What is to come of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
+pub(crate) enum Framing {
     /// So many bytes.
     Length(u64),
     /// All until the connection ends.
@@ -25,7 +25,7 @@ pub(super) enum Framing {
 
 /// What is next.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Data(Bytes),
     End,
     /// More has to arrive.
@@ -34,7 +34,7 @@ pub(super) enum Step {
 
 impl Framing {
     /// Takes what is next out of `arrived`.
-    pub(super) fn step(&mut self, arrived: &mut BytesMut) -> Result<Step, Error> {
+    pub(crate) fn step(&mut self, arrived: &mut BytesMut) -> Result<Step, Error> {
         self.skip_to_data(arrived)?;
         let piece = match self {
             Self::Length(0) => return Ok(Step::End),

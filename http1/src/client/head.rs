@@ -11,8 +11,8 @@ use super::{Error, framing::Framing};
 use crate::{
     Headers, Response,
     headers::{decimal, write_line},
-    name::{CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING},
-    server,
+    name::{CONNECTION, CONTENT_LENGTH, ESCAPES, EXPECT, FRAMED, HOST, TRANSFER_ENCODING},
+    server, target,
 };
 
 /// How many headers are usual.
@@ -32,7 +32,7 @@ pub struct HeadLimit {
 pub struct RequestHead<'a> {
     /// Its method.
     pub method: &'a Method,
-    /// With the query; the slash at its beginning may be missing.
+    /// With the query; the slash at its beginning may be missing. It is sent [as the client sent it](target::restore).
     pub path: &'a str,
     /// The value of `Host`.
     pub host: &'a [u8],
@@ -49,17 +49,19 @@ impl RequestHead<'_> {
         head.saturating_add(bytes) <= server::LONGEST
             && self.headers.count() + 2 <= server::MOST_HEADERS
             && !self.headers.contains(EXPECT)
+            && !self.headers.contains(ESCAPES)
     }
 
     /// Appends it to `out`, for a body of this `length`, or else for one in chunks. What the headers say of that does not count.
     pub(super) fn write(&self, length: Option<u64>, out: &mut Vec<u8>) {
         out.extend_from_slice(self.method.as_str().as_bytes());
         out.extend_from_slice(b" /");
-        out.extend_from_slice(self.path.strip_prefix('/').unwrap_or(self.path).as_bytes());
+        let path = self.path.strip_prefix('/').unwrap_or(self.path);
+        out.extend_from_slice(target::restore(path, self.headers).as_bytes());
         out.extend_from_slice(b" HTTP/1.1\r\n");
         write_line(HOST, self.host, out);
         self.headers
-            .write(&[CONTENT_LENGTH, TRANSFER_ENCODING, HOST], out);
+            .write(&[CONTENT_LENGTH, TRANSFER_ENCODING, HOST, ESCAPES], out);
         // Some servers insist on a length where a method is meant to have a body.
         let has_body = matches!(*self.method, Method::POST | Method::PUT | Method::PATCH);
         match length {
@@ -77,10 +79,14 @@ pub(super) struct ResponseHead {
     pub(super) response: Response<()>,
     pub(super) framing: Framing,
     pub(super) is_kept_alive: bool,
+    /// Whether HTTP forbids a body here.
+    pub(super) has_no_body: bool,
+    /// Whether it had the header [`FRAMED`].
+    pub(super) is_framed: bool,
 }
 
 /// Whether it is worth parsing `arrived` again, of which so many bytes have been `seen`. A head may come byte by byte.
-pub(super) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
+pub(crate) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
     let new = &arrived[seen.saturating_sub(2)..];
     let has_empty_line = || {
         let mut lines = new.split_inclusive(|byte| *byte == b'\n').skip(1);
@@ -135,13 +141,10 @@ fn read(
     let mut headers = Headers::parsed(parsed.headers, text);
     let is_modern = parsed.version == Some(1);
     let length = length(&mut headers)?;
-    let coding = headers.words(TRANSFER_ENCODING).next_back();
-    let is_chunked = coding.map(|last| last.eq_ignore_ascii_case(b"chunked"));
-    if is_chunked.is_some() {
-        headers.remove(&[CONTENT_LENGTH, TRANSFER_ENCODING]);
-    }
-    let has_no_body =
-        method == Method::HEAD || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
+    let has_no_body = has_no_body(method, status);
+    let is_chunked = take_transfer_encoding(&mut headers, method, status)?;
+    let is_framed = headers.contains(FRAMED);
+    headers.remove(&[FRAMED]);
     let framing = match (is_chunked, length) {
         _ if has_no_body => Framing::Length(0),
         (Some(_), _) if !is_modern => return Err(Error::Invalid("a Transfer-Encoding in HTTP/1.0")),
@@ -164,7 +167,42 @@ fn read(
         response,
         framing,
         is_kept_alive,
+        has_no_body,
+        is_framed,
     })
+}
+
+fn has_no_body(method: &Method, status: StatusCode) -> bool {
+    method == Method::HEAD
+        || status.is_informational()
+        || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
+}
+
+/// Removes `Transfer-Encoding` from the headers of a response, together with the `Content-Length` that it overrides. Returns whether
+/// the body is chunked, or `None` if there is no such header.
+///
+/// # Errors
+/// [`Error::Encoded`] if the body has any other transfer coding: the caller would get it undecoded, with no header to say so.
+#[inline]
+pub fn take_transfer_encoding(
+    headers: &mut Headers,
+    method: &Method,
+    status: StatusCode,
+) -> Result<Option<bool>, Error> {
+    if !headers.contains(TRANSFER_ENCODING) {
+        return Ok(None);
+    }
+    let mut codings = headers.words(TRANSFER_ENCODING).rev().peekable();
+    let is_chunked = codings
+        .next_if(|last| last.eq_ignore_ascii_case(b"chunked"))
+        .is_some();
+    let is_plain = codings.all(|coding| coding.is_empty() || coding.eq_ignore_ascii_case(b"identity"));
+    drop(codings);
+    headers.remove(&[CONTENT_LENGTH, TRANSFER_ENCODING]);
+    match is_plain || has_no_body(method, status) {
+        true => Ok(Some(is_chunked)),
+        false => Err(Error::Encoded),
+    }
 }
 
 /// The length that `headers` give a body. One that they repeat is left there once.

@@ -8,28 +8,41 @@ mod framing;
 mod head;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod upload;
 
 use std::{
     future::poll_fn,
     io,
+    mem::MaybeUninit,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, Waker, ready},
 };
 
 use bytes::{Bytes, BytesMut};
 use http_body::Body;
-use tokio::io::{AsyncRead, AsyncWrite};
+use socket2::SockRef;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
 use tokio_util::io::poll_read_buf;
 
 use crate::{BoxError, Response};
-use framing::{Framing, Step};
-pub use head::{HeadLimit, RequestHead};
+pub(crate) use framing::{Framing, Step};
+pub(crate) use head::may_be_whole;
+pub use head::{HeadLimit, RequestHead, take_transfer_encoding};
+pub use trust::Trust;
 use upload::Upload;
 
 /// Bytes that are read at once: few at first, and more while a long body comes.
 const FIRST_READ: usize = 4 << 10;
 const LONGEST_READ: usize = 64 << 10;
+
+/// For this many exchanges on a connection, each response is acknowledged before the next request is sent. That costs a packet per
+/// call, which matters only under sustained load, and only then does a connection live this long.
+const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 
 /// Why an exchange failed.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +62,9 @@ pub enum Error {
     /// What came is not HTTP/1.1.
     #[error("the response has {0}")]
     Invalid(&'static str),
+    /// The response's body has a transfer coding that cannot be passed on.
+    #[error("the response has a Transfer-Encoding other than chunked: use Content-Encoding for compression")]
+    Encoded,
     /// The client failed to send its request.
     #[error("the request's body broke off")]
     Body(#[source] BoxError),
@@ -67,6 +83,9 @@ pub struct Connection<S, B> {
     framing: Framing,
     /// Whether the other side takes another request after this one.
     is_kept_alive: bool,
+    trust: Arc<Trust>,
+    /// How many responses have arrived.
+    exchanges: u32,
 }
 
 impl<S, B> Connection<S, B>
@@ -76,6 +95,11 @@ where
 {
     /// A connection on which nothing was sent yet.
     pub fn new(stream: S, head_limit: HeadLimit) -> Self {
+        Self::with_trust(stream, head_limit, Arc::default())
+    }
+
+    /// The same, sharing what it learns about the server with the other connections of a pool.
+    pub fn with_trust(stream: S, head_limit: HeadLimit, trust: Arc<Trust>) -> Self {
         Self {
             stream,
             upload: Upload::default(),
@@ -84,6 +108,8 @@ where
             head_limit,
             framing: Framing::Length(0),
             is_kept_alive: true,
+            trust,
+            exchanges: 0,
         }
     }
 
@@ -95,16 +121,16 @@ where
     /// Sends a request, and returns the head of its response; [`Self::poll_data`] has the rest.
     pub async fn exchange(&mut self, request: &RequestHead<'_>, body: B) -> Result<Response<()>, Error> {
         self.is_kept_alive = false;
-        self.upload.begin(request, body);
+        let is_scanned = self.exchanges == 0 || !self.trust.is_complete();
+        self.upload.begin(request, body, is_scanned);
         let (mut is_answered, mut seen) = (false, 0);
         poll_fn(|context| {
             self.upload.go_on(&mut self.stream, context)?;
             loop {
-                if head::may_be_whole(&self.arrived, seen, self.head_limit.bytes)
-                    && let Some(head) = head::parse(&mut self.arrived, request.method, self.head_limit)?
+                if may_be_whole(&self.arrived, seen, self.head_limit.bytes)
+                    && let Some(head) = self.take_head(request)?
                 {
-                    (self.framing, self.is_kept_alive) = (head.framing, head.is_kept_alive);
-                    return Poll::Ready(Ok(head.response));
+                    return Poll::Ready(Ok(head));
                 }
                 seen = self.arrived.len();
                 match ready!(self.poll_read(context)) {
@@ -116,6 +142,28 @@ where
             }
         })
         .await
+    }
+
+    /// Takes the head of the response, if all of it has arrived.
+    fn take_head(&mut self, request: &RequestHead<'_>) -> Result<Option<Response<()>>, Error> {
+        let parsed = head::parse(&mut self.arrived, request.method, self.head_limit);
+        if matches!(parsed, Err(Error::Invalid(_)))
+            && self.exchanges > 0
+            && !self.arrived.starts_with(b"HTTP/")
+        {
+            // These bytes most likely belong to the previous response.
+            self.trust.note_surplus();
+        }
+        let Some(head) = parsed? else { return Ok(None) };
+        if !head.is_framed {
+            self.trust.note_foreign_response();
+        }
+        // Many servers send a body anyway, and it may arrive at any time.
+        let may_have_surplus = head.has_no_body && !self.trust.is_complete();
+        self.is_kept_alive = head.is_kept_alive && !may_have_surplus;
+        self.framing = head.framing;
+        self.exchanges = self.exchanges.saturating_add(1);
+        Ok(Some(head.response))
     }
 
     /// The next piece of the response's body.
@@ -154,17 +202,45 @@ where
 
     /// Ends the exchange; returns whether another one may follow.
     pub fn finish(&mut self) -> bool {
-        let is_whole = self.remaining() == Some(0) && self.arrived.is_empty() && self.upload.finish();
+        let is_open = self.remaining() == Some(0) && self.is_kept_alive;
+        if is_open && !self.arrived.is_empty() {
+            self.trust.note_surplus();
+        }
+        let is_whole = is_open && self.arrived.is_empty() && self.upload.finish();
         if self.next_read > FIRST_READ {
             (self.arrived, self.next_read) = (BytesMut::new(), FIRST_READ);
         }
-        is_whole && self.is_kept_alive
+        is_whole && !self.trust.is_lost() && (self.trust.is_complete() || !self.upload.may_forge())
     }
 
-    /// Whether the other side has neither closed an idle connection nor sent anything on it.
+    /// Whether an idle connection is worth keeping: as far as the runtime has noticed, the server has not closed it, and has sent no
+    /// surplus bytes on any connection.
     pub fn is_quiet(&mut self) -> bool {
-        self.poll_read(&mut Context::from_waker(Waker::noop()))
-            .is_pending()
+        let read = self.poll_read(&mut Context::from_waker(Waker::noop()));
+        if matches!(read, Poll::Ready(Ok(1..))) {
+            self.trust.note_surplus();
+        }
+        read.is_pending() && !self.trust.is_lost()
+    }
+
+    /// Whether the next request may be sent on an idle connection. Unlike [`Self::is_quiet`], this also asks the kernel about the
+    /// stream's `socket`, unless the server is Bramble's own.
+    pub fn is_reusable(&mut self, socket: impl FnOnce(&mut S) -> &mut TcpStream) -> bool {
+        let is_quiet = self.is_quiet();
+        if !is_quiet || self.trust.is_complete() {
+            return is_quiet;
+        }
+        let socket = &*socket(&mut self.stream);
+        if self.exchanges <= ACKNOWLEDGED_EXCHANGES {
+            // Nagle's algorithm holds back a server's last write until the previous one is acknowledged, which would otherwise happen
+            // with the next request. From a server on this machine, the held bytes arrive during this call.
+            _ = socket.set_quickack(true);
+        }
+        let peeked = SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);
+        if matches!(peeked, Ok(1..)) {
+            self.trust.note_surplus();
+        }
+        peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {

@@ -17,6 +17,8 @@ const LIMIT: HeadLimit = HeadLimit {
     headers: 1024,
 };
 
+const EMPTY: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
 fn whole(bytes: impl Into<Bytes>) -> AnyBody {
@@ -83,16 +85,24 @@ async fn outcome(method: Method, text: &str) -> String {
 #[rustfmt::skip] // One line each.
 async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
     let chunked = "HTTP/1.1 200 OK|Transfer-Encoding: chunked||";
+    let encoded = Error::Encoded.to_string();
     for (text, expected) in [
         ("HTTP/1.1 200 OK|Content-Length: 2|Empty:||hi", r#"200 "hi" kept"#),
         ("HTTP/1.1 200 OK|content-length: 2, 2|content-length: 2||hi", r#"200 "hi" kept"#),
         ("HTTP/1.1 200 OK|Content-Length: 2|Connection: x, Close||hi", r#"200 "hi" closed"#),
         ("HTTP/1.1 200 OK||until the end", r#"200 "until the end" closed"#),
-        ("HTTP/1.1 200 OK|Transfer-Encoding: chunked, gzip||2|", r#"200 "2\r\n" closed"#),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: identity||2|", r#"200 "2\r\n" closed"#),
         ("HTTP/1.0 200 OK|Content-Length: 2||hi", r#"200 "hi" closed"#),
         ("HTTP/1.0 200 OK|Content-Length: 2|Connection: keep-alive||hi", r#"200 "hi" kept"#),
-        ("HTTP/1.1 100 Continue||HTTP/1.1 103 Hints|Link: x||HTTP/1.1 204||", r#"204 "" kept"#),
-        ("HTTP/1.1 304 Not Modified|Content-Length: 9||", r#"304 "" kept"#),
+        ("HTTP/1.1 100 Continue||HTTP/1.1 103 Hints|Link: x||HTTP/1.1 204||", r#"204 "" closed"#),
+        ("HTTP/1.1 304 Not Modified|Content-Length: 9||", r#"304 "" closed"#),
+        ("HTTP/1.1 304 Not Modified|Transfer-Encoding: gzip, chunked||", r#"304 "" closed"#),
+        ("HTTP/1.1 204 No Content|X-Bramble-Framed: 1||", r#"204 "" kept"#),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: gzip, chunked||0||", &encoded),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: gzip|Transfer-Encoding: chunked||0||", &encoded),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: chunked, chunked||0||", &encoded),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: chunked, gzip||2|", &encoded),
+        ("HTTP/1.1 200 OK|Transfer-Encoding: gzip||2|", &encoded),
         ("HTTP/1.1 200 OK|Content-Length: 1|Transfer-Encoding: Chunked||2|hi|0||", r#"200 "hi" kept"#),
         (&format!("{chunked}2;a=b|hi|A|0123456789|00|Sum: 1||"), r#"200 "hi0123456789" kept"#),
         ("", "the connection was closed before a response"),
@@ -111,7 +121,7 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
     ] {
         assert_eq!(outcome(Method::GET, &text.replace('|', "\r\n")).await, expected, "{text}");
     }
-    assert_eq!(outcome(Method::HEAD, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n").await, r#"200 "" kept"#);
+    assert_eq!(outcome(Method::HEAD, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n").await, r#"200 "" closed"#);
 }
 
 #[test]
@@ -148,7 +158,7 @@ fn a_post_without_a_body_says_so_and_a_get_does_not() {
 async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() {
     let (near, mut far) = duplex(1 << 10);
     let mut connection = Connection::new(near, LIMIT);
-    far.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+    far.write_all(EMPTY).await.unwrap();
     call(&mut connection, Method::GET, &Headers::default(), whole(""))
         .await
         .unwrap();
@@ -156,6 +166,77 @@ async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() 
     far.write_all(b"HTTP/1.1 408 Timeout\r\n\r\n").await.unwrap();
     assert!(!connection.is_quiet());
     assert!(!connection.finish());
+}
+
+#[tokio::test]
+async fn surplus_bytes_on_one_connection_end_the_reuse_of_all_connections_to_that_server() {
+    let trust = Arc::<Trust>::default();
+    let connect = async |sent: &[u8]| {
+        let (near, mut far) = duplex(1 << 10);
+        far.write_all(sent).await.unwrap();
+        let mut connection = Connection::with_trust(near, LIMIT, trust.clone());
+        let headers = Headers::default();
+        call(&mut connection, Method::GET, &headers, whole(""))
+            .await
+            .unwrap();
+        (connection.finish(), connection, far)
+    };
+    let (is_kept, mut idle, _far) = connect(EMPTY).await;
+    assert!(is_kept && idle.is_quiet());
+    assert!(!connect(&[EMPTY, b"surplus"].concat()).await.0);
+    assert!(!idle.is_quiet());
+    assert!(!connect(EMPTY).await.0);
+}
+
+#[tokio::test]
+async fn a_connection_is_not_reused_after_a_request_that_could_forge_a_message() {
+    for (pieces, is_kept) in [
+        (&["GET / HTTP/1.1"][..], false),
+        (&["GET / HT", "TP/1.1"], false),
+        (&["H", "T", "", "T", "P"], false),
+        (&["http://example.org HT", "ML TP"], true),
+    ] {
+        let (near, mut far) = duplex(1 << 10);
+        far.write_all(EMPTY).await.unwrap();
+        let mut connection = Connection::new(near, LIMIT);
+        let body = in_pieces(pieces.iter().map(|piece| piece.as_bytes().to_vec()).collect());
+        call(&mut connection, Method::POST, &Headers::default(), body)
+            .await
+            .unwrap();
+        assert_eq!(connection.finish(), is_kept, "{pieces:?}");
+    }
+}
+
+#[tokio::test]
+async fn surplus_bytes_that_the_runtime_has_not_noticed_or_the_servers_kernel_holds_back_are_found() {
+    use std::io::{Read as _, Write as _};
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (mut far, _) = listener.accept().unwrap();
+    let mut connection = Connection::<_, AnyBody>::new(near, LIMIT);
+    let head = RequestHead {
+        method: &Method::GET,
+        path: "",
+        host: b"replica",
+        headers: &Headers::default(),
+    };
+    // A new connection acknowledges at once. After a few exchanges, it waits for the next request to carry the acknowledgement.
+    const EXCHANGES: usize = 30;
+    let server = std::thread::spawn(move || {
+        for _ in 0..EXCHANGES {
+            assert!(far.read(&mut [0; 1024]).unwrap() > 0);
+            far.write_all(EMPTY).unwrap();
+        }
+        far
+    });
+    for _ in 0..EXCHANGES {
+        connection.exchange(&head, whole("")).await.unwrap();
+        assert!(connection.finish());
+    }
+    let mut far = server.join().unwrap();
+    far.write_all(EMPTY).unwrap();
+    assert!(!connection.is_reusable(|stream| stream));
 }
 
 #[tokio::test]

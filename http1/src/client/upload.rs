@@ -10,7 +10,7 @@ use bytes::{Buf as _, Bytes};
 use http_body::Body;
 use tokio::io::AsyncWrite;
 
-use super::{Error, RequestHead};
+use super::{Error, RequestHead, trust::ForgeryScan};
 use crate::BoxError;
 
 /// Room for heads that an idle connection keeps.
@@ -34,6 +34,8 @@ pub(super) struct Upload<B> {
     is_unflushed: bool,
     /// Whether the other side takes no more. It may have answered all the same.
     is_refused: bool,
+    /// `None` if the server needs no such precaution.
+    scan: Option<ForgeryScan>,
 }
 
 impl<B> Default for Upload<B> {
@@ -48,13 +50,18 @@ impl<B> Default for Upload<B> {
             is_begun: false,
             is_unflushed: false,
             is_refused: false,
+            scan: None,
         }
     }
 }
 
 impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
     /// Begins with a request, after the last one was finished.
-    pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B) {
+    pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B, is_scanned: bool) {
+        self.scan = is_scanned.then(ForgeryScan::default);
+        if let Some(scan) = &mut self.scan {
+            scan.read(head.path.as_bytes());
+        }
         self.left = if body.is_end_stream() {
             Some(0)
         } else {
@@ -72,6 +79,11 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             self.before = Vec::new();
         }
         is_whole
+    }
+
+    /// Whether the request has what it takes to forge a second message.
+    pub(super) fn may_forge(&self) -> bool {
+        self.scan.as_ref().is_some_and(|scan| scan.has_match)
     }
 
     /// Whether nothing more will be sent.
@@ -127,6 +139,9 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             let piece = frame.transpose().map_err(Into::into)?;
             let piece = piece.and_then(|frame| frame.into_data().ok());
             self.piece = piece.unwrap_or_default();
+            if let Some(scan) = &mut self.scan {
+                scan.read(&self.piece);
+            }
             let bytes = self.piece.len() as u64;
             match &mut self.left {
                 Some(left) if bytes > *left || (is_last && bytes < *left) => {

@@ -1,4 +1,4 @@
-//! Names of headers that HTTP itself gives a meaning.
+//! Names of headers that HTTP or this crate gives a meaning.
 
 #![cfg_attr(not(test), expect(missing_docs, reason = "each is what it says"))]
 
@@ -14,9 +14,16 @@ pub const TRANSFER_ENCODING: Name = Name::new("transfer-encoding");
 pub const UPGRADE: Name = Name::new("upgrade");
 pub const USER_AGENT: Name = Name::new("user-agent");
 
+/// Records which escapes of the request's [target](crate::target) the client did not send.
+pub const ESCAPES: Name = Name::new("x-bramble-escapes");
+
+/// Sent by Bramble's watchdog, which frames every response itself: no surplus bytes follow it, whatever the function does.
+pub const FRAMED: Name = Name::new("x-bramble-framed");
+
 /// Those that concern one connection, not the request or response.
-pub(super) const HOP_BY_HOP: [Name; 9] = [
+pub(super) const HOP_BY_HOP: [Name; 10] = [
     CONNECTION,
+    FRAMED,
     Name::new("keep-alive"),
     Name::new("proxy-authenticate"),
     Name::new("proxy-authorization"),

@@ -5,6 +5,8 @@
 //! request that is not ordinary, be it ever so wrong, [`serve`] returns the connection with that request unread.
 
 mod client;
+mod escaping;
+mod host;
 mod request;
 mod response;
 mod rewound;
@@ -27,6 +29,8 @@ use tokio::{
 
 use crate::{Response, name::CONNECTION};
 use client::{Client, Next};
+pub use escaping::Escaping;
+pub use host::check_host;
 pub use request::Request;
 pub(crate) use request::{LONGEST, MOST_HEADERS};
 pub use rewound::Rewound;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use http_body::Body;
 use http_body_util::BodyExt;
-use http1::client::{Error, RequestHead};
+use http1::client::{Error, RequestHead, take_transfer_encoding};
 use http1::name::{CONNECTION, EXPECT, HOST, UPGRADE};
 use http1::{Headers, Name, Response};
 use hyper::{Method, StatusCode};
@@ -121,6 +121,8 @@ enum Failure {
     Unreachable(String, io::Error),
     #[error("the function did not answer: {0}")]
     NoAnswer(String),
+    #[error("{}", Error::Encoded)]
+    Encoded,
     #[error("the request body did not arrive whole: {0}")]
     NoBody(String),
     #[error("the request cannot be passed on: {0}")]
@@ -135,6 +137,7 @@ impl Failure {
         // The same words as for a request that hyper sends.
         Self::NoAnswer(match error {
             Error::Body(cause) => return Self::NoBody(cause.to_string()),
+            Error::Encoded => return Self::Encoded,
             Error::Closed | Error::Incomplete => "connection closed before message completed".to_owned(),
             Error::Untouched | Error::Unanswered => "connection error".to_owned(),
             Error::Invalid(_) => error.to_string(),
@@ -217,6 +220,7 @@ impl Http {
                 log!("Upstream HTTP request error: {why}");
                 let status = match why {
                     Failure::TooLong(_) => StatusCode::GATEWAY_TIMEOUT,
+                    Failure::Encoded => StatusCode::BAD_GATEWAY,
                     _ => StatusCode::INTERNAL_SERVER_ERROR,
                 };
                 let mut response = failure(status, why, started);
@@ -246,7 +250,7 @@ impl Http {
             head.method,
             Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE
         ) && body.is_end_stream();
-        let path = self.path(head);
+        let path = self.path(head.path_and_query());
         let head = RequestHead {
             method: &head.method,
             path: &path,
@@ -265,7 +269,8 @@ impl Http {
                     let body = Reply::new(lease, self.write_timeout).map_err(Failure::of_exchange)?;
                     return Ok(response.map(|()| body));
                 }
-                Err(Error::Untouched | Error::Closed | Error::Unanswered) if may_repeat => {}
+                Err(Error::Untouched | Error::Closed | Error::Unanswered | Error::Invalid(_))
+                    if may_repeat => {}
                 Err(error) => return Err(Failure::of_exchange(error)),
             }
         }
@@ -278,12 +283,15 @@ impl Http {
         headers.insert(HOST, self.host(head));
         let outgoing = hyper::Request::builder()
             .method(&head.method)
-            .uri(&*self.path(head));
+            .uri(&*self.path(head.escaped_target()));
         let mut outgoing = outgoing.body(request.body.take()).map_err(Failure::Unsendable)?;
         *outgoing.headers_mut() = headers.into();
         let stream = self.reached(self.pool.reach().await)?;
         let answered = tunnel::send(stream, outgoing, request.upgrade.take(), permit).await;
-        answered.map_err(|error| Failure::of_hyper(&error))
+        let mut response = answered.map_err(|error| Failure::of_hyper(&error))?;
+        take_transfer_encoding(&mut response.headers, &request.head.method, response.status)
+            .map_err(Failure::of_exchange)?;
+        Ok(response)
     }
 
     fn reached<T>(&self, connected: io::Result<T>) -> Result<T, Failure> {
@@ -291,10 +299,10 @@ impl Http {
     }
 
     /// The path and query of a request, for the server.
-    fn path<'a>(&self, head: &'a Head) -> Cow<'a, str> {
+    fn path<'a>(&self, target: &'a str) -> Cow<'a, str> {
         match self.upstream.base_path.as_str() {
-            "" => head.path_and_query().into(),
-            base => [base, head.path_and_query()].concat().into(),
+            "" => target.into(),
+            base => [base, target].concat().into(),
         }
     }
 

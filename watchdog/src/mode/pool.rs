@@ -7,9 +7,10 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http1::client::{Connection, HeadLimit};
+use http1::client::{Connection, HeadLimit, Trust};
 use names::Names;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
@@ -45,6 +46,7 @@ pub(super) struct Pool {
     host: Host,
     port: u16,
     names: Names,
+    trust: Arc<Trust>,
     looked_up: RefCell<Option<(Instant, Vec<IpAddr>)>>,
     idle: RefCell<Vec<Idle>>,
     /// Whether a sweeper is running. One is enough, however often the pool runs empty meanwhile.
@@ -90,6 +92,7 @@ impl Pool {
             host,
             port,
             names: Names::of_system(PATIENCE),
+            trust: Arc::default(),
             looked_up: RefCell::default(),
             idle: RefCell::default(),
             swept: Cell::default(),
@@ -108,7 +111,7 @@ impl Pool {
         let mut idle = self.idle.borrow_mut();
         // All connections behind one that is too old are too old as well.
         while let Some(mut last) = idle.pop_if(|last| last.since.elapsed() < IDLE) {
-            if last.link.is_quiet() {
+            if last.link.is_reusable(|stream| stream) {
                 return Some(self.lease(last.link));
             }
         }
@@ -136,7 +139,7 @@ impl Pool {
     /// # Errors
     /// When the server does not listen, or its name is not known.
     pub(super) async fn connect(self: &Rc<Self>) -> io::Result<Lease> {
-        let link = Connection::new(self.reach().await?, HEAD_LIMIT);
+        let link = Connection::with_trust(self.reach().await?, HEAD_LIMIT, self.trust.clone());
         Ok(self.lease(Box::new(link)))
     }
 
@@ -180,7 +183,7 @@ async fn sweep(pool: Rc<Pool>) {
     loop {
         tokio::time::sleep(IDLE).await;
         let mut idle = pool.idle.borrow_mut();
-        idle.retain_mut(|one| one.since.elapsed() < IDLE && one.link.is_quiet());
+        idle.retain_mut(|one| one.link.is_quiet() && one.since.elapsed() < IDLE);
         if idle.is_empty() {
             // The memory of the last burst is freed as well.
             *idle = Vec::new();

@@ -4,6 +4,7 @@
 
 mod early;
 mod files;
+mod framing;
 mod http;
 mod lifecycle;
 mod metrics;

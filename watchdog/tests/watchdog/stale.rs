@@ -58,6 +58,11 @@ fn what_changes_nothing_is_asked_once_more_where_a_kept_connection_was_just_clos
         let (watchdog, asked) = tired(b"");
         let mut sent = 0;
         while asked.figures().1 < 2 {
+            // No connection is kept after HEAD, so another request has to open one.
+            if method == "HEAD" {
+                watchdog.get("/");
+                sent += 1;
+            }
             assert_eq!(
                 watchdog.request(method, "/", &[("X-A", "1")], b"").status,
                 200,

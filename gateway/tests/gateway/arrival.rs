@@ -1,0 +1,71 @@
+//! Tests calls to functions that are not in a node's routes.
+
+use std::{sync::atomic::Ordering::SeqCst, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use http::{Request, StatusCode};
+use tokio::time::sleep;
+
+use crate::common::{Bramble, Replica, ask};
+
+#[tokio::test]
+async fn a_call_waits_for_a_slow_route_whether_or_not_the_leader_answers() {
+    for does_answer in [true, false] {
+        let mut bramble = Bramble::of(2).await;
+        bramble.elect();
+        match does_answer {
+            true => bramble.leader_is_ahead(),
+            false => bramble.lose_leader(),
+        }
+        let request = Request::get("/function/env/name").body(Bytes::new()).unwrap();
+        let call = tokio::spawn(ask(bramble.nodes[0].public, request));
+        let replica = Replica::start("new").await;
+        // The route is slow.
+        sleep(Duration::from_millis(700)).await;
+        bramble.place("env", 1, 0, replica.address);
+        assert_eq!(call.await.unwrap().text(), "new");
+    }
+}
+
+#[tokio::test]
+async fn without_a_leader_no_function_is_reported_as_unknown() {
+    let mut bramble = Bramble::of(2).await;
+    bramble.elect();
+    assert_eq!(
+        bramble.get(0, "/function/env").await.status,
+        StatusCode::NOT_FOUND
+    );
+    bramble.lose_leader();
+    let gateway = &bramble.nodes[0].gateway;
+    let (answer, public) = tokio::join!(
+        bramble.get(0, "/function/env"),
+        gateway.confirm_public("/function/env")
+    );
+    assert_eq!((answer.status.as_u16(), answer.header("retry-after")), (503, "2"));
+    assert_eq!(public.unwrap_err().status(), StatusCode::SERVICE_UNAVAILABLE);
+}
+
+#[tokio::test]
+async fn a_new_leader_is_found_among_the_controllers() {
+    let mut bramble = Bramble::of(2).await;
+    bramble.elect_unnoticed();
+    assert_eq!(
+        bramble.get(0, "/function/env").await.status,
+        StatusCode::NOT_FOUND
+    );
+}
+
+#[tokio::test]
+async fn calls_that_arrive_together_share_their_requests_to_the_leader() {
+    let mut bramble = Bramble::of(2).await;
+    bramble.elect();
+    let calls = (0..100).map(|_| bramble.nodes[0].gateway.confirm_public("/function/env"));
+    assert!(
+        join_all(calls)
+            .await
+            .iter()
+            .all(|public| matches!(public, Ok(false)))
+    );
+    assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), 2);
+}

@@ -1,0 +1,75 @@
+//! How far a server can be trusted to send exactly one response to each request.
+//!
+//! HTTP/1.1 matches responses to requests by their order alone. If a server sends more than it announced, the next caller on that
+//! connection would get the surplus as its response (docs/decisions/0032-the-invocation-path.md).
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use memchr::memmem;
+
+/// What is known about one server. All connections to it share this.
+#[derive(Debug, Default)]
+pub struct Trust {
+    is_node: bool,
+    /// A response has lacked [`crate::name::FRAMED`].
+    is_foreign: AtomicBool,
+    has_sent_surplus: AtomicBool,
+}
+
+impl Trust {
+    /// For the gateway of another node, which frames every response itself.
+    pub fn node() -> Self {
+        Self {
+            is_node: true,
+            ..Self::default()
+        }
+    }
+
+    /// Whether all responses so far were framed by Bramble's own code. Connections to such a server need no precautions.
+    pub(super) fn is_complete(&self) -> bool {
+        !self.is_foreign.load(Relaxed)
+    }
+
+    /// Whether the server has sent surplus bytes. None of its connections is reused after that.
+    pub(super) fn is_lost(&self) -> bool {
+        self.has_sent_surplus.load(Relaxed)
+    }
+
+    pub(super) fn note_foreign_response(&self) {
+        // Read first: threads that only read do not contend for the flag.
+        if !self.is_node && self.is_complete() {
+            self.is_foreign.store(true, Relaxed);
+        }
+    }
+
+    pub(super) fn note_surplus(&self) {
+        // On a connection between nodes, unexpected bytes are TLS alerts.
+        self.has_sent_surplus.store(!self.is_node, Relaxed);
+    }
+}
+
+/// Looks for the word `HTTP` in a request, which arrives in pieces.
+///
+/// A caller needs that word to forge a message: a second request, for a server that leaves the body unread, or a second response, for
+/// one that echoes its input and miscounts the length.
+#[derive(Debug, Default)]
+pub(super) struct ForgeryScan {
+    last_bytes: [u8; 3],
+    pub(super) has_match: bool,
+}
+
+impl ForgeryScan {
+    pub(super) fn read(&mut self, piece: &[u8]) {
+        const WORD: &[u8; 4] = b"HTTP";
+        let (start, rest) = piece.split_at(piece.len().min(3));
+        for byte in start {
+            let [first, second, third] = self.last_bytes;
+            self.has_match |= [first, second, third, *byte] == *WORD;
+            self.last_bytes = [second, third, *byte];
+        }
+        if !rest.is_empty() && !self.has_match {
+            self.has_match = memmem::find(piece, WORD).is_some();
+            self.last_bytes = piece.last_chunk().copied().unwrap_or_default();
+        }
+    }
+}

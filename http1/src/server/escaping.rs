@@ -1,0 +1,311 @@
+//! A connection for hyper on which request targets that it would refuse are [escaped](crate::target).
+//!
+//! It follows the requests only to find the start of each one, and refuses nothing. If it loses track (an upgrade, a very long head,
+//! a malformed request), the rest of the connection passes unchanged.
+
+use std::{
+    io,
+    mem::MaybeUninit,
+    pin::Pin,
+    task::{Context, Poll, ready},
+};
+
+use bytes::{Buf as _, BytesMut};
+use httparse::Status;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::{LONGEST, Rewound};
+use crate::{
+    Headers,
+    client::{Framing, Step, may_be_whole},
+    name::{CONTENT_LENGTH, ESCAPES, TRANSFER_ENCODING, UPGRADE},
+    target,
+};
+
+/// The most headers that a request may have for the next one to be found.
+const MOST_HEADERS: usize = 128;
+
+/// A client's connection, starting at the beginning of a request.
+pub struct Escaping<S> {
+    stream: S,
+    position: Position,
+    /// Bytes that were read from the stream and not passed on yet.
+    held: BytesMut,
+    /// How many of them have been examined and may be passed on.
+    cleared: usize,
+}
+
+/// Where in a request the next unexamined byte is.
+enum Position {
+    /// In a head, of which this many bytes were not enough.
+    Head(usize),
+    /// In a body with this many bytes left.
+    Body(u64),
+    /// In a chunked body, with the start of an incomplete line.
+    Chunks(Framing, BytesMut),
+    Unknown,
+}
+
+impl Position {
+    /// The position after a head with these headers.
+    fn after(headers: &Headers) -> Self {
+        if headers.contains(UPGRADE) {
+            Self::Unknown
+        } else if headers.contains(TRANSFER_ENCODING) {
+            Self::Chunks(Framing::ChunkSize, BytesMut::new())
+        } else if headers.contains(CONTENT_LENGTH) {
+            headers.content_length().map_or(Self::Unknown, Self::Body)
+        } else {
+            Self::Head(0)
+        }
+    }
+
+    /// Advances over the start of `bytes`, up to the next head. Returns the number of bytes skipped.
+    fn skip_body(&mut self, bytes: &[u8]) -> usize {
+        match self {
+            Self::Head(_) => 0,
+            Self::Unknown => bytes.len(),
+            Self::Body(left) => {
+                let skipped = usize::try_from(*left).map_or(bytes.len(), |left| left.min(bytes.len()));
+                *left -= skipped as u64;
+                if *left == 0 {
+                    *self = Self::Head(0);
+                }
+                skipped
+            }
+            Self::Chunks(framing, copy) => {
+                let mut skipped = 0;
+                // In slices, so that the copy stays small.
+                for slice in bytes.chunks(4 << 10) {
+                    copy.extend_from_slice(slice);
+                    skipped += slice.len();
+                    loop {
+                        match framing.step(copy) {
+                            Ok(Step::Data(_)) => {}
+                            Ok(Step::More) => break,
+                            Ok(Step::End) => {
+                                skipped -= copy.len();
+                                *self = Self::Head(0);
+                                return skipped;
+                            }
+                            Err(_) => {
+                                *self = Self::Unknown;
+                                return bytes.len();
+                            }
+                        }
+                    }
+                }
+                skipped
+            }
+        }
+    }
+}
+
+impl<S> Escaping<S> {
+    /// Wraps a stream whose next byte is the first one of a request.
+    pub fn new(stream: S) -> Self {
+        Self {
+            stream,
+            position: Position::Head(0),
+            held: BytesMut::new(),
+            cleared: 0,
+        }
+    }
+
+    /// Examines the held bytes. Returns how many may be passed on, which is 0 while a head is incomplete.
+    fn examine(&mut self) -> usize {
+        let skipped = self.position.skip_body(&self.held);
+        match self.position {
+            Position::Head(seen) if skipped == 0 && may_be_whole(&self.held, seen, LONGEST) => {
+                self.examine_head()
+            }
+            Position::Head(_) if skipped == 0 => {
+                self.position = Position::Head(self.held.len());
+                0
+            }
+            _ => skipped,
+        }
+    }
+
+    fn examine_head(&mut self) -> usize {
+        let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
+        let mut request = httparse::Request::new(&mut []);
+        let length;
+        (length, self.position) = match request.parse_with_uninit_headers(&self.held, &mut room) {
+            Ok(Status::Complete(length)) if request.method != Some("CONNECT") => {
+                let headers = Headers::parsed(request.headers, &self.held[..length]);
+                (length, Position::after(&headers))
+            }
+            Ok(Status::Partial) if self.held.len() < LONGEST => {
+                self.position = Position::Head(self.held.len());
+                return 0;
+            }
+            _ => (self.held.len(), Position::Unknown),
+        };
+        let escaped = request.path.and_then(|target| escape_head(&self.held, target));
+        let Some(escaped) = escaped else { return length };
+        let rest = self.held.len() - length;
+        self.held = escaped;
+        self.held.len() - rest
+    }
+}
+
+/// Returns `bytes` with `target`, which is a slice of them, escaped. Returns `None` if there is no need, or its line is incomplete.
+fn escape_head(bytes: &[u8], target: &str) -> Option<BytesMut> {
+    let (escaped, marks) = target::escape(target)?;
+    let (method, rest) = bytes.split_at(target.as_ptr().addr() - bytes.as_ptr().addr());
+    let rest = &rest[target.len()..];
+    let (version, rest) = rest.split_at(memchr::memchr(b'\n', rest)? + 1);
+    let header = format!("{}: {marks}\r\n", ESCAPES.as_str());
+    let parts = [method, escaped.as_bytes(), version, header.as_bytes(), rest];
+    Some(parts.into_iter().flatten().collect())
+}
+
+impl<S> Escaping<Rewound<S>> {
+    /// The connection itself, which must not be read.
+    pub fn get_mut(&mut self) -> &mut S {
+        self.stream.get_mut()
+    }
+}
+
+impl<S> std::fmt::Debug for Escaping<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Escaping with {} bytes held", self.held.len())
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        while buffer.remaining() > 0 {
+            if this.cleared == 0 && !this.held.is_empty() {
+                this.cleared = this.examine();
+            }
+            if this.cleared > 0 {
+                let bytes = this.cleared.min(buffer.remaining());
+                buffer.put_slice(&this.held[..bytes]);
+                this.held.advance(bytes);
+                this.cleared -= bytes;
+                if this.held.is_empty() {
+                    // An idle connection keeps no buffer.
+                    this.held = BytesMut::new();
+                }
+                break;
+            }
+            let before = buffer.filled().len();
+            ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
+            let new = &buffer.filled()[before..];
+            if new.is_empty() {
+                // The stream has ended, perhaps in the middle of a head.
+                this.position = Position::Unknown;
+            }
+            let body = this.position.skip_body(new);
+            this.held.extend_from_slice(&new[body..]);
+            buffer.set_filled(before + body);
+            if body > 0 || this.held.is_empty() {
+                break;
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Escaping<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        pieces: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+
+    use super::*;
+
+    /// Returns what hyper would read if a client sent `text`, in which `|` ends a line. It must not depend on how `text` is split.
+    async fn read(text: &str) -> String {
+        let mut results = Vec::new();
+        for at_once in [1, 2, 7, 50, 1 << 20] {
+            let (mut client, server) = duplex(at_once);
+            let text = text.replace('|', "\r\n");
+            tokio::spawn(async move { client.write_all(text.as_bytes()).await });
+            let mut all = String::new();
+            Escaping::new(server).read_to_string(&mut all).await.unwrap();
+            results.push(all.replace("\r\n", "|"));
+        }
+        results.dedup();
+        assert_eq!(results.len(), 1, "{results:?}");
+        results.remove(0)
+    }
+
+    const SENT: &str = "GET /?%<> HTTP/1.1|a: <||";
+    const ESCAPED: &str = "GET /?%%3C%3E HTTP/1.1|x-bramble-escapes: 011|a: <||";
+
+    #[tokio::test]
+    async fn every_target_of_a_connection_is_escaped_and_bodies_are_not() {
+        for before in [
+            String::new(),
+            "|GET / HTTP/1.0||".to_owned(),
+            "POST / HTTP/1.1|Content-Length: 0||".to_owned(),
+            format!("POST / HTTP/1.1|Content-Length: 28||{SENT}"),
+            format!("POST / HTTP/1.1|Transfer-Encoding: chunked||1c;a=b|{SENT}|0|c: d||"),
+            format!(
+                "POST / HTTP/1.1|Transfer-Encoding: chunked||2000|{}|0||",
+                "<".repeat(0x2000)
+            ),
+        ] {
+            let sent = format!("{before}{SENT}{before}{SENT}");
+            assert_eq!(read(&sent).await, format!("{before}{ESCAPED}{before}{ESCAPED}"));
+        }
+    }
+
+    #[tokio::test]
+    async fn nothing_is_changed_or_lost_once_the_next_request_cannot_be_found() {
+        for before in [
+            "GET / HTTP/1.1|Upgrade: websocket||",
+            "CONNECT host:1 HTTP/1.1||",
+            "POST / HTTP/1.1|Content-Length: +2||",
+            "POST / HTTP/1.1|Transfer-Encoding: chunked||x|",
+            "\u{16}\u{3}\u{1}",
+        ] {
+            let sent = format!("{before}{SENT}");
+            assert_eq!(read(&sent).await, sent);
+        }
+        assert_eq!(read("GET /?< HT").await, "GET /?< HT");
+    }
+
+    #[tokio::test]
+    async fn the_target_of_a_very_long_head_is_escaped() {
+        let rest = format!("a: {}||", "b".repeat(LONGEST));
+        let escaped = format!("GET /?%3C HTTP/1.1|x-bramble-escapes: 1|{rest}");
+        assert_eq!(read(&format!("GET /?< HTTP/1.1|{rest}")).await, escaped);
+    }
+}

@@ -1,0 +1,113 @@
+//! Tests a function in http mode that breaks HTTP's framing, and requests that are at the edge of its syntax.
+
+use std::collections::HashSet;
+use std::io::Write;
+use std::sync::Mutex;
+
+use crate::support::{Response, Upstream, Watchdog, respond};
+
+const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
+
+/// A function that sends the response in the header `X-Send`, in which `|` ends a line, or else returns the request line. With
+/// `X-Surplus`, [`FORGED`] follows: `now`, or `late`, after the next request on that connection.
+fn sloppy() -> (Watchdog, Upstream) {
+    let owes_surplus = Mutex::new(HashSet::new());
+    let upstream = Upstream::start(move |request, stream| {
+        let peer = stream.peer_addr().unwrap();
+        if owes_surplus.lock().unwrap().remove(&peer) {
+            _ = stream.write_all(FORGED.as_bytes());
+        }
+        let Some(response) = request.header("x-send") else {
+            return respond(stream, "200 OK", "", request.target().as_bytes());
+        };
+        let mut response = format!("HTTP/1.1 {}", response.replace('|', "\r\n"));
+        match request.header("x-surplus") {
+            Some("now") => response.push_str(FORGED),
+            Some(_) => _ = owes_surplus.lock().unwrap().insert(peer),
+            None => {}
+        }
+        _ = stream.write_all(response.as_bytes());
+    });
+    let variables = [
+        ("mode", "http"),
+        ("fprocess", "sleep 1000"),
+        ("upstream_url", upstream.url.as_str()),
+    ];
+    (Watchdog::start(&variables), upstream)
+}
+
+#[test]
+fn no_response_reaches_the_wrong_caller_when_a_server_sends_too_much() {
+    let (watchdog, _upstream) = sloppy();
+    for (method, body, response, when) in [
+        ("HEAD", "", "200 OK|Content-Length: 44||", "late"),
+        ("HEAD", "", "200 OK|Content-Length: 44||", "now"),
+        ("GET", "", "204 No Content||", "late"),
+        ("GET", "", "304 Not Modified||", "late"),
+        ("GET", "", "304 Not Modified|Content-Length: 44||", "late"),
+        ("POST", FORGED, "200 OK|Content-Length: 2||hi", "late"),
+        ("GET", "", "200 OK|Transfer-Encoding: chunked||2|hi|0||", "now"),
+        // It has been caught by now.
+        ("GET", "", "200 OK|Content-Length: 2||hi", "late"),
+    ] {
+        let headers = [("X-Send", response), ("X-Surplus", when)];
+        let first = watchdog.request(method, "/", &headers, body.as_bytes());
+        assert_eq!(first.status.to_string(), response[..3]);
+        assert!(!first.text().contains("forged"), "{response}");
+        for caller in ["/second", "/third"] {
+            let text = watchdog.request("POST", caller, &[], b"").text().to_owned();
+            assert_eq!(text, format!("POST {caller}"), "{method} {response} {when}");
+        }
+    }
+}
+
+#[test]
+fn the_gateway_is_told_that_the_watchdog_frames_its_responses() {
+    let (watchdog, _upstream) = sloppy();
+    assert_eq!(watchdog.get("/").header("x-bramble-framed"), Some("1"));
+}
+
+#[test]
+fn a_transfer_coding_other_than_chunked_is_502() {
+    let (watchdog, _upstream) = sloppy();
+    let headers = [
+        ("X-Send", "200 OK|Transfer-Encoding: gzip, chunked||2|hi|0||"),
+        ("Connection", "upgrade"),
+        ("Upgrade", "websocket"),
+    ];
+    for headers in [&headers[..1], &headers] {
+        let response = watchdog.request("GET", "/", headers, b"");
+        assert_eq!(response.status, 502);
+        assert!(response.text().contains("use Content-Encoding"));
+    }
+}
+
+#[test]
+fn a_path_and_query_reach_the_function_exactly_as_sent() {
+    let target = r#"/<`a`>?q={"a":"%22<"}"#;
+    let (watchdog, _upstream) = sloppy();
+    assert_eq!(watchdog.get(target).text(), format!("GET {target}"));
+
+    let variables = Watchdog::start(&[("fprocess", "env")]).get(target);
+    let variables = variables.text();
+    assert!(variables.contains(r#"Http_Query=q={"a":"%22<"}"#), "{variables}");
+    assert!(
+        variables.contains("Http_Path=/<`a`>\n") && !variables.contains("Escapes"),
+        "{variables}"
+    );
+}
+
+#[test]
+fn a_request_without_exactly_one_host_is_400() {
+    let (watchdog, _upstream) = sloppy();
+    for (request, status) in [
+        ("GET / HTTP/1.1||", 400),
+        ("GET / HTTP/1.1|Host: a|Host: b||", 400),
+        ("POST / HTTP/1.1|Transfer-Encoding: chunked||0||", 400),
+        ("GET / HTTP/1.0||", 200),
+    ] {
+        let mut stream = watchdog.connect();
+        stream.write_all(request.replace('|', "\r\n").as_bytes()).unwrap();
+        assert_eq!(Response::read(&mut stream).unwrap().status, status, "{request}");
+    }
+}
