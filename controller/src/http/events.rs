@@ -13,7 +13,7 @@ use axum::{
     },
 };
 use futures_util::{StreamExt, future::select_all, stream};
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -106,11 +106,6 @@ fn follow(
         .into_response();
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // A reverse proxy such as nginx would otherwise buffer events before it passes them on.
-    headers.insert(
-        HeaderName::from_static("x-accel-buffering"),
-        HeaderValue::from_static("no"),
-    );
     Ok(response)
 }
 

@@ -8,6 +8,7 @@
 //!
 //! Not here: invocations (the gateway), the portal's pages (`web`).
 
+mod common_headers;
 mod error;
 mod events;
 mod fit;
@@ -223,4 +224,5 @@ pub(crate) fn router(controller: Controller, portal: Router) -> Router {
         .merge(portal)
         .fallback(|| async { (StatusCode::NOT_FOUND, "there is nothing here\n").into_response() })
         .layer(tell)
+        .layer(axum::middleware::map_response(common_headers::add))
 }

@@ -6,6 +6,7 @@ mod invocations;
 mod kv;
 mod queued;
 mod store;
+mod syntax;
 mod table;
 
 use serde_json::json;

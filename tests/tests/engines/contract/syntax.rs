@@ -1,0 +1,102 @@
+//! Requests that HTTP libraries refuse to send, and headers that reverse proxies rely on.
+
+use std::{
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::TcpStream,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::json;
+use tests::demo::Demo;
+
+/// Sends `request`, in which `|` ends a line.
+fn send(demo: &Demo, request: &str) -> BufReader<TcpStream> {
+    let mut stream = TcpStream::connect(demo.portal.strip_prefix("http://").unwrap()).unwrap();
+    stream.write_all(request.replace('|', "\r\n").as_bytes()).unwrap();
+    BufReader::new(stream)
+}
+
+/// The whole response to a request that closes its connection.
+fn response(demo: &Demo, request: &str) -> String {
+    let mut response = String::new();
+    send(demo, request).read_to_string(&mut response).unwrap();
+    response
+}
+
+#[test]
+fn any_query_reaches_a_function_directly_and_through_the_queue() {
+    let demo = Demo::builder().nodes(1).start();
+    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+    demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
+    let query = r#"q={"a":"%22<b>"}"#;
+    let post = |path: &str| {
+        response(
+            &demo,
+            &format!("POST {path}?{query} HTTP/1.1|Host: a|Connection: close||"),
+        )
+    };
+
+    let variables = post("/function/env");
+    assert!(
+        variables.contains(&format!("Http_Query={query}\n")),
+        "{variables}"
+    );
+    let echoed = post("/function/echo");
+    assert!(echoed.starts_with("HTTP/1.1 200"), "{echoed}");
+
+    let queued = post("/async-function/env/later");
+    assert!(queued.starts_with("HTTP/1.1 202"), "{queued}");
+    demo.wait("the queued call in the log", || {
+        let log = demo.client().get("/system/logs?name=env&follow=false").text();
+        log.contains(&format!("POST /later?{query}").replace('"', "\\\""))
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_request_without_exactly_one_host_is_400() {
+    let demo = Demo::builder().nodes(1).start();
+    for (request, status) in [
+        ("GET /function/env HTTP/1.1||", "400"),
+        ("GET /function/env HTTP/1.1|Host: a|Host: b||", "400"),
+        (
+            "POST /function/env HTTP/1.1|Transfer-Encoding: chunked||0||",
+            "400",
+        ),
+        ("GET /healthz HTTP/1.1||", "400"),
+        ("GET /healthz HTTP/1.1|Host: a/b||", "400"),
+        ("GET /healthz HTTP/1.0||", "200"),
+    ] {
+        assert_eq!(
+            response(&demo, request).split(' ').nth(1),
+            Some(status),
+            "{request}"
+        );
+    }
+}
+
+#[test]
+fn streams_tell_proxies_not_to_buffer_them_and_all_data_is_sandboxed() {
+    let demo = Demo::builder().nodes(1).start();
+    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+    let credentials = STANDARD.encode(format!("admin:{}", demo.password));
+    for (path, is_stream) in [
+        ("/system/logs?name=env&follow=true", true),
+        ("/api/v1/events", true),
+        ("/api/v1/functions/openfaas-fn/env/kv", false),
+        ("/kv/key", false),
+    ] {
+        let lines = send(
+            &demo,
+            &format!("GET {path} HTTP/1.0|Authorization: Basic {credentials}||"),
+        )
+        .lines();
+        let head: Vec<_> = lines
+            .map(Result::unwrap)
+            .take_while(|line| !line.is_empty())
+            .collect();
+        let has = |start: &str| head.iter().any(|line| line.starts_with(start));
+        assert_eq!(has("x-accel-buffering: no"), is_stream, "{path}: {head:?}");
+        assert!(has("content-security-policy: sandbox"), "{path}: {head:?}");
+    }
+}
