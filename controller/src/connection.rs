@@ -2,18 +2,12 @@
 //!
 //! The system's root certificates take megabytes: they are read for each connection that needs them, and not kept.
 
+mod known;
+
 use std::{io, sync::Arc, time::Duration};
 
 use api::Timestamp;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::{
-        WebPkiServerVerifier,
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    },
-    crypto::ring,
-    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
-};
+use rustls::{CertificateError, ClientConfig, crypto::ring, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -22,6 +16,8 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 use transport::system_roots;
+
+use known::Known;
 
 /// Time limit for each step of connecting.
 const LIMIT: Duration = Duration::from_secs(8);
@@ -77,6 +73,9 @@ pub(crate) fn in_words(error: &io::Error) -> String {
         Some(CertificateError::UnknownIssuer | CertificateError::Other(_)) => {
             "nobody who is known here vouches for its certificate".to_owned()
         }
+        Some(CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }) => {
+            "its certificate was issued for another name or address".to_owned()
+        }
         Some(
             CertificateError::ExpiredContext { time, .. } | CertificateError::NotValidYetContext { time, .. },
         ) => {
@@ -109,77 +108,18 @@ fn tls_config(trust: &Trust) -> io::Result<Arc<ClientConfig>> {
             let roots = system_roots().ok_or_else(|| io::Error::other(words))?;
             config.with_root_certificates(roots).with_no_client_auth()
         }
-        Trust::Only(pem) => {
-            let known: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-            let known = known.unwrap_or_default();
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(known.iter().cloned());
-            let signers = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
-            let signers = signers.map_err(|_| {
-                io::Error::other(
-                    "the certificate to trust is none: it begins with -----BEGIN CERTIFICATE-----",
-                )
-            })?;
-            config
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Known { known, signers }))
-                .with_no_client_auth()
-        }
+        Trust::Only(pem) => config
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Known::read(pem, provider)?))
+            .with_no_client_auth(),
     };
     Ok(Arc::new(config))
 }
 
-/// Accepts known certificates, whatever names and times they have: people make them by hand, and a Pi may not know the time.
-/// What they signed is checked as usual.
-#[derive(Debug)]
-struct Known {
-    known: Vec<CertificateDer<'static>>,
-    signers: Arc<WebPkiServerVerifier>,
-}
-
-impl ServerCertVerifier for Known {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.known.iter().any(|known| known == certificate) {
-            return Ok(ServerCertVerified::assertion());
-        }
-        self.signers
-            .verify_server_cert(certificate, others, name, ocsp, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.signers
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.signers
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signers.supported_verify_schemes()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use rustls::pki_types::UnixTime;
+
     use super::*;
 
     #[test]
