@@ -6,7 +6,7 @@
 //! function store ([`store`]), replicas' logs ([`logs`]), secrets ([`secrets`]), source code in place of images
 //! ([`source`]), templates for new functions ([`templates`]), builds of images ([`builds`]), devices for functions
 //! ([`devices`]), the limits of namespaces ([`namespaces`]), settings of all gateways ([`gateway`]), orders to machines ([`power`]),
-//! backups ([`backup`]), updates ([`updates`]),
+//! backups ([`backup`]), updates ([`updates`]), schedules and MQTT filters ([`schedule`], [`topic`]),
 //! stack files ([`stack`], [`yaml`]), the question whether a deployment fits ([`fit`]), names that were probably meant ([`suggest`]),
 //! text files in any encoding ([`text`]), their checksums on a card ([`checksum`]), and the envelope that gives every stored or sent
 //! value a version ([`versioned`]).
@@ -52,6 +52,7 @@ pub mod suggest;
 pub mod sync;
 pub mod templates;
 mod tolerant;
+pub mod topic;
 pub mod totals;
 pub mod units;
 pub mod updates;

@@ -3,20 +3,26 @@
 //! Five fields as in a crontab, with a time zone behind them if it is not the bramble's own, or in front as the connector
 //! wants it (`CRON_TZ=Asia/Tokyo`); `@hourly` and its relatives; `@every 90s`. Semicolons separate several.
 
+mod crontab;
+
 use std::time::Duration;
 
-use cronexpr::{Crontab, FallbackTimezoneOption, MakeTimestamp, ParseOptions, parse_crontab_with};
+use jiff::{fmt::temporal::DateTimeParser, tz::TimeZone};
 use text::duration;
 
 use crate::units::Timestamp;
+use crontab::Crontab;
 
-/// The annotation with the schedule; it counts if [`TOPIC`] is [`CRON`].
+/// The annotation with the schedule.
 pub const ANNOTATION: &str = "schedule";
+
+/// The annotation that says whether to catch up on missed runs: `once` or `skip`.
+pub const MISSED_RUNS: &str = "bramble.missed-runs";
 
 /// The annotation that names a function's events.
 pub const TOPIC: &str = "topic";
 
-/// Its value for functions that run by a schedule.
+/// The topic by which the cron connector finds functions with a schedule.
 pub const CRON: &str = "cron-function";
 
 /// Names of common schedules.
@@ -30,12 +36,23 @@ const NAMED: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
 ];
 
-/// Text that is not a schedule.
+/// Why a schedule cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`{0}` is not a schedule; write minute, hour, day of the month, month and day of the week, for example `*/5 * * * *`, or `@every 90s`"
-)]
-pub struct ScheduleError(String);
+pub enum ScheduleError {
+    /// Text that cannot be parsed.
+    #[error(
+        "`{0}` is not a schedule; write minute, hour, day of the month, month and day of the week, for example `*/5 * * * *`, or `@every 90s`"
+    )]
+    Invalid(String),
+    /// A rule such as 30 February.
+    #[error("`{0}` never runs, because that date does not exist: check the day and the month")]
+    Never(String),
+    /// The cron connector's topic without a schedule.
+    #[error(
+        "the cron topic needs the annotation schedule: add one such as `*/5 * * * *`, or remove the topic"
+    )]
+    Missing,
+}
 
 /// A checked schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,8 +61,8 @@ pub struct Schedule(Vec<Rule>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Rule {
     Every(Duration),
-    /// Five fields, perhaps with a time zone.
-    Crontab(String),
+    /// With its own time zone, if it names one.
+    Crontab(Crontab, Option<TimeZone>),
 }
 
 impl Schedule {
@@ -54,12 +71,22 @@ impl Schedule {
     /// # Errors
     /// [`ScheduleError`] with the part that is none.
     pub fn parse(text: &str) -> Result<Self, ScheduleError> {
-        let rules = text.split(';').map(str::trim).filter(|rule| !rule.is_empty());
-        let rules: Vec<Rule> = rules.map(Rule::parse).collect::<Result<_, _>>()?;
+        let rules: Vec<Rule> = rules(text).map(Rule::parse).collect::<Result<_, _>>()?;
         match rules.is_empty() {
-            true => Err(ScheduleError(text.to_owned())),
+            true => Err(ScheduleError::Invalid(text.to_owned())),
             false => Ok(Self(rules)),
         }
+    }
+
+    /// Checks that `text` is a schedule, and that each of its rules runs at some time.
+    pub(crate) fn check(text: &str) -> Result<(), ScheduleError> {
+        for (rule, written) in Self::parse(text)?.0.iter().zip(rules(text)) {
+            if let Rule::Crontab(crontab, _) = rule {
+                let first = crontab.next_after(jiff::Timestamp::UNIX_EPOCH, &TimeZone::UTC);
+                first.ok_or_else(|| ScheduleError::Never(written.to_owned()))?;
+            }
+        }
+        Ok(())
     }
 
     /// The first time after `after`, and after the `last` run for rules that count from it. Without `after`, nobody knows the
@@ -68,20 +95,25 @@ impl Schedule {
     pub fn next_after(&self, last: Timestamp, after: Option<Timestamp>, zone: &str) -> Option<Timestamp> {
         let times = self.0.iter().filter_map(|rule| match rule {
             Rule::Every(every) => Some(last.after(*every)),
-            Rule::Crontab(crontab) => next_in(crontab, after?, zone),
+            Rule::Crontab(crontab, own_zone) => {
+                let zone = own_zone.clone().or_else(|| time_zone(zone));
+                let after = jiff::Timestamp::from_millisecond(after?.millis().try_into().ok()?).ok()?;
+                let next = crontab.next_after(after, &zone.unwrap_or(TimeZone::UTC))?;
+                Some(Timestamp::from_millis(next.as_millisecond().try_into().ok()?))
+            }
         });
         times.min()
     }
 
     /// Whether it needs to know the time of the day.
     pub fn needs_clock(&self) -> bool {
-        self.0.iter().any(|rule| matches!(rule, Rule::Crontab(_)))
+        self.0.iter().any(|rule| matches!(rule, Rule::Crontab(..)))
     }
 }
 
 impl Rule {
     fn parse(text: &str) -> Result<Self, ScheduleError> {
-        let wrong = || ScheduleError(text.to_owned());
+        let wrong = || ScheduleError::Invalid(text.to_owned());
         let zoned = text.strip_prefix("CRON_TZ=").or_else(|| text.strip_prefix("TZ="));
         let (zone, text) = match zoned {
             Some(zoned) => zoned.split_once(' ').ok_or_else(wrong)?,
@@ -95,29 +127,23 @@ impl Rule {
         let named = NAMED.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
         // The connector knows `?`, too, for fields that do not matter.
         let fields = named.map_or(text, |(_, crontab)| crontab).replace('?', "*");
-        let crontab = format!("{fields} {zone}").trim_end().to_owned();
-        match read(&crontab) {
-            Some(_) => Ok(Self::Crontab(crontab)),
-            None => Err(wrong()),
-        }
+        let words: Vec<&str> = fields.split_whitespace().chain(zone.split_whitespace()).collect();
+        let (fields, zone) = match words.split_first_chunk().ok_or_else(wrong)? {
+            (fields, []) => (fields, None),
+            (fields, [zone]) => (fields, Some(time_zone(zone).ok_or_else(wrong)?)),
+            _ => return Err(wrong()),
+        };
+        Ok(Self::Crontab(Crontab::parse(*fields).ok_or_else(wrong)?, zone))
     }
 }
 
-fn next_in(crontab: &str, after: Timestamp, zone: &str) -> Option<Timestamp> {
-    let has_zone = crontab.split_whitespace().count() > 5;
-    let crontab = match has_zone {
-        true => read(crontab),
-        false => read(&format!("{crontab} {zone}")).or_else(|| read(crontab)),
-    };
-    let after = MakeTimestamp::from_millisecond(after.millis().try_into().ok()?).ok()?;
-    let next = crontab?.find_next(after).ok()?.timestamp().as_millisecond();
-    Some(Timestamp::from_millis(next.try_into().ok()?))
+fn rules(text: &str) -> impl Iterator<Item = &str> {
+    text.split(';').map(str::trim).filter(|rule| !rule.is_empty())
 }
 
-fn read(crontab: &str) -> Option<Crontab> {
-    let mut options = ParseOptions::default();
-    options.fallback_timezone_option = FallbackTimezoneOption::UTC;
-    parse_crontab_with(crontab, options).ok()
+fn time_zone(name: &str) -> Option<TimeZone> {
+    static PARSER: DateTimeParser = DateTimeParser::new();
+    PARSER.parse_time_zone(name).ok()
 }
 
 #[cfg(test)]
@@ -179,12 +205,51 @@ mod tests {
     }
 
     #[test]
+    fn days_are_selected_as_robfig_cron_does_and_december_has_a_last_day() {
+        for (schedule, day) in [
+            ("0 0 L * *", "2026-12-31"),
+            ("0 0 * * 4L", "2026-12-31"),
+            ("0 0 */2 * TUE", "2026-12-27"),
+            ("0 0 1 * */3", "2026-12-27"),
+            ("0 0 */1 * tue", "2026-12-29"),
+            ("0 0 * * 1/2", "2026-12-28"),
+            ("0 0 * * 5-7", "2026-12-27"),
+            ("0 0 * * FRI#2", "2027-01-08"),
+            ("0 0 27W * *", "2026-12-28"),
+            ("0 0 1W MAY *", "2027-05-03"),
+            ("0 0 31W 1 *", "2027-01-29"),
+            ("0 0 29 2 *", "2028-02-29"),
+            ("0 0 * 2 1#5", "2044-02-29"),
+        ] {
+            assert_eq!(Schedule::check(schedule), Ok(()));
+            let next = next(schedule, "2026-12-26T12:00:00Z", "UTC");
+            assert_eq!(next, format!("{day}T00:00:00Z"), "{schedule}");
+        }
+    }
+
+    #[test]
+    fn a_skipped_hour_does_not_run_and_a_repeated_one_runs_twice() {
+        let next = |schedule, after| next(schedule, after, "Europe/Berlin");
+        assert_eq!(
+            next("30 2 28 3 *", "2026-12-26T12:00:00Z"),
+            "2028-03-28T00:30:00Z"
+        );
+        assert_eq!(next("30 2 * * *", "2026-10-24T12:00:00Z"), "2026-10-25T00:30:00Z");
+        assert_eq!(next("30 2 * * *", "2026-10-25T00:30:00Z"), "2026-10-25T01:30:00Z");
+    }
+
+    #[test]
     fn what_is_no_schedule_is_named_with_an_example() {
         for wrong in [
             "",
             "soon",
             "* * * *",
             "61 * * * *",
+            "*/0 * * * *",
+            "*/90 * * * *",
+            "5-1 * * * *",
+            "0 0 * * 1#6",
+            "0 0 8 * * *",
             "@every 0s",
             "@every day",
             "@hourly; x",

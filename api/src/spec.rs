@@ -6,6 +6,7 @@ mod constraint;
 mod error;
 mod probe;
 mod settings;
+mod triggers;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +22,6 @@ use crate::{
     ids::FunctionName,
     namespaces::{self, Egress},
     openfaas::FunctionDeployment,
-    schedule::{self, Schedule},
     secrets::check_name,
     source::Runtime,
     units::{Cpu, Memory, Written},
@@ -124,6 +124,10 @@ pub struct FunctionSpec {
     /// Whether the replica may write only to `/tmp`.
     #[serde(default)]
     pub read_only_root: bool,
+    /// Whether its schedule runs without the topic `cron-function`. Specs from before version 0.7 lack this, so that an update does
+    /// not start schedules that never ran.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standalone_schedule: bool,
 }
 
 impl FunctionSpec {
@@ -197,7 +201,7 @@ impl FunctionSpec {
         if let Some(runtime) = Runtime::of_image(image) {
             set_memory(runtime, &mut limits, &mut requests);
         }
-        let spec = Self {
+        let mut spec = Self {
             name,
             image: image.to_owned(),
             process: written.env_process.clone().filter(|p| !p.trim().is_empty()),
@@ -209,6 +213,7 @@ impl FunctionSpec {
             requests,
             secrets: secrets(written)?,
             read_only_root: written.read_only_root_filesystem,
+            standalone_schedule: false,
         };
         spec.check_amounts()?;
         Probe::check(&spec.annotations)?;
@@ -218,9 +223,7 @@ impl FunctionSpec {
         spec.asked_egress()
             .map_or(Ok(Egress::default()), str::parse)
             .map_err(SpecError::Egress)?;
-        spec.written_schedule()
-            .map_or(Ok(()), |text| Schedule::parse(text).map(drop))
-            .map_err(SpecError::Schedule)?;
+        spec.accept_triggers()?;
         settings::check(&spec.labels, &spec.annotations)?;
         Ok(spec)
     }
@@ -296,27 +299,6 @@ impl FunctionSpec {
     /// What it asks to reach besides the gateway; `None` leaves that to its namespace.
     pub fn egress(&self) -> Option<Egress> {
         self.asked_egress()?.parse().ok()
-    }
-
-    fn written_schedule(&self) -> Option<&str> {
-        let is_cron = |topic: &String| topic.trim() == schedule::CRON;
-        self.annotations
-            .get(schedule::TOPIC)
-            .filter(|topic| is_cron(topic))?;
-        self.annotations.get(schedule::ANNOTATION).map(String::as_str)
-    }
-
-    /// The MQTT topics for whose messages it runs.
-    pub fn topics(&self) -> impl Iterator<Item = &str> {
-        let topics = self.annotations.get(schedule::TOPIC).into_iter();
-        let topics = topics.flat_map(|topics| topics.split(',')).map(str::trim);
-        topics.filter(|topic| !topic.is_empty() && *topic != schedule::CRON)
-    }
-
-    /// The schedule by which it runs.
-    pub fn schedule(&self) -> Option<Schedule> {
-        self.written_schedule()
-            .and_then(|text| Schedule::parse(text).ok())
     }
 
     fn scale_label(&self, which: &str) -> Option<u32> {

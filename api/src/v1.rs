@@ -358,7 +358,7 @@ pub struct Function {
 /// What makes a function run by itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trigger {
-    /// `the schedule */5 * * * *`, or `the MQTT topic garden/#`.
+    /// `the schedule */5 * * * *`, `the MQTT topic garden/#`, or both, separated by `, and by`.
     pub by: String,
     /// The last run; absent before the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -366,9 +366,26 @@ pub struct Trigger {
     /// The next run, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// Why it does not run.
+    /// Why it does not run as its annotations say. Several problems are separated by a full stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// A limitation that may be intended, such as a topic without a broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+    /// The runs that could not be queued since the current leader took over; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<DroppedRuns>,
+}
+
+/// Scheduled runs and MQTT messages for which no call was queued.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DroppedRuns {
+    /// How many.
+    pub count: u64,
+    /// When the last one was dropped.
+    pub last: String,
+    /// Why the last one was dropped.
+    pub reason: String,
 }
 
 /// One function in GET `/api/v1/functions`.

@@ -288,6 +288,10 @@ impl Change<'_> {
                 self.retry_calls(&calls);
                 Ok(())
             }
+            Action::RecordMqtt { record } => {
+                self.state.mqtt = Some(record);
+                Ok(())
+            }
             Action::ChangeUpdate { change } => self.change_update(change),
             Action::WriteKeys { functions } => self.write_keys(functions),
             Action::DeleteKeys { name, key } => self.delete_keys(name, key.as_deref()),

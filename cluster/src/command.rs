@@ -56,9 +56,10 @@ impl Versioned for Command {
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
 
-    /// Controllers before 0.7 must refuse a namespace with shares, which they would drop.
+    /// Controllers before 0.7 must refuse a namespace with shares, or a schedule without the cron topic: they would drop the field.
     fn version(&self) -> u32 {
-        if self.action.sets_shares() { 2 } else { 1 }
+        let is_new = self.action.sets_shares() || self.action.has_standalone_schedule();
+        if is_new { 2 } else { 1 }
     }
 }
 
@@ -545,6 +546,11 @@ pub enum Action {
     RetryCalls {
         /// Their numbers.
         calls: BTreeSet<u64>,
+    },
+    /// Record the session at the MQTT broker for the next leader.
+    RecordMqtt {
+        /// The whole record.
+        record: Arc<crate::topics::Record>,
     },
     /// Bring another version of this program to all nodes, one after another.
     ChangeUpdate {

@@ -37,6 +37,7 @@ use crate::{
     queue::Queue,
     secrets::{Keyring, Sealed, Secret, SecretName},
     source::SourceVersion,
+    topics,
     updates::Updates,
 };
 
@@ -103,6 +104,8 @@ pub struct State {
     pub(crate) totals: BTreeMap<FunctionName, Arc<FunctionTotals>>,
     #[serde(default, skip_serializing_if = "is_unused")]
     pub(crate) queue: Arc<Queue>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mqtt: Option<Arc<topics::Record>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) kv: BTreeMap<FunctionName, Arc<Keys>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,7 +137,7 @@ impl Versioned for State {
     /// Earlier versions of this program refuse what they would overlook, and lose: 0.1 queued calls and the sleep setting, 0.3
     /// also source code, what functions keep, the gateways' settings, namespaces, and what users may change in them, 0.4 also
     /// orders to switch Pis off or drain them, updates, and backups to USB sticks, 0.5 also the portal's name, the time zone, the
-    /// projector's link, and HTTPS, 0.6 also shares.
+    /// projector's link, and HTTPS, 0.6 also shares, schedules without the cron topic, and the MQTT session.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -145,11 +148,8 @@ impl Versioned for State {
         let has_settings = !self.gateway.is_usual();
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let texts = [&self.portal_name, &self.time_zone, &self.show_code];
-        if self
-            .namespaces
-            .values()
-            .any(|namespace| !namespace.shares.is_empty())
-        {
+        let mut namespaces = self.namespaces.values();
+        if namespaces.any(|namespace| !namespace.shares.is_empty()) || self.has_new_triggers() {
             6
         } else if texts.iter().any(|text| text.is_some()) || !self.https.is_unused() {
             5

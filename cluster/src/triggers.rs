@@ -3,14 +3,20 @@
 //! Runs that were missed while no leader was there or no Pi had power are not made up for, unless the annotation
 //! `bramble.missed-runs` is `once`.
 
+mod status;
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
-use api::{FunctionName, Timestamp, schedule, v1::Trigger};
+use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
 
 use crate::{
+    Action,
+    backup::Item,
     state::{Function, State},
-    topics,
 };
+pub use status::{Clock, Memory, trigger};
 
 /// How late a run may be: a leader is replaced in seconds.
 const LATE: Duration = Duration::from_secs(60);
@@ -22,34 +28,77 @@ const SET_BACK: Duration = Duration::from_secs(24 * 3600);
 /// A clock that shows an earlier time was never set: a Pi has none that runs without power.
 pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
 
-/// The functions that are to run now. `zone` is the bramble's time zone.
-pub fn due(state: &State, now: Timestamp, zone: &str) -> Vec<FunctionName> {
-    let functions = state.functions().iter();
-    let active = functions.filter(|(name, _)| state.paused_lesson(name.namespace()).is_none());
-    let due = active.filter(|(name, function)| {
-        let schedule = function.spec.schedule();
-        schedule.is_some_and(|schedule| {
-            let (last, after) = since(state, name, function, now);
-            let next = schedule.next_after(last, after, zone);
-            next.is_some_and(|next| next <= now)
-        })
-    });
-    due.map(|(name, _)| name.clone()).collect()
+impl Action {
+    /// Whether it stores a schedule that controllers before 0.7 would not run.
+    pub(crate) fn has_standalone_schedule(&self) -> bool {
+        match self {
+            Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } => spec.standalone_schedule,
+            Self::Restore { items, .. } => items
+                .iter()
+                .any(|item| matches!(item, Item::Function(function) if function.spec.standalone_schedule)),
+            _ => false,
+        }
+    }
+}
+
+impl State {
+    /// Whether it has anything about triggers that controllers before 0.7 would lose.
+    pub(crate) fn has_new_triggers(&self) -> bool {
+        let mut functions = self.functions.values();
+        self.mqtt.is_some() || functions.any(|function| function.spec.standalone_schedule)
+    }
+}
+
+/// What the schedules call for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Due {
+    /// The functions that are to run now, each with the time to record for the run.
+    pub runs: Vec<(FunctionName, Timestamp)>,
+    /// When the next run after these is due.
+    pub next: Option<Timestamp>,
+}
+
+/// The runs that are due at `now`. `zone` is the bramble's time zone.
+pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
+    let mut due = Due::default();
+    for (name, function) in state.functions() {
+        let is_paused = state.paused_lesson(name.namespace()).is_some();
+        let Some(schedule) = function.spec.schedule().filter(|_| !is_paused) else {
+            continue;
+        };
+        let (last, after) = since(state, memory, name, function, now);
+        let mut next = schedule.next_after(last, after, zone);
+        if let Some(time) = next.filter(|next| *next <= now) {
+            let following = |time| schedule.next_after(time, after.map(|_| time), zone);
+            // Intervals count from the due time, so that delays do not add up. After an outage they restart from now.
+            let is_on_time = now < time.after(LATE) && following(time).is_none_or(|next| next > now);
+            let time = if is_on_time { time } else { now };
+            due.runs.push((name.clone(), time));
+            next = following(time);
+        }
+        due.next = due.next.into_iter().chain(next).min();
+    }
+    due
 }
 
 /// Since when runs of a function count: for rules that count from the last one, and for times of the day. The latter is absent
 /// while the clock is not set.
 fn since(
     state: &State,
+    memory: &Memory,
     name: &FunctionName,
     function: &Function,
     now: Timestamp,
 ) -> (Timestamp, Option<Timestamp>) {
     // The first run is counted from the deployment.
     let last = state.queue().fired(name).unwrap_or(function.updated);
+    // A skipped run replaces the last one, unless the clock was set back in between.
+    let skipped = memory.runs(state, name).and_then(|runs| runs.skipped);
+    let skipped = skipped.filter(|skipped| *skipped <= now && (*skipped > last || last > now.after(LATE)));
+    let last = skipped.unwrap_or(last);
     let earliest = Timestamp::from_millis(now.millis().saturating_sub(LATE.as_secs() * 1000));
     let annotations = &function.spec.annotations;
-    let makes_up = annotations.get("bramble.missed-runs");
+    let makes_up = annotations.get(MISSED_RUNS);
     let after = if last > now.after(SET_BACK) {
         earliest
     } else if makes_up.is_some_and(|choice| choice.trim() == "once") {
@@ -63,189 +112,4 @@ fn since(
     let is_ahead = last > now.after(LATE);
     let last = if is_ahead { Timestamp::default() } else { last };
     (last, (now >= CLOCK_IS_SET_FROM).then_some(after))
-}
-
-/// What makes the function `name` run by itself; `None` if nothing does. `silence` is why the MQTT broker sends no messages.
-pub fn trigger(
-    state: &State,
-    name: &FunctionName,
-    now: Timestamp,
-    zone: &str,
-    silence: Option<String>,
-) -> Option<Trigger> {
-    let function = state.function(name)?;
-    let spec = &function.spec;
-    let (by, next, problem) = match spec.schedule() {
-        Some(schedule) => {
-            let (last, after) = since(state, name, function, now);
-            let next = schedule.next_after(last, after.map(|after| after.max(now)), zone);
-            let waits = after.is_none() && schedule.needs_clock();
-            let problem = "the clock of the Pi that leads is not set yet: it needs the Internet for that";
-            let by = format!("the schedule {}", spec.annotations.get(schedule::ANNOTATION)?);
-            (by, next, waits.then(|| problem.to_owned()))
-        }
-        None => {
-            let named: Vec<_> = spec.topics().collect();
-            let named = match &named[..] {
-                [] => return None,
-                [topic] => format!("topic {topic}"),
-                several => format!("topics {}", several.join(", ")),
-            };
-            let secret = topics::BROKER;
-            match topics::has_broker(state) {
-                true => {
-                    let problem = topics::problem(spec).or(silence);
-                    (format!("the MQTT {named}"), None, problem)
-                }
-                false => (
-                    format!("the {named} of a connector, or of MQTT once there is the secret {secret}"),
-                    None,
-                    None,
-                ),
-            }
-        }
-    };
-    Some(Trigger {
-        by,
-        last: state.queue().fired(name).map(Timestamp::to_rfc3339),
-        next: next.map(Timestamp::to_rfc3339),
-        problem,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use super::*;
-    use crate::{
-        Action, Command,
-        command::Expect,
-        secrets::{Sealed, SecretName},
-        testing::{bramble, name, spec},
-    };
-
-    fn at(text: &str) -> Timestamp {
-        Timestamp::from_rfc3339(text).unwrap()
-    }
-
-    fn deploy(state: &mut State, now: &str, annotations: &str) {
-        let spec = spec(&format!(r#"bell,"annotations":{{{annotations}}}"#));
-        let expect = Expect::Any;
-        state.apply(Command::by_bramble(at(now), Action::PutFunction { spec, expect }));
-    }
-
-    /// A bramble whose function `bell` was deployed at noon.
-    fn with_bell(annotations: &str) -> State {
-        let mut state = bramble().state;
-        let annotations = format!(r#""topic":"cron-function",{annotations}"#);
-        deploy(&mut state, "2026-12-18T12:00:00Z", &annotations);
-        state
-    }
-
-    fn shown(state: &State, now: &str) -> Option<Trigger> {
-        trigger(state, &name("bell"), at(now), "UTC", Some("no broker".to_owned()))
-    }
-
-    fn runs(state: &mut State, now: &str) -> bool {
-        let due = due(state, at(now), "UTC");
-        if let [bell] = &due[..] {
-            let fired = BTreeMap::from([(bell.clone(), at(now))]);
-            let (file, bytes, calls) = (String::new(), 0, Vec::new());
-            let action = Action::QueueCalls {
-                file,
-                bytes,
-                calls,
-                fired,
-            };
-            state.apply(Command::by_bramble(at(now), action));
-        }
-        !due.is_empty()
-    }
-
-    #[test]
-    fn a_function_runs_once_each_time_its_schedule_says_so() {
-        let mut state = with_bell(r#""schedule":"*/5 * * * *""#);
-        assert!(!runs(&mut state, "2026-12-18T12:04:59Z"));
-        assert!(runs(&mut state, "2026-12-18T12:05:00Z"));
-        assert!(!runs(&mut state, "2026-12-18T12:05:01Z"));
-        let shown = shown(&state, "2026-12-18T12:05:01Z").unwrap();
-        assert_eq!(shown.last.as_deref(), Some("2026-12-18T12:05:00Z"));
-        assert_eq!(shown.next.as_deref(), Some("2026-12-18T12:10:00Z"));
-        assert!(runs(&mut state, "2026-12-18T12:10:07Z"), "a leader was replaced");
-    }
-
-    #[test]
-    fn missed_runs_are_made_up_for_once_if_that_is_wanted() {
-        let (mut skips, mut makes_up) = (
-            with_bell(r#""schedule":"0 * * * *""#),
-            with_bell(r#""schedule":"0 * * * *","bramble.missed-runs":"once""#),
-        );
-        assert!(!runs(&mut skips, "2026-12-18T15:20:00Z"));
-        assert!(runs(&mut makes_up, "2026-12-18T15:20:00Z"));
-        assert!(!runs(&mut makes_up, "2026-12-18T15:20:01Z"));
-        assert!(runs(&mut skips, "2026-12-18T16:00:00Z"));
-    }
-
-    #[test]
-    fn a_new_schedule_has_missed_nothing() {
-        let mut state = with_bell(r#""schedule":"0 13 * * *","bramble.missed-runs":"once""#);
-        assert!(runs(&mut state, "2026-12-18T13:00:00Z"));
-        let changed = r#""topic":"cron-function","schedule":"0 14 * * *","bramble.missed-runs":"once""#;
-        deploy(&mut state, "2026-12-18T18:00:00Z", changed);
-        assert!(!runs(&mut state, "2026-12-18T18:00:01Z"));
-        assert!(runs(&mut state, "2026-12-19T14:30:00Z"));
-    }
-
-    #[test]
-    fn a_clock_that_was_never_set_rings_no_bell_and_still_counts_seconds() {
-        assert!(!runs(
-            &mut with_bell(r#""schedule":"* * * * *""#),
-            "1970-01-01T00:07:00Z"
-        ));
-        let mut every = with_bell(r#""schedule":"@every 10s""#);
-        assert!(runs(&mut every, "1970-01-01T00:07:00Z"), "the clock was set back");
-        assert!(!runs(&mut every, "1970-01-01T00:07:09Z"));
-        assert!(runs(&mut every, "1970-01-01T00:07:10Z"));
-
-        let mut both = with_bell(r#""schedule":"0 8 * * *; @every 10s""#);
-        assert!(runs(&mut both, "1970-01-01T00:07:00Z"));
-        let shown = shown(&both, "1970-01-01T00:07:00Z").unwrap();
-        assert_eq!(shown.next.as_deref(), Some("1970-01-01T00:07:10Z"));
-        assert!(shown.problem.unwrap().contains("the clock"));
-    }
-
-    #[test]
-    fn after_years_that_never_were_a_function_runs_at_its_times_again() {
-        let mut state = with_bell(r#""schedule":"0 * * * *""#);
-        assert!(runs(&mut state, "2035-01-01T00:00:00Z"));
-        assert!(!runs(&mut state, "2026-12-18T15:20:00Z"));
-        assert!(runs(&mut state, "2026-12-18T16:00:00Z"));
-        assert!(!runs(&mut state, "2026-12-18T16:00:01Z"));
-    }
-
-    #[test]
-    fn topics_are_a_connectors_until_there_is_a_broker() {
-        let mut state = bramble().state;
-        let now = "2026-12-18T12:00:00Z";
-        deploy(&mut state, now, r#""topic":"orders, garden/#""#);
-        let trigger = shown(&state, now).unwrap();
-        assert!(
-            trigger
-                .by
-                .starts_with("the topics orders, garden/# of a connector")
-        );
-        assert_eq!(trigger.problem, None);
-        let secret = Action::PutSecret {
-            name: SecretName::new("openfaas-fn", "mqtt-broker"),
-            value: Sealed::default(),
-            expect: Expect::Any,
-        };
-        state.apply(Command::by_bramble(at(now), secret));
-        let trigger = shown(&state, now).unwrap();
-        assert_eq!(trigger.by, "the MQTT topics orders, garden/#");
-        assert_eq!(trigger.problem.as_deref(), Some("no broker"));
-        deploy(&mut state, now, "");
-        assert_eq!(shown(&state, now), None);
-    }
 }

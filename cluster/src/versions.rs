@@ -49,12 +49,13 @@ pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str
     };
     let first = match action {
         Action::Admitted { .. } => SHARES,
-        _ if action.sets_shares() => SHARES,
+        _ if action.sets_shares() || action.has_standalone_schedule() => SHARES,
         Action::Restore { items, .. } if items.iter().any(is_setting) => SETTINGS,
         Action::SetPortalName { .. }
         | Action::SetTimeZone { .. }
         | Action::SetShowCode { .. }
         | Action::ChangeHttps { .. } => SETTINGS,
+        Action::RecordMqtt { .. } => SHARES,
         Action::QueueCalls { .. } | Action::SettleCalls { .. } | Action::RetryCalls { .. } => QUEUE,
         Action::Rescale { .. } | Action::SetSleep { .. } => RESCALE,
         Action::DeploySource { .. }

@@ -7,6 +7,7 @@ use crate::{
     schedule::{self, ScheduleError},
     secrets::SecretError,
     source::SourceError,
+    topic::TopicError,
     units::{Memory, QuantityError},
 };
 
@@ -101,7 +102,10 @@ pub enum SpecError {
     /// Nothing that functions could reach.
     #[error("validation failed: annotation {name}: {0}", name = namespaces::ANNOTATION)]
     Egress(#[source] EgressError),
-    /// A schedule that is none.
+    /// A topic that no broker accepts.
+    #[error("validation failed: annotation {name}: {0}", name = schedule::TOPIC)]
+    Topic(#[source] TopicError),
+    /// A schedule that cannot run.
     #[error("validation failed: annotation {name}: {0}", name = schedule::ANNOTATION)]
     Schedule(#[source] ScheduleError),
     /// A request for a GPU.

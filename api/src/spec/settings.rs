@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
-use crate::gateway::PUBLIC;
+use crate::{gateway::PUBLIC, schedule::MISSED_RUNS};
 
 /// What a setting has to be.
 #[derive(Clone, Copy, Debug)]
@@ -19,6 +19,7 @@ enum Form {
     Period,
     Switch,
     Statuses,
+    MissedRuns,
 }
 
 const LABELS: [(&str, Form); 10] = [
@@ -34,7 +35,8 @@ const LABELS: [(&str, Form); 10] = [
     (PUBLIC, Form::Switch),
 ];
 
-const ANNOTATIONS: [(&str, Form); 5] = [
+const ANNOTATIONS: [(&str, Form); 6] = [
+    (MISSED_RUNS, Form::MissedRuns),
     (USER, Form::Count),
     ("com.openfaas.retry.attempts", Form::Count),
     ("com.openfaas.retry.codes", Form::Statuses),
@@ -56,6 +58,7 @@ impl Form {
             Self::Switch => ["true", "false"]
                 .iter()
                 .any(|word| text.eq_ignore_ascii_case(word)),
+            Self::MissedRuns => ["once", "skip", ""].contains(&text),
             Self::Statuses => text.split(',').all(|code| {
                 code.trim()
                     .parse::<u16>()
@@ -70,6 +73,7 @@ impl Form {
             Self::Amount => "a number such as 50 or 0.9",
             Self::Count => "a number such as 3",
             Self::Duration | Self::Period => "a duration such as 15m or 1h30m",
+            Self::MissedRuns => "once or skip",
             Self::Switch => "true or false",
             Self::Statuses => "HTTP statuses separated by commas, such as 500,502",
         }

@@ -140,9 +140,17 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
             .as_ref()
             .map(|last| format!(", last {}", human::ago(last, now)));
         let next = trigger.next.as_ref().map(|next| format!(", next at {next}"));
-        let problem = trigger.problem.as_ref().map(|problem| format!("; {problem}"));
-        let rest: String = [last, next, problem].into_iter().flatten().collect();
+        let remarks = [&trigger.problem, &trigger.notice];
+        let remarks = remarks.map(|remark| remark.as_ref().map(|remark| format!("; {remark}")));
+        let rest: String = [last, next].into_iter().chain(remarks).flatten().collect();
         field("Runs by", &format!("{}{rest}", trigger.by))?;
+        if let Some(dropped) = &trigger.dropped {
+            let (count, last) = (dropped.count, human::ago(&dropped.last, now));
+            field(
+                "Dropped runs",
+                &format!("{count}, last {last}: {}", dropped.reason),
+            )?;
+        }
     }
     field("Deployed", &human::ago(&status.created_at, now))?;
     field("Limits", &amounts(status.limits.as_ref()))?;

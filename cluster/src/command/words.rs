@@ -114,6 +114,7 @@ impl fmt::Display for Action {
                 write!(f, "{} queued calls ended, {} given up", done.len(), failed.len())
             }
             Self::RetryCalls { calls } => write!(f, "try {} queued calls again", calls.len()),
+            Self::RecordMqtt { .. } => f.write_str("record the MQTT subscriptions"),
             Self::ChangeUpdate { change } => match change {
                 UpdateChange::Start { version, .. } => write!(f, "bring version {version} to all nodes"),
                 UpdateChange::Turn { node, .. } => write!(f, "update node {node}"),

@@ -153,7 +153,8 @@ fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
     let mut due = |world: &World| {
         let minute = Timestamp::from_millis(60_000);
         let calls = dispatcher.next(&world.state, moment(0));
-        (triggers::due(&world.state, minute, "UTC"), calls)
+        let runs = triggers::due(&world.state, &triggers::Memory::default(), minute, "UTC").runs;
+        (runs.into_iter().map(|(name, _)| name).collect(), calls)
     };
     assert_eq!(due(&world), (vec![], vec![]));
     let world = world.does(pause(false));

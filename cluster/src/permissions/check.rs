@@ -294,6 +294,7 @@ fn needed<'a>(state: &'a State, action: &'a Action) -> (Permission, Option<BTree
         | Action::ChangeUpdate { .. }
         | Action::Dissolve { .. }
         | Action::CheckpointTotals { .. }
+        | Action::RecordMqtt { .. }
         | Action::Restore { .. }
         | Action::SetStickBackups { .. }
         | Action::SetPortalName { .. }

@@ -87,7 +87,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 56] = [
+const NEW: [&str; 59] = [
     // `versions::controllers_before`
     "command-admitted",
     "command-change-namespace",
@@ -105,10 +105,12 @@ const NEW: [&str; 56] = [
     "command-open-session-client",
     "command-pause-lesson",
     "command-power",
+    "command-put-function-schedule",
     "command-put-namespace",
     "command-put-namespace-shares",
     "command-put-token",
     "command-queue-calls",
+    "command-record-mqtt",
     "command-remove-namespace",
     "command-remove-tokens",
     "command-remove-user",
@@ -144,6 +146,7 @@ const NEW: [&str; 56] = [
     "state-sleep-2",
     "state-source",
     "state-sticks",
+    "state-triggers",
     "state-update",
 ];
 

@@ -51,9 +51,17 @@ pub(crate) async fn function(
     let state = controller.seen_state();
     let found = FunctionName::new(&name, &namespace).ok().and_then(|full| {
         let function = views::function(&state, &controller.sync_server.memory(), &full)?;
-        let (now, zone) = (controller.clock.wall(), controller.clock.zone(&state));
-        let silence = controller.queue.silence.get();
-        let trigger = triggers::trigger(&state, &full, now, &zone, silence);
+        let memory = controller.sync_server.memory();
+        let clock_set = memory
+            .vitals(controller.id)
+            .and_then(|vitals| vitals.sensors.clock_set);
+        drop(memory);
+        let clock = triggers::Clock {
+            now: controller.clock.wall(),
+            zone: &controller.clock.zone(&state),
+            is_restored: clock_set == Some(false),
+        };
+        let trigger = triggers::trigger(&state, &controller.queue.triggers(), &full, clock);
         Some(v1::Function { trigger, ..function })
     });
     Ok(found.map(Json).ok_or_else(|| no_function(&namespace, &name))?)

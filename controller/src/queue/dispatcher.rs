@@ -13,6 +13,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
@@ -43,21 +44,25 @@ enum Ended {
     Settled(Settled, bool),
 }
 
-/// Makes calls while this controller leads.
-pub(super) async fn run(controller: &Controller) {
+/// Makes calls while this controller leads. After `stop`, it starts no more, and returns once those under way are settled.
+pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
     let mut state = controller.raft.watch();
     let mut leadership = controller.raft.leadership();
     let mut tasks = JoinSet::new();
     let (mut settled, mut settling) = (Settled::default(), false);
     let mut led_in_term = None;
     loop {
+        let is_stopping = stop.is_cancelled();
+        if is_stopping && tasks.is_empty() && settled.is_empty() {
+            return;
+        }
         let term = {
             let leadership = leadership.borrow_and_update();
             leadership.is_me.then_some(leadership.term)
         };
         let dispatcher = || controller.queue.dispatcher();
         // A leader that is cut off may have a successor, which makes the same calls.
-        let leads = term.is_some() && controller.raft.has_majority();
+        let leads = !is_stopping && term.is_some() && controller.raft.has_majority();
         if leads && led_in_term != term {
             dispatcher().relearn();
         }
@@ -80,6 +85,7 @@ pub(super) async fn run(controller: &Controller) {
             false => wakes_at.map(|at| at.since(controller.clock.now())),
         };
         let ended = tokio::select! {
+            () = stop.cancelled(), if !is_stopping => continue,
             changed = state.changed() => match changed {
                 Ok(()) => continue,
                 Err(_) => return,

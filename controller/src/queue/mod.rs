@@ -27,15 +27,15 @@ mod schedules;
 use std::{
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
-use cluster::queue::Dispatcher;
+use cluster::{queue::Dispatcher, triggers};
 use tokio_util::sync::CancellationToken;
 
 use crate::Controller;
 use files::Files;
 use intake::Intake;
-use mqtt::Silence;
 
 pub(crate) use backup::places;
 pub use egress::{CALLER, UNKNOWN_CALLER};
@@ -45,6 +45,9 @@ pub(crate) use mqtt::show as show_mqtt;
 /// Path prefix of requests between controllers for the files; the file's name follows.
 pub(crate) const FILES_PREFIX: &str = "/v1/queue/";
 
+/// How long calls and messages that are under way may delay a planned stop.
+const STOP_GRACE: Duration = Duration::from_secs(3);
+
 /// The queue's part of a controller. Clones share everything.
 #[derive(Clone, Debug)]
 pub(crate) struct CallQueue {
@@ -52,8 +55,8 @@ pub(crate) struct CallQueue {
     intake: Intake,
     /// The memory of the leader.
     dispatcher: Arc<Mutex<Dispatcher>>,
-    /// Of the MQTT broker.
-    pub(crate) silence: Silence,
+    /// What the leader knows about schedules and the MQTT broker.
+    triggers: Arc<Mutex<triggers::Memory>>,
 }
 
 impl CallQueue {
@@ -63,28 +66,36 @@ impl CallQueue {
             files: Files::new(dir),
             intake: Intake::new(),
             dispatcher: Arc::default(),
-            silence: Silence::default(),
+            triggers: Arc::default(),
         }
     }
 
     pub(crate) fn dispatcher(&self) -> MutexGuard<'_, Dispatcher> {
         self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    pub(crate) fn triggers(&self) -> MutexGuard<'_, triggers::Memory> {
+        self.triggers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-/// Runs until `stop`.
+/// Runs until `stop`, and then finishes what is under way: the next leader would repeat those calls and messages.
 pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let parts = async {
+    let draining = async { tokio::join!(dispatcher::run(controller, stop), mqtt::run(controller, stop)) };
+    let others = async {
         tokio::join!(
             intake::run(controller),
             keeper::run(controller),
-            dispatcher::run(controller),
-            schedules::run(controller),
-            mqtt::run(controller),
+            stop.run_until_cancelled(schedules::run(controller)),
         )
     };
+    let overdue = async {
+        stop.cancelled().await;
+        tokio::time::sleep(STOP_GRACE).await;
+    };
     tokio::select! {
-        () = stop.cancelled() => {}
-        _ = parts => {}
+        _ = draining => {}
+        _ = others => {}
+        () = overdue => {}
     }
 }

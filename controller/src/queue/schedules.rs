@@ -2,41 +2,60 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, schedule};
+use api::{FunctionName, Timestamp, schedule};
 use bytes::Bytes;
 use cluster::{queue::QueuedCall, triggers};
+use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 use tracing::warn;
 
 use super::{intake::QueueError, requests::StoredRequest};
 use crate::Controller;
 
-/// Time between two looks at the clock.
-const LOOK: Duration = Duration::from_secs(1);
+/// The longest and the shortest time between two checks of the schedules. The clock may be set, and functions deployed, at any time.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
 
-/// Looks at the clock.
+/// How many calls are queued at the same time.
+const AT_ONCE: usize = 64;
+
+/// Queues the runs as they become due.
 pub(super) async fn run(controller: &Controller) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut pause = LONGEST_PAUSE;
     loop {
-        look.tick().await;
+        sleep(pause).await;
+        pause = LONGEST_PAUSE;
         if !controller.is_followed() {
             continue;
         }
-        let now = controller.clock.wall();
         let due = {
             let state = controller.state();
-            triggers::due(&state, now, &controller.clock.zone(&state))
+            let (now, zone) = (controller.clock.wall(), controller.clock.zone(&state));
+            triggers::due(&state, &controller.queue.triggers(), now, &zone)
         };
-        // One after the other, so that none is queued twice.
-        for function in due {
-            let headers = event_headers("cron-connector", schedule::CRON);
-            let queued = queue_event(controller, &function, headers, &Bytes::new()).await;
-            if let Err(error) = queued {
-                warn!(%function, %error, "failed to run a function by its schedule");
-            }
+        // All are queued before the next check, so that none is queued twice.
+        let runs = stream::iter(due.runs);
+        let queue = |(function, time)| queue_run(controller, function, time);
+        runs.for_each_concurrent(AT_ONCE, queue).await;
+        if let Some(next) = due.next {
+            let left = next.millis().saturating_sub(controller.clock.wall().millis());
+            pause = Duration::from_millis(left).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
         }
+    }
+}
+
+/// Queues the run that is due at `time`. If the function's share of the queue is full, the run is skipped; after any other failure
+/// it stays due.
+async fn queue_run(controller: &Controller, function: FunctionName, time: Timestamp) {
+    let headers = event_headers("cron-connector", schedule::CRON);
+    match queue_event(controller, &function, headers, &Bytes::new(), Some(time)).await {
+        Ok(()) => {}
+        Err(error @ QueueError::Full(_)) => {
+            let mut memory = controller.queue.triggers();
+            memory.note_skipped(&controller.state(), &function, time, error.to_string());
+        }
+        Err(error) => warn!(%function, %error, "failed to run a function by its schedule"),
     }
 }
 
@@ -50,12 +69,13 @@ pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
     headers
 }
 
-/// Queues a call of a function for an event.
+/// Queues a call of a function for an event, and records `fired` as its last run.
 pub(super) async fn queue_event(
     controller: &Controller,
     function: &FunctionName,
     mut headers: HeaderMap,
     body: &Bytes,
+    fired: Option<Timestamp>,
 ) -> Result<(), QueueError> {
     let own = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let answer = controller.gateway.sign_queued(&mut headers, own);
@@ -69,6 +89,5 @@ pub(super) async fn queue_event(
         headers,
         body: body.clone(),
     };
-    let now = controller.clock.wall();
-    controller.queue_call(call, request, Some(now)).await
+    controller.queue_call(call, request, fired).await
 }

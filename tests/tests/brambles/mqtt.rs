@@ -1,124 +1,13 @@
 //! Functions that run for the messages of a real MQTT broker, mosquitto.
 
-use std::{
-    fs,
-    io::{self, Read, Write},
-    net::{Shutdown, TcpListener, TcpStream},
-    process::{Child, Command},
-    sync::mpsc,
-    thread,
-};
+mod broker;
+mod delivery;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
-use tests::{
-    demo::{Client, Demo, PATIENCE, wait_for},
-    reserved::Reserved,
-};
+use tests::demo::{Client, Demo, PATIENCE};
 
-/// A broker that wants a password.
-struct Broker {
-    process: Child,
-    /// One for plain connections, then one for each certificate.
-    ports: Vec<u16>,
-    _folder: tempfile::TempDir,
-    _reserved: Vec<Reserved>,
-}
-
-impl Broker {
-    /// With a port for each of these certificates, which come with their keys.
-    fn start(certificates: &[(String, String)]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let file = |name: &str| folder.path().join(name);
-        let made = Command::new("mosquitto_passwd")
-            .args(["-c", "-b"])
-            .arg(file("passwords"))
-            .args(["garden", "s3cret"])
-            .status();
-        assert!(made.unwrap().success());
-        let reserved: Vec<_> = (0..=certificates.len()).map(|_| Reserved::new()).collect();
-        let ports: Vec<_> = reserved.iter().map(|one| one.address.port()).collect();
-        let passwords = file("passwords");
-        let mut settings = format!(
-            "listener {} 127.0.0.1\nallow_anonymous false\npassword_file {}\nuser root\n",
-            ports[0],
-            passwords.display()
-        );
-        for ((certificate, key), port) in certificates.iter().zip(&ports[1..]) {
-            let files = (file(&format!("{port}.crt")), file(&format!("{port}.key")));
-            fs::write(&files.0, certificate).unwrap();
-            fs::write(&files.1, key).unwrap();
-            settings += &format!(
-                "listener {port} 127.0.0.1\ncertfile {}\nkeyfile {}\n",
-                files.0.display(),
-                files.1.display()
-            );
-        }
-        fs::write(file("settings"), settings).unwrap();
-        let process = Command::new("mosquitto")
-            .arg("-c")
-            .arg(file("settings"))
-            .spawn()
-            .unwrap();
-        Self {
-            process,
-            ports,
-            _folder: folder,
-            _reserved: reserved,
-        }
-    }
-
-    fn publish(&self, topic: &str, message: &str, more: &[&str]) {
-        let port = self.ports[0].to_string();
-        let sent = || {
-            let login = ["-u", "garden", "-P", "s3cret", "-q", "1"];
-            let publish = Command::new("mosquitto_pub")
-                .args(["-h", "127.0.0.1", "-p", &port, "-t", topic, "-m", message])
-                .args(login)
-                .args(more)
-                .status();
-            publish.unwrap().success().then_some(())
-        };
-        wait_for("the broker to take a message", sent);
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        _ = self.process.kill();
-        _ = self.process.wait();
-    }
-}
-
-/// Makes a broker look old: refuses clients that speak MQTT 5, and tells of each other one. Returns its port.
-fn grow_old(broker: u16) -> (u16, mpsc::Receiver<()>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let (tell, told) = mpsc::channel();
-    thread::spawn(move || {
-        for client in listener.incoming() {
-            let mut client = client.unwrap();
-            // Type, length, the name `MQTT` with its own length, and the version.
-            let mut begins = [0; 9];
-            client.read_exact(&mut begins).unwrap();
-            if begins[8] != 4 {
-                _ = client.write_all(&[0x20, 2, 0, 1]);
-                continue;
-            }
-            let mut server = TcpStream::connect(("127.0.0.1", broker)).unwrap();
-            server.write_all(&begins).unwrap();
-            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            thread::spawn(move || {
-                _ = io::copy(&mut from, &mut to);
-                _ = to.shutdown(Shutdown::Both);
-            });
-            thread::spawn(move || io::copy(&mut server, &mut client));
-            // The test may have ended.
-            _ = tell.send(());
-        }
-    });
-    (port, told)
-}
+use broker::{Broker, grow_old};
 
 fn trigger(client: &Client, function: &str) -> Value {
     let path = format!("/api/v1/functions/openfaas-fn/{function}");
@@ -156,6 +45,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
         "{by}"
     );
     assert!(water["problem"].is_null(), "{water}");
+    assert!(water["notice"].as_str().unwrap().contains("no MQTT broker"));
 
     let address = format!("mqtt://garden:s3cret@127.0.0.1:{}", broker.ports[0]);
     set_secret(&client, "POST", "mqtt-broker", &address);

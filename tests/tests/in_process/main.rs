@@ -35,6 +35,7 @@ mod settings;
 mod shares;
 mod sleeping;
 mod standstill;
+mod triggers;
 mod updates;
 mod usage;
 mod users;

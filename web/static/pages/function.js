@@ -3,7 +3,7 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send } from "../api.js";
+import { Refusal, get, send, translateRefusal } from "../api.js";
 import { translate } from "../api/status.js";
 import { translate as translateStore } from "../api/store.js";
 import { bytes, count, pageOf, pageOfPi, status } from "../format.js";
@@ -117,7 +117,7 @@ function showDetails(fn) {
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
   $("why").replaceChildren(...why.map((sentence) => h("li", null, translate(sentence))));
-  say($("runs"), fn.trigger ? runs(fn.trigger) : "");
+  runs(fn.trigger).then((text) => say($("runs"), text));
   const codes = Object.entries(fn.invocations_by_code ?? {}).map(([code, times]) => `${count(times)} × ${code}`).join(", ");
   say($("codes"), codes ? t("function.codes", { codes }) : t("function.not_called"));
   showEvents(fn.events);
@@ -132,13 +132,17 @@ function showDetails(fn) {
 }
 
 /** When it runs by itself. */
-function runs({ by, last, next, problem }) {
+async function runs(trigger) {
+  if (!trigger) return "";
+  const { by, last, next, problem, notice, dropped } = trigger;
   const at = (time) => ({ time: new Date(time).toLocaleString(LANGUAGE) });
   return [
     t("function.runs_by", { by: translate(by) }),
     next && t("function.runs_next", at(next)),
     last && t("function.ran_last", at(last)),
-    problem && t("function.runs_not", { problem: translate(problem) }),
+    problem && t("function.runs_problem", { problem: translate(problem) }),
+    notice && t("function.runs_notice", { notice: translate(notice) }),
+    dropped && t("function.runs_dropped", { runs: count(dropped.count), ...at(dropped.last), reason: await translateRefusal(dropped.reason) }),
   ].filter(Boolean).join(" ");
 }
 

@@ -8,6 +8,7 @@ mod people;
 mod settings;
 mod shares;
 mod states;
+mod triggers;
 mod updates;
 
 use std::{

@@ -1,20 +1,29 @@
 //! The broker that secrets name, and connections to it.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{io, mem::take, time::Duration};
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use cluster::topics::CERTIFICATE;
 use http::Uri;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
-use super::packets::{PING, Received, Version, acknowledgement};
+use super::packets::{DISCONNECT, PING, Received, Version, Welcome, acknowledgement};
 use crate::connection::{self, Stream, Trust, connect};
 
-/// How long a broker may take to let a client in.
+/// How long a broker may take to let a client in, or to accept a packet.
 const PATIENCE: Duration = Duration::from_secs(8);
+
+/// How long a broker may take to close a connection when it is asked to.
+const CLOSE: Duration = Duration::from_secs(1);
+
+/// The longest time between two pings.
+const PING_PERIOD: Duration = Duration::from_secs(20);
+
+/// Why a connection to a silent broker is given up.
+pub(super) const NO_ANSWER: &str = "the broker does not answer any more";
 
 /// Where a broker is, and how it is spoken to.
 #[derive(Clone, PartialEq, Eq)]
@@ -43,6 +52,10 @@ impl Broker {
         };
         let place: Uri = format!("mqtt://{place}").parse().map_err(|_| wrong)?;
         let host = place.host().filter(|host| !host.is_empty()).ok_or(wrong)?;
+        // `Uri` accepts a port that is no number, and then reports none.
+        if place.port().is_none() && place.authority().is_some_and(|authority| authority != host) {
+            return Err(wrong.to_owned());
+        }
         let login = login.map(|login| {
             let (user, password) = login.split_once(':').unwrap_or((login, ""));
             (user.to_owned(), password.to_owned())
@@ -64,29 +77,24 @@ impl Broker {
         }
     }
 
-    /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not know that.
-    pub(super) async fn connect(&self, client: &str) -> Result<Connection, String> {
-        let (host, port) = (&self.host, self.port);
-        for version in [Version::Five, Version::Three] {
-            let stream = connect(host, port, self.trust.clone()).await;
-            let mut connection = Connection {
-                stream: stream
-                    .map_err(|error| format!("no connection to {host}, port {port}: {}", in_words(&error)))?,
-                version,
-                unread: BytesMut::new(),
-            };
-            let asks = version.connect(client, self.login.as_ref())?;
-            let answer = timeout(PATIENCE, async {
-                connection.send(&asks).await?;
-                connection.receive().await
-            });
-            match answer.await {
-                Ok(Ok(Received::Welcome)) => return Ok(connection),
-                Ok(Ok(Received::Refused(reason))) => return Err(reason),
-                // Old brokers answer in their own version, or hang up.
-                _ => {}
-            }
+    /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not know that. With `is_clean`, a new session replaces
+    /// the one that the broker has.
+    pub(super) async fn connect(
+        &self,
+        client: &str,
+        is_clean: bool,
+    ) -> Result<(Connection, Welcome), String> {
+        if let Some(accepted) = self.open(Version::Five, client, is_clean).await? {
+            return Ok(accepted);
         }
+        // In version 3.1.1, a clean session ends with its connection, so a second one starts the lasting session.
+        if is_clean && let Some((connection, _)) = self.open(Version::Three, client, true).await? {
+            connection.close().await;
+        }
+        if let Some(accepted) = self.open(Version::Three, client, false).await? {
+            return Ok(accepted);
+        }
+        let (host, port) = (&self.host, self.port);
         let hint = match self.trust {
             Some(_) => "",
             None => "; if it wants encrypted connections, write mqtts:// in the secret mqtt-broker",
@@ -95,13 +103,51 @@ impl Broker {
             "what answers at {host}, port {port} is no MQTT broker{hint}"
         ))
     }
+
+    /// Connects with one version; `None` if the broker does not seem to speak it.
+    async fn open(
+        &self,
+        version: Version,
+        client: &str,
+        is_clean: bool,
+    ) -> Result<Option<(Connection, Welcome)>, String> {
+        let (host, port) = (&self.host, self.port);
+        let stream = connect(host, port, self.trust.clone()).await;
+        let mut connection = Connection {
+            stream: stream
+                .map_err(|error| format!("no connection to {host}, port {port}: {}", in_words(&error)))?,
+            version,
+            unread: BytesMut::new(),
+            excess: 0,
+            ping_period: PING_PERIOD,
+            pinged: Instant::now(),
+            is_heard: false,
+        };
+        let request = version.connect(client, self.login.as_ref(), is_clean)?;
+        let answer = timeout(PATIENCE, async {
+            connection.send(&request).await?;
+            connection.receive().await
+        });
+        match answer.await {
+            Ok(Ok(Received::Welcome(welcome))) => {
+                connection.ping_period =
+                    PING_PERIOD.min(Duration::from_secs(welcome.keep_alive_s.into()) / 2);
+                Ok(Some((connection, welcome)))
+            }
+            Ok(Ok(Received::Refused(reason))) => Err(reason),
+            // Old brokers answer in their own version, or hang up.
+            _ => Ok(None),
+        }
+    }
 }
 
 /// Explains why there is no connection.
 fn in_words(error: &io::Error) -> String {
     let words = connection::in_words(error);
     if connection::refused_certificate(error).is_some() {
-        return format!("{words}; if this is your broker, put its certificate into the secret {CERTIFICATE}");
+        return format!(
+            "{words}; if this is your broker, put the broker's own certificate into the secret {CERTIFICATE}"
+        );
     }
     let is_tls = error.get_ref().is_some_and(|error| error.is::<rustls::Error>());
     let hangs_up = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
@@ -120,43 +166,81 @@ pub(super) struct Connection {
     stream: Box<dyn Stream>,
     version: Version,
     unread: BytesMut,
+    /// How many bytes of a message that is too long have yet to be skipped.
+    excess: usize,
+    ping_period: Duration,
+    pinged: Instant,
+    /// Whether anything has arrived since the last ping.
+    is_heard: bool,
 }
 
 impl Connection {
     /// Waits for the next packet; nothing is lost if the wait is given up.
     pub(super) async fn receive(&mut self) -> Result<Received, String> {
         loop {
+            let skipped = self.excess.min(self.unread.len());
+            self.unread.advance(skipped);
+            self.excess -= skipped;
             if let Some(received) = self.version.read(&mut self.unread)? {
+                if let Received::Message(message) = &received {
+                    self.excess = message.excess;
+                }
                 return Ok(received);
             }
+            self.unread.reserve(self.excess.min(64 << 10));
             match self.stream.read_buf(&mut self.unread).await {
                 Ok(0) => return Err("the broker ended the connection".to_owned()),
-                Ok(_) => {}
+                Ok(_) => self.is_heard = true,
                 Err(error) => return Err(broke(error)),
             }
         }
     }
 
-    /// Asks for the messages of `topics`.
-    pub(super) async fn subscribe(&mut self, topics: &BTreeSet<String>) -> Result<(), String> {
-        let asks = self.version.subscribe(topics)?;
-        self.send(&asks).await
+    /// Asks for the messages of `filter`.
+    pub(super) async fn subscribe(
+        &mut self,
+        filter: &str,
+        id: Option<u32>,
+        retained: bool,
+    ) -> Result<(), String> {
+        let request = self.version.subscribe(filter, id, retained)?;
+        self.send(&request).await
     }
 
-    /// Asks for no more messages of `topics`.
-    pub(super) async fn unsubscribe(&mut self, topics: Vec<String>) -> Result<(), String> {
-        let asks = self.version.unsubscribe(topics)?;
-        self.send(&asks).await
+    /// Asks for no more messages of `filter`.
+    pub(super) async fn unsubscribe(&mut self, filter: String) -> Result<(), String> {
+        let request = self.version.unsubscribe(filter)?;
+        self.send(&request).await
     }
 
-    /// Tells the broker that it can forget a message.
+    /// Tells the broker that it can forget a message, unless that has QoS 0.
     pub(super) async fn acknowledge(&mut self, number: u16) -> Result<(), String> {
-        self.send(&acknowledgement(number)).await
+        match number {
+            0 => Ok(()),
+            _ => self.send(&acknowledgement(number)).await,
+        }
     }
 
-    /// Asks for a sign of life.
-    pub(super) async fn ping(&mut self) -> Result<(), String> {
+    /// Sends a ping if one is due. Fails if nothing has arrived since the last one, although the caller `is_reading`.
+    pub(super) async fn keep_alive(&mut self, is_reading: bool) -> Result<(), String> {
+        self.is_heard |= !is_reading;
+        if self.pinged.elapsed() < self.ping_period {
+            return Ok(());
+        }
+        if !take(&mut self.is_heard) {
+            return Err(NO_ANSWER.to_owned());
+        }
+        self.pinged = Instant::now();
         self.send(&PING).await
+    }
+
+    /// Disconnects, and waits for the broker to hang up: closing a socket with unread data could discard the last acknowledgements.
+    pub(super) async fn close(mut self) {
+        let closed = async {
+            _ = self.send(&DISCONNECT).await;
+            while self.receive().await.is_ok() {}
+        };
+        _ = timeout(CLOSE, closed).await;
     }
 
     async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
@@ -164,7 +248,8 @@ impl Connection {
             self.stream.write_all(bytes).await?;
             self.stream.flush().await
         };
-        sent.await.map_err(broke)
+        let sent = timeout(PATIENCE, sent).await.map_err(|_| NO_ANSWER)?;
+        sent.map_err(broke)
     }
 }
 
@@ -188,7 +273,15 @@ mod tests {
             read("mqtts://garden:@broker"),
             Ok(("broker".to_owned(), 8883, login("garden", "")))
         );
-        for wrong in ["", "mqtt://", "mqtts://", "mqtt://user@", "a b"] {
+        for wrong in [
+            "",
+            "mqtt://",
+            "mqtts://",
+            "mqtt://user@",
+            "a b",
+            "broker:188333",
+            "ws://broker",
+        ] {
             let error = read(wrong).unwrap_err();
             assert!(error.contains("mqtt://user:password@host:1883"), "{wrong}");
         }
@@ -222,15 +315,18 @@ mod tests {
     async fn a_broker_that_does_not_know_mqtt_5_is_asked_in_its_own_version() {
         let refusals: [&'static [u8]; 3] = [&[0x20, 2, 0, 1], &[0x20, 3, 0, 0x84, 0], &[]];
         for refusal in refusals {
-            let connection = old_broker(refusal).await.connect("bramble").await;
-            let version = connection.map(|connection| connection.version);
+            let connection = old_broker(refusal).await.connect("bramble", false).await;
+            let version = connection.map(|(connection, _)| connection.version);
             assert_eq!(version, Ok(Version::Three));
         }
     }
 
     #[tokio::test]
     async fn a_wrong_password_is_told_at_once() {
-        let connection = old_broker(&[0x20, 3, 0, 0x87, 0]).await.connect("bramble").await;
+        let connection = old_broker(&[0x20, 3, 0, 0x87, 0])
+            .await
+            .connect("bramble", false)
+            .await;
         let error = connection.map(|_| ()).unwrap_err();
         assert!(error.contains("password"), "{error}");
     }

@@ -1,129 +1,255 @@
 //! Queues calls for MQTT messages. The leader subscribes, at the broker that a secret names, to the topics of all functions.
 //!
 //! Every leader has the same client id, so that the broker keeps messages while another one is elected. A message is
-//! confirmed once its calls are accepted.
+//! acknowledged once its calls are queued.
 //!
-//! `broker` connects, `packets` knows the protocol, and `cluster::topics` which functions want what.
+//! `cluster::topics` decides what to subscribe to and which functions a message runs. `broker` connects, `packets` and `message`
+//! know the protocol, and `inbox` queues the calls.
 
 mod broker;
+mod inbox;
+mod message;
 mod packets;
 
 use std::{
     collections::BTreeSet,
-    convert::Infallible,
-    future::pending,
-    sync::{Arc, Mutex, PoisonError},
+    mem::{replace, take},
+    sync::Arc,
     time::Duration,
 };
 
-use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex};
+use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
-use cluster::{secrets::SecretName, topics};
-use futures_util::stream::{FuturesOrdered, StreamExt};
-use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
+use cluster::{
+    Action,
+    secrets::SecretName,
+    topics::{self, Session, Step},
+    triggers, updates,
+    versions::controllers_without,
+};
 use ring::digest::{SHA256, digest};
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::{http::MAX_BODY_BYTES, intake::QueueError, schedules};
 use crate::Controller;
-use broker::Broker;
-use packets::{Message, Received};
+use broker::{Broker, Connection};
+use inbox::{Inbox, Receipt};
+use packets::Received;
 
-/// Time between two looks whether topics or broker have changed.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the session is told that time has passed, and the broker's secrets are read.
+const TICK: Duration = Duration::from_secs(1);
 
-/// Pause before a broker that does not answer, or a call that is not accepted, is tried again.
-const AGAIN: Duration = Duration::from_secs(3);
+/// Pause before connecting again after a failure.
+const RETRY: Duration = Duration::from_secs(3);
 
-/// Time in which a broker gives a sign of life, if it is asked for one.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(20);
+/// How long the calls of received messages may take to be queued when a connection ends.
+const DRAIN: Duration = Duration::from_secs(2);
 
-/// As much of what a sender says about a message becomes headers: functions refuse requests with very many.
-const MAX_PROPERTIES: usize = 64;
-
-/// Why the broker sends no messages; `None` while it does. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Silence(Arc<Mutex<Option<String>>>);
-
-impl Silence {
-    pub(crate) fn get(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Returns whether that is new.
-    fn set(&self, reason: Option<String>) -> bool {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_new = *known != reason;
-        *known = reason;
-        is_new
-    }
-}
-
-/// Where to connect, and what for.
-#[derive(Clone, PartialEq, Eq)]
-struct Subscription {
-    broker: Broker,
-    topics: BTreeSet<String>,
-}
-
-/// Stays subscribed while this controller leads.
-pub(super) async fn run(controller: &Controller) {
-    let silence = &controller.queue.silence;
-    // What the broker may still send from earlier.
-    let mut subscribed = BTreeSet::new();
-    loop {
-        if silence.get().is_none() {
-            silence.set(Some("this bramble is connecting to the broker".to_owned()));
-        }
-        let wanted = subscription(controller);
-        let changes = async {
-            while subscription(controller) == wanted {
-                sleep(LOOK).await;
-            }
-        };
-        let receives = async {
-            let ended = match &wanted {
-                Ok(None) => pending().await,
-                Ok(Some(subscription)) => receive(controller, subscription, &mut subscribed).await,
-                Err(problem) => Err(problem.clone()),
-            };
-            let Err(reason) = ended;
-            if silence.set(Some(reason.clone())) {
-                warn!(reason, "no messages from the MQTT broker");
-            }
-            sleep(AGAIN).await;
-        };
-        tokio::select! {
-            () = changes => {}
-            () = receives => {}
-        }
-    }
-}
-
-/// What this controller is to subscribe to; `None` if it does not lead, or there is no broker or topic.
-fn subscription(controller: &Controller) -> Result<Option<Subscription>, String> {
-    if !controller.is_followed() {
-        return Ok(None);
-    }
-    let state = controller.state();
-    let wanted = topics::subscriptions(&state);
-    if wanted.is_empty() {
-        return Ok(None);
-    }
-    let subscription = |broker| Subscription {
-        broker,
-        topics: wanted,
+/// Stays subscribed while this controller leads. Returns after `stop`, once the received messages are acknowledged.
+pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
+    let mut client = Client {
+        controller,
+        stop,
+        broker: None,
+        unacknowledged: BTreeSet::new(),
     };
-    Ok(broker(controller, &state)?.map(subscription))
+    client.run().await;
+}
+
+/// Calls `with` with the leader's session and the current state.
+fn with_session<T>(controller: &Controller, with: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
+    let (state, mut memory) = (controller.state(), controller.queue.triggers());
+    with(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
+}
+
+/// What outlasts a connection.
+struct Client<'a> {
+    controller: &'a Controller,
+    stop: &'a CancellationToken,
+    /// The broker of the last connection.
+    broker: Option<Broker>,
+    unacknowledged: BTreeSet<Receipt>,
+}
+
+impl Client<'_> {
+    async fn run(&mut self) {
+        let controller = self.controller;
+        let (mut pause, mut was_leader) = (Duration::ZERO, false);
+        while self.stop.run_until_cancelled(sleep(pause)).await.is_some() {
+            pause = TICK;
+            let is_leader = controller.is_followed();
+            // A new leader waits for a tick, so that its predecessor can acknowledge what it has queued.
+            if !replace(&mut was_leader, is_leader) {
+                continue;
+            }
+            if !is_leader {
+                *controller.queue.triggers() = triggers::Memory::default();
+                self.unacknowledged.clear();
+                continue;
+            }
+            let is_needed = with_session(controller, |session, state| session.is_needed(state));
+            let ended = match is_needed.then(|| broker(controller)) {
+                None | Some(Ok(None)) => Ok(()),
+                Some(Ok(Some(broker))) => {
+                    pause = Duration::ZERO;
+                    self.serve(broker).await
+                }
+                Some(Err(problem)) => Err(problem),
+            };
+            with_session(controller, |session, _| session.disconnected(ended.is_err()));
+            let mut memory = controller.queue.triggers();
+            if let Err(reason) = &ended {
+                if memory.connection_error.as_ref() != Some(reason) {
+                    warn!(reason, "no messages from the MQTT broker");
+                }
+                pause = RETRY;
+            }
+            memory.connection_error = ended.err();
+        }
+    }
+
+    /// Connects, and receives messages until there is a reason to disconnect, or the connection fails.
+    async fn serve(&mut self, broker: Broker) -> Result<(), String> {
+        let controller = self.controller;
+        let is_other = self.broker.replace(broker.clone()).as_ref() != Some(&broker);
+        let is_clean = with_session(controller, |session, _| {
+            if is_other {
+                session.forget_refusals();
+            }
+            session.needs_clean_start()
+        });
+        let id = client_id(&controller.state());
+        let Some(connected) = self.stop.run_until_cancelled(broker.connect(&id, is_clean)).await else {
+            return Ok(());
+        };
+        let (mut connection, welcome) = connected?;
+        info!(?welcome, "connected to the MQTT broker");
+        with_session(controller, |session, _| {
+            session.connected(&broker.place(), welcome.has_identifiers, welcome.is_resumed);
+        });
+        controller.queue.triggers().is_connected = true;
+        let mut inbox = Inbox::new(controller, take(&mut self.unacknowledged));
+        let ended = self.exchange(&broker, &mut connection, &mut inbox).await;
+        controller.queue.triggers().is_connected = false;
+        // What is not acknowledged comes again, and would run its functions twice.
+        while let Ok(Some(receipt)) = timeout(DRAIN, inbox.next()).await {
+            if ended.is_err() || connection.acknowledge(receipt.0).await.is_err() {
+                self.unacknowledged.insert(receipt);
+            }
+        }
+        connection.close().await;
+        ended
+    }
+
+    async fn exchange(
+        &self,
+        used: &Broker,
+        connection: &mut Connection,
+        inbox: &mut Inbox<'_>,
+    ) -> Result<(), String> {
+        let controller = self.controller;
+        let (mut state, mut leadership) = (controller.raft.watch(), controller.raft.leadership());
+        let mut ticks = interval_at(Instant::now() + TICK, TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut may_have_work = true;
+        while controller.is_followed() {
+            if take(&mut may_have_work) && !self.advance(connection).await? {
+                break;
+            }
+            tokio::select! {
+                () = self.stop.cancelled() => break,
+                Ok(()) = leadership.changed() => {}
+                Ok(()) = state.changed() => may_have_work = true,
+                received = connection.receive(), if !inbox.is_full() => match received? {
+                    Received::Message(message) => inbox.add(message),
+                    Received::Answer { is_granted } => {
+                        with_session(controller, |session, _| session.answered(is_granted));
+                        may_have_work = true;
+                    }
+                    Received::Refused(reason) => return Err(reason),
+                    _ => {}
+                },
+                Some((number, _)) = inbox.next() => connection.acknowledge(number).await?,
+                _ = ticks.tick() => {
+                    if broker(controller).ok().flatten().as_ref() != Some(used) {
+                        break;
+                    }
+                    // While the inbox is full, the broker's answers are not read.
+                    let is_reading = !inbox.is_full();
+                    connection.keep_alive(is_reading).await?;
+                    if is_reading && !with_session(controller, |session, _| session.tick(!inbox.is_empty())) {
+                        return Err(broker::NO_ANSWER.to_owned());
+                    }
+                    may_have_work = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Carries out the session's next steps. Returns whether the connection is to stay open.
+    async fn advance(&self, connection: &mut Connection) -> Result<bool, String> {
+        loop {
+            match with_session(self.controller, Session::step) {
+                Some(Step::Save) => self.save().await,
+                Some(Step::Subscribe { filter, id, retained }) => {
+                    connection.subscribe(&filter, id, retained).await?
+                }
+                Some(Step::Unsubscribe(filter)) => connection.unsubscribe(filter).await?,
+                Some(Step::Reconnect) => return Ok(false),
+                None => break,
+            }
+        }
+        if with_session(self.controller, |session, _| session.is_idle()) {
+            self.save().await;
+        }
+        Ok(with_session(self.controller, |session, state| {
+            session.is_needed(state)
+        }))
+    }
+
+    /// Replicates the session's record if it has changed. Messages continue without that: the next leader then trusts less of it.
+    async fn save(&self) {
+        let controller = self.controller;
+        let changed = with_session(controller, |session, state| {
+            (state.mqtt() != Some(session.record())).then(|| Arc::new(session.record().clone()))
+        });
+        let Some(record) = changed else {
+            return;
+        };
+        let (state, action) = (controller.state(), Action::RecordMqtt { record });
+        // A controller on trial may go back to a version that cannot read the first record.
+        let is_too_early = state.mqtt().is_none() && {
+            let (members, now) = (controller.raft.members(), controller.clock.now());
+            let update = updates::view(&state, &controller.sync_server.memory(), &members, now);
+            update.phase == UpdatePhase::Running || !controllers_without(&state, &action).is_empty()
+        };
+        if !is_too_early
+            && controller.is_followed()
+            && let Err(error) = controller.raft.propose(controller.command(action)).await
+        {
+            warn!(%error, "failed to record the MQTT subscriptions");
+        }
+    }
+}
+
+/// The id under which every leader of this bramble connects.
+fn client_id(state: &cluster::State) -> String {
+    let certificate = state.authority().map_or("", |authority| &authority.certificate);
+    format!(
+        "bramble-{}",
+        hex(&digest(&SHA256, certificate.as_bytes()).as_ref()[..8])
+    )
 }
 
 /// The broker that the secrets name, if they name one.
-fn broker(controller: &Controller, state: &cluster::State) -> Result<Option<Broker>, String> {
+fn broker(controller: &Controller) -> Result<Option<Broker>, String> {
+    let state = controller.state();
     let secret = |name| {
         let value = controller
             .vault
-            .open(state, &SecretName::new(DEFAULT_NAMESPACE, name));
+            .open(&state, &SecretName::new(DEFAULT_NAMESPACE, name));
         value.map_err(|error| error.to_string())
     };
     let Some(address) = secret(topics::BROKER)? else {
@@ -135,12 +261,11 @@ fn broker(controller: &Controller, state: &cluster::State) -> Result<Option<Brok
 
 /// GET `/api/v1/mqtt`: the broker, and whether its messages arrive.
 pub(crate) async fn show(State(controller): State<Controller>) -> Json<Mqtt> {
-    let state = controller.state();
-    Json(match broker(&controller, &state) {
+    Json(match broker(&controller) {
         Ok(None) => Mqtt::default(),
         Ok(Some(broker)) => {
-            let is_wanted = controller.is_followed() && !topics::subscriptions(&state).is_empty();
-            let problem = controller.queue.silence.get().filter(|_| is_wanted);
+            let is_wanted = controller.is_followed() && topics::are_wanted(&controller.state());
+            let problem = controller.queue.triggers().broker_problem().filter(|_| is_wanted);
             Mqtt {
                 is_set: true,
                 broker: Some(broker.place()),
@@ -154,144 +279,4 @@ pub(crate) async fn show(State(controller): State<Controller>) -> Json<Mqtt> {
             ..Mqtt::default()
         },
     })
-}
-
-/// Receives messages until the connection ends; returns the reason. The broker forgets those of `subscribed` that no function
-/// wants any more: it would send a message once for each topic that fits.
-async fn receive(
-    controller: &Controller,
-    Subscription { broker, topics }: &Subscription,
-    subscribed: &mut BTreeSet<String>,
-) -> Result<Infallible, String> {
-    let client = {
-        let state = controller.state();
-        let certificate = state.authority().map_or("", |authority| &authority.certificate);
-        hex(&digest(&SHA256, certificate.as_bytes()).as_ref()[..8])
-    };
-    let mut connection = broker.connect(&format!("bramble-{client}")).await?;
-    let old: Vec<String> = subscribed.difference(topics).cloned().collect();
-    if !old.is_empty() {
-        connection.unsubscribe(old).await?;
-    }
-    subscribed.clone_from(topics);
-    connection.subscribe(topics).await?;
-    // Brokers want acknowledgements in the order of the messages.
-    let mut accepting = FuturesOrdered::new();
-    let mut is_heard = true;
-    let mut look = interval(SIGN_OF_LIFE);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            received = connection.receive() => {
-                is_heard = true;
-                match received? {
-                    Received::Message(message) => accepting.push_back(accept(controller, message)),
-                    Received::Subscribed(refused) => {
-                        let are_all_refused = refused.len() == topics.len();
-                        let refused = refused.first().and_then(|place| topics.iter().nth(*place));
-                        let reason = refused.map(|topic| format!("the broker does not let this user read {topic}"));
-                        info!(problem = ?reason, "subscribed at the MQTT broker");
-                        if let Some(reason) = reason.clone().filter(|_| are_all_refused) {
-                            return Err(reason);
-                        }
-                        controller.queue.silence.set(reason);
-                    }
-                    Received::Refused(reason) => return Err(reason),
-                    _ => {}
-                }
-            }
-            Some(number) = accepting.next() => {
-                if number != 0 {
-                    connection.acknowledge(number).await?;
-                }
-            }
-            _ = look.tick() => {
-                if !std::mem::take(&mut is_heard) {
-                    return Err("the broker does not answer any more".to_owned());
-                }
-                connection.ping().await?;
-            }
-        }
-    }
-}
-
-/// Queues a call of each function that wants the message. Returns the message's number once all are accepted.
-async fn accept(controller: &Controller, message: Message) -> u16 {
-    let topic = &message.topic;
-    if message.payload.len() > MAX_BODY_BYTES {
-        warn!(topic, "an MQTT message is too long for a function");
-        return message.number;
-    }
-    let functions = topics::wanting(&controller.state(), topic);
-    let headers = headers(&message);
-    for function in functions {
-        let queue = || schedules::queue_event(controller, &function, headers.clone(), &message.payload);
-        while let Err(error) = queue().await {
-            warn!(%function, %error, "failed to queue an MQTT message");
-            // Nobody keeps a message without an acknowledgement; others wait at the broker.
-            if message.number == 0
-                && matches!(
-                    error,
-                    QueueError::Full(_) | QueueError::Busy | QueueError::Outdated(_)
-                )
-            {
-                break;
-            }
-            sleep(AGAIN).await;
-        }
-    }
-    message.number
-}
-
-/// What a function is told about a message. What its sender says cannot pass for a header of anybody else.
-fn headers(message: &Message) -> HeaderMap {
-    let mut headers = schedules::event_headers("mqtt-connector", &message.topic);
-    let kind = message.content_type.as_deref().map(HeaderValue::try_from);
-    if let Some(Ok(kind)) = kind {
-        headers.insert(CONTENT_TYPE, kind);
-    }
-    for (name, value) in message.properties.iter().take(MAX_PROPERTIES) {
-        if let (Ok(name), Ok(value)) = (
-            HeaderName::try_from(format!("x-mqtt-{name}")),
-            HeaderValue::try_from(value),
-        ) {
-            headers.append(name, value);
-        }
-    }
-    headers
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_said_about_a_message_becomes_headers() {
-        let said = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        let headers = headers(&Message {
-            topic: "garten/grün".to_owned(),
-            content_type: Some("application/json".to_owned()),
-            properties: vec![
-                said("Unit", "%"),
-                said("X-Callback-Url", "http://elsewhere"),
-                said("no name", "1"),
-                said("lines", "a\nb"),
-            ],
-            ..Message::default()
-        });
-        let written: Vec<_> = headers
-            .iter()
-            .map(|(name, value)| format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())))
-            .collect();
-        assert_eq!(
-            written,
-            [
-                "x-connector: mqtt-connector",
-                "x-topic: garten/grün",
-                "content-type: application/json",
-                "x-mqtt-unit: %",
-                "x-mqtt-x-callback-url: http://elsewhere",
-            ]
-        );
-    }
 }

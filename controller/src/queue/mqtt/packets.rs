@@ -1,13 +1,12 @@
 //! The two versions of MQTT as one: what this client says, and what it understands of a broker's answers.
 
-use std::collections::BTreeSet;
-
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use rumqttc::{
     mqttbytes::{self, v4},
     v5::mqttbytes::{self as mqttbytes5, v5},
 };
 
+use super::message::Message;
 use crate::queue::http::MAX_BODY_BYTES;
 
 /// How often the broker hears something of a client that lives.
@@ -17,13 +16,20 @@ const KEEP_ALIVE_SECONDS: u16 = 60;
 const KEEPS_SECONDS: u32 = 24 * 3600;
 
 /// Messages that the broker sends before the first of them is acknowledged.
-const AT_ONCE: u16 = 64;
+pub(super) const AT_ONCE: u16 = 64;
 
 /// Longest packet that the broker is to send: the body of a call, its topic, and what the sender says about it.
-const MAX_PACKET_BYTES: usize = MAX_BODY_BYTES + (128 << 10);
+/// In version 3.1.1, brokers cannot be told: the rest of a longer packet is skipped.
+pub(super) const MAX_PACKET_BYTES: usize = MAX_BODY_BYTES + (128 << 10);
 
-/// The same in version 3.1.1, where brokers are not told: a message that is too long to be read would come again and again.
-const MAX_OLD_PACKET_BYTES: usize = 16 << 20;
+/// The packet type of a message.
+const PUBLISH: u8 = 3;
+
+/// The packet identifier of every request: there is only one at a time.
+const REQUEST: u16 = 1;
+
+/// Ends a connection and keeps the session. The same in both versions.
+pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
 
 /// Asks for a sign of life. The same in both versions, as is [`acknowledgement`].
 pub(super) const PING: [u8; 2] = [0xC0, 0];
@@ -47,34 +53,38 @@ pub(super) enum Version {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Received {
     /// The client may stay.
-    Welcome,
+    Welcome(Welcome),
     /// It may not, or no longer, for this reason.
     Refused(String),
     /// The broker does not speak this version.
     OtherVersion,
-    /// The answer to a subscription, with the places of the topics that the broker refuses.
-    Subscribed(Vec<usize>),
+    /// The answer to a request to subscribe or unsubscribe.
+    Answer { is_granted: bool },
     /// A message.
     Message(Message),
     /// A sign of life.
     Other,
 }
 
-/// A message.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Message {
-    pub(super) topic: String,
-    pub(super) payload: Bytes,
-    /// With which it is to be acknowledged; 0 if nobody waits for that.
-    pub(super) number: u16,
-    pub(super) content_type: Option<String>,
-    /// What its sender said about it, by name.
-    pub(super) properties: Vec<(String, String)>,
+/// What a broker says about a connection that it accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Welcome {
+    /// Whether it still had this client's session.
+    pub(super) is_resumed: bool,
+    /// Whether it supports subscription identifiers.
+    pub(super) has_identifiers: bool,
+    /// After how many seconds of silence it may disconnect the client.
+    pub(super) keep_alive_s: u16,
 }
 
 impl Version {
-    /// Asks to be let in as `client`, with a user and a password.
-    pub(super) fn connect(self, client: &str, login: Option<&(String, String)>) -> Result<BytesMut, String> {
+    /// Asks to be let in as `client`, with a user and a password. With `is_clean`, the broker discards the client's session.
+    pub(super) fn connect(
+        self,
+        client: &str,
+        login: Option<&(String, String)>,
+        is_clean: bool,
+    ) -> Result<BytesMut, String> {
         let mut bytes = BytesMut::new();
         let (keep_alive, client_id) = (KEEP_ALIVE_SECONDS, client.to_owned());
         match self {
@@ -88,7 +98,7 @@ impl Version {
                 let connect = v5::Connect {
                     keep_alive,
                     client_id,
-                    clean_start: false,
+                    clean_start: is_clean,
                     properties: Some(properties),
                 };
                 let login = login.map(|(user, password)| v5::Login::new(user, password));
@@ -100,7 +110,7 @@ impl Version {
                     protocol: mqttbytes::Protocol::V4,
                     keep_alive,
                     client_id,
-                    clean_session: false,
+                    clean_session: is_clean,
                     last_will: None,
                     login: login.map(|(user, password)| v4::Login::new(user, password)),
                 };
@@ -110,45 +120,47 @@ impl Version {
         Ok(bytes)
     }
 
-    /// Asks for the messages of `topics`.
-    pub(super) fn subscribe(self, topics: &BTreeSet<String>) -> Result<BytesMut, String> {
+    /// Asks for the messages of `filter`. Version 3.1.1 has no `id`, and always sends the `retained` messages.
+    pub(super) fn subscribe(self, filter: &str, id: Option<u32>, retained: bool) -> Result<BytesMut, String> {
         let mut bytes = BytesMut::new();
         match self {
             Self::Five => {
-                let filters = topics.iter().map(|topic| v5::Filter {
-                    // What the broker retains for new subscribers comes once, and not to each leader.
-                    retain_forward_rule: v5::RetainForwardRule::OnNewSubscribe,
-                    ..v5::Filter::new(topic, mqttbytes5::QoS::AtLeastOnce)
+                let filter = v5::Filter {
+                    retain_forward_rule: match retained {
+                        true => v5::RetainForwardRule::OnEverySubscribe,
+                        false => v5::RetainForwardRule::Never,
+                    },
+                    ..v5::Filter::new(filter, mqttbytes5::QoS::AtLeastOnce)
+                };
+                let properties = id.map(|id| v5::SubscribeProperties {
+                    id: Some(id as usize),
+                    user_properties: Vec::new(),
                 });
-                let mut subscribe = v5::Subscribe::new_many(filters, None);
-                subscribe.pkid = 1;
+                let mut subscribe = v5::Subscribe::new(filter, properties);
+                subscribe.pkid = REQUEST;
                 subscribe.write(&mut bytes).map_err(in_words)?;
             }
             Self::Three => {
-                let filter =
-                    |topic: &String| v4::SubscribeFilter::new(topic.clone(), mqttbytes::QoS::AtLeastOnce);
-                let mut subscribe = v4::Subscribe::new_many(topics.iter().map(filter));
-                subscribe.pkid = 1;
+                let mut subscribe = v4::Subscribe::new(filter, mqttbytes::QoS::AtLeastOnce);
+                subscribe.pkid = REQUEST;
                 subscribe.write(&mut bytes).map_err(in_words)?;
             }
         }
         Ok(bytes)
     }
 
-    /// Asks for no more messages of `topics`.
-    pub(super) fn unsubscribe(self, topics: Vec<String>) -> Result<BytesMut, String> {
+    /// Asks for no more messages of `filter`.
+    pub(super) fn unsubscribe(self, filter: String) -> Result<BytesMut, String> {
         let mut bytes = BytesMut::new();
         match self {
             Self::Five => {
-                let unsubscribe = v5::Unsubscribe {
-                    pkid: 2,
-                    filters: topics,
-                    properties: None,
-                };
+                let mut unsubscribe = v5::Unsubscribe::new(filter, None);
+                unsubscribe.pkid = REQUEST;
                 unsubscribe.write(&mut bytes).map_err(in_words)?;
             }
             Self::Three => {
-                let unsubscribe = v4::Unsubscribe { pkid: 2, topics };
+                let mut unsubscribe = v4::Unsubscribe::new(filter);
+                unsubscribe.pkid = REQUEST;
                 unsubscribe.write(&mut bytes).map_err(in_words)?;
             }
         }
@@ -157,13 +169,18 @@ impl Version {
 
     /// Takes the next packet from `bytes`; `None` while some of it is missing.
     pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, String> {
+        if bytes.first().is_some_and(|first| first >> 4 == PUBLISH) {
+            return Ok(Message::read(self, bytes)
+                .map_err(in_words)?
+                .map(Received::Message));
+        }
         let missing = match self {
             Self::Five => match v5::Packet::read(bytes, u32::try_from(MAX_PACKET_BYTES).ok()) {
                 Ok(packet) => return Ok(Some(packet.into())),
                 Err(mqttbytes5::Error::InsufficientBytes(missing)) => missing,
                 Err(error) => return Err(in_words(error)),
             },
-            Self::Three => match v4::Packet::read(bytes, MAX_OLD_PACKET_BYTES) {
+            Self::Three => match v4::Packet::read(bytes, MAX_PACKET_BYTES) {
                 Ok(packet) => return Ok(Some(packet.into())),
                 Err(mqttbytes::Error::InsufficientBytes(missing)) => missing,
                 Err(error) => return Err(in_words(error)),
@@ -186,35 +203,31 @@ fn refused(reason: impl std::fmt::Debug) -> Received {
     Received::Refused(format!("the broker ended the connection: {reason:?}"))
 }
 
-/// The places of those that are not `accepted`.
-fn places<T>(codes: &[T], accepted: impl Fn(&T) -> bool) -> Received {
-    let refused = codes.iter().enumerate().filter(|(_, code)| !accepted(code));
-    Received::Subscribed(refused.map(|(place, _)| place).collect())
-}
-
 impl From<v5::Packet> for Received {
     fn from(packet: v5::Packet) -> Self {
         use v5::ConnectReturnCode as Code;
         match packet {
             v5::Packet::ConnAck(answer) => match answer.code {
-                Code::Success => Self::Welcome,
+                Code::Success => {
+                    let properties = answer.properties.as_ref();
+                    let identifiers = properties.and_then(|it| it.subscription_identifiers_available);
+                    let keep_alive = properties.and_then(|it| it.server_keep_alive);
+                    Self::Welcome(Welcome {
+                        is_resumed: answer.session_present,
+                        has_identifiers: identifiers != Some(0),
+                        keep_alive_s: keep_alive
+                            .filter(|seconds| *seconds > 0)
+                            .unwrap_or(KEEP_ALIVE_SECONDS),
+                    })
+                }
                 Code::UnsupportedProtocolVersion => Self::OtherVersion,
                 Code::BadUserNamePassword | Code::NotAuthorized => wrong_login(),
                 code => refused(code),
             },
-            v5::Packet::SubAck(answer) => places(&answer.return_codes, |code| {
-                matches!(code, v5::SubscribeReasonCode::Success(_))
-            }),
-            v5::Packet::Publish(message) => {
-                let about = message.properties.unwrap_or_default();
-                Self::Message(Message {
-                    topic: String::from_utf8_lossy(&message.topic).into_owned(),
-                    payload: message.payload,
-                    number: message.pkid,
-                    content_type: about.content_type,
-                    properties: about.user_properties,
-                })
-            }
+            v5::Packet::SubAck(answer) => Self::Answer {
+                is_granted: matches!(answer.return_codes[..], [v5::SubscribeReasonCode::Success(_)]),
+            },
+            v5::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
             v5::Packet::Disconnect(goodbye) => refused(goodbye.reason_code),
             _ => Self::Other,
         }
@@ -226,20 +239,19 @@ impl From<v4::Packet> for Received {
         use v4::ConnectReturnCode as Code;
         match packet {
             v4::Packet::ConnAck(answer) => match answer.code {
-                Code::Success => Self::Welcome,
+                Code::Success => Self::Welcome(Welcome {
+                    is_resumed: answer.session_present,
+                    has_identifiers: false,
+                    keep_alive_s: KEEP_ALIVE_SECONDS,
+                }),
                 Code::RefusedProtocolVersion => Self::OtherVersion,
                 Code::BadUserNamePassword | Code::NotAuthorized => wrong_login(),
                 code => refused(code),
             },
-            v4::Packet::SubAck(answer) => places(&answer.return_codes, |code| {
-                matches!(code, v4::SubscribeReasonCode::Success(_))
-            }),
-            v4::Packet::Publish(message) => Self::Message(Message {
-                topic: message.topic,
-                payload: message.payload,
-                number: message.pkid,
-                ..Message::default()
-            }),
+            v4::Packet::SubAck(answer) => Self::Answer {
+                is_granted: matches!(answer.return_codes[..], [v4::SubscribeReasonCode::Success(_)]),
+            },
+            v4::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
             _ => Self::Other,
         }
     }
@@ -250,57 +262,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_read_once_all_of_it_is_there() {
-        let about = v5::PublishProperties {
-            content_type: Some("text/plain".to_owned()),
-            user_properties: vec![("unit".to_owned(), "%".to_owned())],
-            ..v5::PublishProperties::default()
-        };
-        let (topic, payload) = ("garden/3", Bytes::from_static(b"12"));
-        let plain = Message {
-            topic: topic.to_owned(),
-            payload: payload.clone(),
-            number: 7,
-            ..Message::default()
-        };
-        let described = Message {
-            topic: topic.to_owned(),
-            payload: payload.clone(),
-            number: 7,
-            content_type: about.content_type.clone(),
-            properties: about.user_properties.clone(),
-        };
-        let mut old = v4::Publish::new(topic, mqttbytes::QoS::AtLeastOnce, payload.to_vec());
-        let mut new = v5::Publish::new(topic, mqttbytes5::QoS::AtLeastOnce, payload, Some(about));
-        (old.pkid, new.pkid) = (7, 7);
-        let (mut old_bytes, mut new_bytes) = (BytesMut::new(), BytesMut::new());
-        old.write(&mut old_bytes).unwrap();
-        new.write(&mut new_bytes).unwrap();
-        for (version, packet, message) in [
-            (Version::Five, new_bytes, described),
-            (Version::Three, old_bytes, plain),
+    fn a_refused_subscription_is_recognised_in_both_versions() {
+        for (version, packet, is_granted) in [
+            (Version::Five, &[0x90, 4, 0, 1, 0, 1][..], true),
+            (Version::Five, &[0x90, 4, 0, 1, 0, 0x87], false),
+            (Version::Three, &[0x90, 3, 0, 1, 0], true),
+            (Version::Three, &[0x90, 3, 0, 1, 0x80], false),
         ] {
-            let mut bytes = BytesMut::new();
-            for byte in &packet[..] {
-                assert_eq!(version.read(&mut bytes), Ok(None));
-                bytes.extend_from_slice(&[*byte]);
-            }
-            assert_eq!(version.read(&mut bytes), Ok(Some(Received::Message(message))));
-            assert!(bytes.is_empty());
+            let received = version.read(&mut BytesMut::from(packet));
+            assert_eq!(received, Ok(Some(Received::Answer { is_granted })));
         }
     }
 
     #[test]
-    fn a_refused_topic_is_known_by_its_place() {
-        let mut bytes = BytesMut::from(&[0x90, 5, 0, 1, 0, 1, 0x87][..]);
+    fn a_broker_may_turn_identifiers_off_and_shorten_the_keep_alive() {
+        let mut bytes = BytesMut::from(&[0x20, 8, 1, 0, 5, 0x29, 0, 0x13, 0, 10][..]);
+        let welcome = Welcome {
+            is_resumed: true,
+            has_identifiers: false,
+            keep_alive_s: 10,
+        };
         assert_eq!(
             Version::Five.read(&mut bytes),
-            Ok(Some(Received::Subscribed(vec![1])))
-        );
-        let mut bytes = BytesMut::from(&[0x90, 4, 0, 1, 0x80, 1][..]);
-        assert_eq!(
-            Version::Three.read(&mut bytes),
-            Ok(Some(Received::Subscribed(vec![0])))
+            Ok(Some(Received::Welcome(welcome)))
         );
     }
 }

@@ -1,0 +1,159 @@
+//! MQTT topic filters: which ones are valid, and which topics they match (docs/triggers.md).
+
+/// The prefix of a shared subscription; the name of the group and the filter follow.
+const SHARE: &str = "$share/";
+
+/// The longest string that fits into an MQTT packet.
+const MAX_BYTES: usize = 65_535;
+
+/// Mosquitto disconnects a client that subscribes to a filter with more levels.
+const MAX_LEVELS: usize = 200;
+
+/// Why a topic cannot be sent to a broker.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TopicError {
+    /// A control character or a Unicode non-character.
+    #[error("the topic {0} contains a character that MQTT does not allow: remove it")]
+    Character(String),
+    /// Too many bytes or levels.
+    #[error("a topic is too long: the limits are 65535 bytes and 200 levels")]
+    TooLong,
+    /// `$share` without a group or a filter.
+    #[error("the topic {0} is not a shared subscription: write `$share/GROUP/TOPIC`")]
+    Share(String),
+    /// A misplaced wildcard. The topics of other connectors may look like this.
+    #[error("{0} matches nothing: `+` stands for one part between slashes, and `#` for the rest, at the end")]
+    Wildcard(String),
+}
+
+/// Checks that a broker can accept `filter`.
+///
+/// # Errors
+/// [`TopicError`] names what is wrong.
+pub fn check(filter: &str) -> Result<(), TopicError> {
+    if filter.len() > MAX_BYTES || filter.split('/').count() > MAX_LEVELS {
+        return Err(TopicError::TooLong);
+    }
+    let is_forbidden =
+        |c: char| c.is_control() || matches!(c, '\u{FDD0}'..='\u{FDEF}') || u32::from(c) & 0xFFFE == 0xFFFE;
+    if filter.contains(is_forbidden) {
+        return Err(TopicError::Character(filter.escape_debug().to_string()));
+    }
+    if filter == "$share" || is_shared(filter) {
+        let parts = filter.strip_prefix(SHARE).and_then(|rest| rest.split_once('/'));
+        let is_valid = |(group, rest): (&str, &str)| {
+            !group.is_empty() && !group.contains(['+', '#']) && !rest.is_empty()
+        };
+        if !parts.is_some_and(is_valid) {
+            return Err(TopicError::Share(filter.to_owned()));
+        }
+    }
+    let (levels, last) = filter.rsplit_once('/').unwrap_or(("", filter));
+    let is_level = |level: &str| level == "+" || !level.contains(['+', '#']);
+    match levels.split('/').all(is_level) && (last == "#" || is_level(last)) {
+        true => Ok(()),
+        false => Err(TopicError::Wildcard(filter.to_owned())),
+    }
+}
+
+/// Whether `filter` is a shared subscription.
+pub fn is_shared(filter: &str) -> bool {
+    filter.starts_with(SHARE)
+}
+
+/// `filter` without the prefix of a shared subscription.
+pub fn unshared(filter: &str) -> &str {
+    let parts = filter.strip_prefix(SHARE).and_then(|rest| rest.split_once('/'));
+    parts.map_or(filter, |(_, filter)| filter)
+}
+
+/// Whether `filter` matches `topic`. If `topic` is a filter too: whether `filter` matches everything that it does.
+pub fn matches(filter: &str, topic: &str) -> bool {
+    let filter = unshared(filter);
+    // A leading wildcard excludes the topics about the broker itself.
+    if topic.starts_with('$') != filter.starts_with('$') {
+        return false;
+    }
+    let (mut levels, mut patterns) = (topic.split('/'), filter.split('/'));
+    loop {
+        match (levels.next(), patterns.next()) {
+            (_, Some("#")) | (None, None) => return true,
+            (Some("#"), _) => return false,
+            (Some(_), Some("+")) => {}
+            (Some(level), Some(pattern)) if level == pattern => {}
+            _ => return false,
+        }
+    }
+}
+
+/// If some topic matches both filters: the narrowest plain filter that covers both.
+pub fn merge(one: &str, other: &str) -> Option<String> {
+    let (one, other) = (unshared(one), unshared(other));
+    if one.starts_with('$') != other.starts_with('$') {
+        return None;
+    }
+    let (mut one, mut other) = (one.split('/'), other.split('/'));
+    let mut merged = Vec::new();
+    loop {
+        match (one.next(), other.next()) {
+            (None, None) => break,
+            (Some("#"), _) | (_, Some("#")) => {
+                merged.push("#");
+                break;
+            }
+            (Some("+"), Some(_)) | (Some(_), Some("+")) => merged.push("+"),
+            (Some(level), Some(same)) if level == same => merged.push(level),
+            _ => return None,
+        }
+    }
+    Some(merged.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcards_match_one_level_or_the_rest() {
+        for (topic, filter) in [
+            ("garden", "garden"),
+            ("garden/3/moist", "garden/+/moist"),
+            ("garden/3/moist", "garden/#"),
+            ("garden", "garden/#"),
+            ("übung/1", "#"),
+            ("/a", "+/a"),
+            ("$SYS/uptime", "$SYS/#"),
+            ("garden/+", "garden/#"),
+            ("jobs/a", "$share/g/jobs/+"),
+        ] {
+            assert!(matches(filter, topic), "{topic} {filter}");
+        }
+        for (topic, filter) in [
+            ("garden/3", "garden"),
+            ("garden", "garden/+"),
+            ("garden/3/dry", "garden/+/moist"),
+            ("$SYS/uptime", "#"),
+            ("$SYS/uptime", "$share/g/#"),
+            ("garden/#", "garden/+"),
+            ("garden/+", "garden/3"),
+        ] {
+            assert!(!matches(filter, topic), "{topic} {filter}");
+        }
+    }
+
+    #[test]
+    fn only_overlapping_filters_are_merged() {
+        for (one, other, merged) in [
+            ("home/+/power", "home/plug/+", Some("home/+/+")),
+            ("garden/+/moisture", "garden/bed1/#", Some("garden/+/#")),
+            ("garden", "garden/#", Some("garden/#")),
+            ("$share/g/jobs/a", "$share/h/jobs/a", Some("jobs/a")),
+            ("home/+/power", "home/+/light", None),
+            ("home/+", "home", None),
+            ("#", "$SYS/#", None),
+        ] {
+            assert_eq!(merge(one, other).as_deref(), merged, "{one} {other}");
+            assert_eq!(merge(other, one).as_deref(), merged, "{other} {one}");
+        }
+    }
+}

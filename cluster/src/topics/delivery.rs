@@ -1,0 +1,124 @@
+//! Which functions a message runs.
+//!
+//! A broker may send one copy of a message for each matching subscription. With subscription identifiers, each function takes
+//! exactly one of them: see [`routes`]. Without them, the subscriptions do not overlap, and every copy is a message of its own.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{DefaultHasher, Hash, Hasher},
+};
+
+use api::{FunctionName, topic};
+
+use super::record::{Record, Subscription};
+
+/// A copy of a message, as the broker sends it.
+#[derive(Clone, Copy, Debug)]
+pub struct Message<'a> {
+    /// Its topic.
+    pub topic: &'a str,
+    /// Its body.
+    pub payload: &'a [u8],
+    /// The identifiers of the subscriptions for which it was sent.
+    pub subscriptions: &'a [u32],
+    /// Whether it was stored at the broker, and is sent in answer to a subscription.
+    pub retained: bool,
+}
+
+impl Message<'_> {
+    /// A hash of topic and body, valid within this process.
+    pub fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (self.topic, self.payload).hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
+/// What is known about the messages that have arrived on one connection.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Delivery {
+    /// The digest of the latest message, and the functions for each of its copies that has not arrived yet. They are chosen when the
+    /// first copy arrives, so that a change between two copies neither repeats nor loses the message.
+    expected: (u64, BTreeMap<u32, Vec<FunctionName>>),
+    /// The identifiers that have arrived, while the session is inherited.
+    seen: BTreeSet<u32>,
+}
+
+impl Delivery {
+    /// The functions that take this copy.
+    pub(super) fn recipients(&mut self, record: &Record, message: &Message) -> Vec<FunctionName> {
+        let wants_it = |name: &FunctionName| {
+            let mut filters = record.functions.get(name).into_iter().flat_map(|it| &it.filters);
+            filters.any(|filter| topic::matches(filter, message.topic))
+        };
+        let all = || {
+            record
+                .functions
+                .keys()
+                .filter(|name| wants_it(name))
+                .cloned()
+                .collect()
+        };
+        if message.retained || !record.identifiers {
+            return all();
+        }
+        let listed = record.subscriptions.iter();
+        let mut matching: Vec<_> = listed
+            .filter(|one| topic::matches(&one.filter, message.topic))
+            .collect();
+        if matching.iter().any(|one| one.granted) {
+            matching.retain(|one| one.granted);
+        } else {
+            // A message may arrive before its subscription is known to be granted. Only its own identifiers are certain then.
+            matching.sort_by_key(|one| !message.subscriptions.contains(&one.id));
+        }
+        let ids = matching.iter().map(|one| one.id);
+        let carried: Vec<u32> = ids.filter(|id| message.subscriptions.contains(id)).collect();
+        if carried.is_empty() {
+            // The backlog of an inherited session has no identifiers. It ends where a subscription's identifier first appears: later
+            // copies without one come from stale subscriptions.
+            let is_taken = match record.inherited {
+                true => !matching.iter().any(|one| self.seen.contains(&one.id)),
+                false => message.subscriptions.is_empty(),
+            };
+            return if is_taken { all() } else { Vec::new() };
+        }
+        if record.inherited {
+            self.seen.extend(&carried);
+        }
+        let (digest, expected) = &mut self.expected;
+        let this = message.digest();
+        if *digest != this || !carried.iter().all(|id| expected.contains_key(id)) {
+            (*digest, *expected) = (this, routes(record, &matching, message.topic));
+        }
+        let functions = carried.iter().filter_map(|id| expected.remove(id));
+        functions.flatten().filter(wants_it).collect()
+    }
+
+    /// Stops expecting copies of the latest message: one for a shared subscription may have gone to another client.
+    pub(super) fn end_message(&mut self) {
+        self.expected.1.clear();
+    }
+}
+
+/// Assigns each function that wants `topic` to one of the `matching` subscriptions, which are in the order of their age.
+///
+/// Plain filters all use the oldest plain subscription, because a backlog at the broker has no copies for newer ones. A shared
+/// filter uses its own subscription, which gets only some of the messages.
+fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<u32, Vec<FunctionName>> {
+    let mut routes: BTreeMap<_, _> = matching.iter().map(|one| (one.id, Vec::new())).collect();
+    let plain = matching.iter().find(|one| !topic::is_shared(&one.filter));
+    for (name, function) in &record.functions {
+        let filters = function.filters.iter();
+        let filters: Vec<_> = filters.filter(|filter| topic::matches(filter, topic)).collect();
+        let own = matching.iter().find(|one| filters.contains(&&one.filter));
+        let route = match filters.iter().any(|filter| !topic::is_shared(filter)) {
+            true => plain.or(own),
+            false => own.or(plain),
+        };
+        if let Some(route) = route.filter(|_| !filters.is_empty()) {
+            routes.entry(route.id).or_default().push(name.clone());
+        }
+    }
+    routes
+}

@@ -1,0 +1,95 @@
+//! What is replicated about the session at the MQTT broker. A broker cannot be asked what a client is subscribed to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{FunctionName, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::state::State;
+
+/// The largest subscription identifier of MQTT 5.
+const MAX_ID: u32 = (1 << 28) - 1;
+
+/// The session at the broker, as a leader leaves it to the next one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The broker's address, without user and password.
+    pub(super) broker: String,
+    /// Whether the broker tags messages with subscription identifiers.
+    pub(super) identifiers: bool,
+    /// Whether the session may have subscriptions that are not listed here, such as those made by version 0.6.
+    pub(super) inherited: bool,
+    /// Every subscription that may exist. The granted ones are in the order in which they were granted.
+    pub(super) subscriptions: Vec<Subscription>,
+    /// The filters of each function whose retained messages have been requested.
+    pub(super) functions: BTreeMap<FunctionName, Subscriber>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Subscription {
+    pub(super) filter: String,
+    pub(super) id: u32,
+    /// Whether it certainly exists. Otherwise it is about to be added or removed, or the broker has refused it.
+    pub(super) granted: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Subscriber {
+    /// Tells the function from an earlier one with the same name.
+    pub(super) created: Timestamp,
+    pub(super) filters: BTreeSet<String>,
+}
+
+/// The functions that have valid topics.
+pub(super) fn subscribers(state: &State) -> BTreeMap<FunctionName, Subscriber> {
+    let subscribers = state.functions().iter().filter_map(|(name, function)| {
+        let filters: BTreeSet<_> = super::filters(&function.spec).map(str::to_owned).collect();
+        let created = function.created;
+        (!filters.is_empty()).then(|| (name.clone(), Subscriber { created, filters }))
+    });
+    subscribers.collect()
+}
+
+impl Record {
+    /// The filters that functions name.
+    pub(super) fn wanted(&self) -> BTreeSet<String> {
+        let functions = self.functions.values();
+        functions.flat_map(|function| function.filters.clone()).collect()
+    }
+
+    /// The subscriptions that certainly exist, oldest first.
+    pub(super) fn granted(&self) -> impl Iterator<Item = &Subscription> {
+        self.subscriptions.iter().filter(|one| one.granted)
+    }
+
+    /// Lists `filter` if it is new, and returns its identifier. That derives from the filter, so that leaders agree on it during an
+    /// update, while no record can be written. `salt` tells it from an earlier subscription whose messages may still be waiting.
+    pub(super) fn add(&mut self, filter: &str, salt: u32) -> u32 {
+        if let Some(known) = self.subscriptions.iter().find(|one| one.filter == filter) {
+            return known.id;
+        }
+        let fnv = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        let mut id = filter.bytes().fold(0x811C_9DC5 ^ salt, fnv) % MAX_ID + 1;
+        while self.subscriptions.iter().any(|one| one.id == id) {
+            id = id % MAX_ID + 1;
+        }
+        self.subscriptions.push(Subscription {
+            filter: filter.to_owned(),
+            id,
+            granted: false,
+        });
+        id
+    }
+
+    /// Notes whether `filter` certainly exists. A newly granted subscription becomes the youngest.
+    pub(super) fn set_granted(&mut self, filter: &str, granted: bool) {
+        let changes = |one: &Subscription| one.filter == filter && one.granted != granted;
+        if let Some(index) = self.subscriptions.iter().position(changes) {
+            let subscription = self.subscriptions.remove(index);
+            self.subscriptions.push(Subscription {
+                granted,
+                ..subscription
+            });
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Retained messages run a function once, when it first names a filter that matches them.
+//!
+//! A broker sends them in answer to a subscription, so they also arrive for other functions' sake, and on MQTT 3.1.1 whenever a
+//! subscription is renewed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{FunctionName, topic};
+
+use super::{delivery::Message, record::Subscriber};
+
+/// How many live messages are remembered for a function that still expects retained ones.
+const MAX_REMEMBERED: usize = 10_000;
+
+/// The functions that expect retained messages.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Retained {
+    newcomers: BTreeMap<FunctionName, Newcomer>,
+    /// Filters whose retained messages have not been requested yet.
+    pub(super) missing: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug)]
+struct Newcomer {
+    /// The filters that the function has added.
+    added: BTreeSet<String>,
+    /// The filters that it had before: it has seen their messages.
+    earlier: BTreeSet<String>,
+    /// Digests of the messages that it has received since.
+    received: BTreeSet<u64>,
+}
+
+impl Retained {
+    /// Notes that the functions with topics have changed.
+    pub(super) fn follow(
+        &mut self,
+        before: &BTreeMap<FunctionName, Subscriber>,
+        after: &BTreeMap<FunctionName, Subscriber>,
+    ) {
+        let earlier = |name: &FunctionName| {
+            let (before, after) = (before.get(name)?, after.get(name)?);
+            (before.created == after.created).then_some(&before.filters)
+        };
+        self.newcomers.retain(|name, _| earlier(name).is_some());
+        let is_wanted = |filter: &String| after.values().any(|function| function.filters.contains(filter));
+        self.missing.retain(is_wanted);
+        for (name, function) in after {
+            let earlier = earlier(name).cloned().unwrap_or_default();
+            if let Some(newcomer) = self.newcomers.get_mut(name) {
+                newcomer.added.retain(|filter| function.filters.contains(filter));
+            }
+            // MQTT has no retained messages for shared subscriptions.
+            let added = function.filters.difference(&earlier);
+            for filter in added.filter(|filter| !topic::is_shared(filter)) {
+                let newcomer = self.newcomers.entry(name.clone()).or_insert_with(|| Newcomer {
+                    added: BTreeSet::new(),
+                    earlier: earlier.clone(),
+                    received: BTreeSet::new(),
+                });
+                newcomer.added.insert(filter.clone());
+                self.missing.insert(filter.clone());
+            }
+        }
+    }
+
+    /// Whether `message` runs `function`, which has a matching filter.
+    pub(super) fn admits(&mut self, function: &FunctionName, message: &Message) -> bool {
+        let Some(newcomer) = self.newcomers.get_mut(function) else {
+            return !message.retained;
+        };
+        let any_matches =
+            |filters: &BTreeSet<String>| filters.iter().any(|filter| topic::matches(filter, message.topic));
+        if message.retained {
+            return any_matches(&newcomer.added)
+                && !any_matches(&newcomer.earlier)
+                && newcomer.received.insert(message.digest());
+        }
+        // It may come again as a retained message.
+        if newcomer.received.len() < MAX_REMEMBERED {
+            newcomer.received.insert(message.digest());
+        }
+        true
+    }
+
+    /// Stops expecting the messages that were requested: the broker has had time to send them.
+    pub(super) fn expire(&mut self) {
+        self.newcomers
+            .retain(|_, newcomer| !newcomer.added.is_disjoint(&self.missing));
+    }
+}

@@ -1,0 +1,425 @@
+//! The leader's session at the broker: compares the subscriptions with the functions' topics, and chooses the next request.
+//!
+//! There is one request at a time, so that a refusal or a disconnect can be traced to its filter. New subscriptions are made before
+//! old ones are removed, and each change is saved before the broker hears of it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+};
+
+use api::{FunctionName, topic};
+
+use super::{
+    delivery::{Delivery, Message},
+    record::{Record, subscribers},
+    retained::Retained,
+    without_overlaps,
+};
+use crate::state::State;
+
+/// Seconds until a denied filter is requested again: the broker's rules may have changed.
+const RETRY_DENIED_S: u32 = 60;
+
+/// The same for a filter at which the broker disconnects. Each attempt interrupts all functions' messages.
+const RETRY_FATAL_S: u32 = 900;
+
+/// Seconds that the broker has to answer a request.
+const ANSWER_S: u32 = 20;
+
+/// Seconds after a change by which any backlog is assumed to have arrived, even if messages never pause.
+const BACKLOG_S: u32 = 45;
+
+/// Seconds without messages after which no more retained ones are expected.
+const RETAINED_S: u32 = 10;
+
+/// Seconds for which an inherited session counts as not ready, because it is probably about to be replaced.
+const INHERITED_S: u32 = 3;
+
+/// What the leader does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Replicate [`Session::record`].
+    Save,
+    /// Subscribe, and report the answer with [`Session::answered`].
+    Subscribe {
+        /// The filter.
+        filter: String,
+        /// Its identifier, if the broker supports those.
+        id: Option<u32>,
+        /// Whether its retained messages are needed.
+        retained: bool,
+    },
+    /// Unsubscribe from this filter, and report the answer with [`Session::answered`].
+    Unsubscribe(String),
+    /// Connect again, with a clean start.
+    Reconnect,
+}
+
+/// A request that has not been answered.
+#[derive(Clone, Debug)]
+struct Request {
+    filter: String,
+    is_subscribe: bool,
+    /// The functions' filters whose retained messages it asks for.
+    fetches: BTreeSet<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Refusal {
+    /// Whether the broker disconnects instead of answering.
+    is_fatal: bool,
+    retry_in_s: u32,
+}
+
+/// The session, as the current leader knows it.
+#[derive(Clone, Debug, Default)]
+pub struct Session {
+    record: Record,
+    /// Whether the record has to be saved before the next request.
+    is_unsaved: bool,
+    /// The number of functions and their latest version, when their topics were last read.
+    followed: Option<(usize, u64)>,
+    /// The subscriptions that should exist.
+    desired: BTreeSet<String>,
+    /// Subscriptions that are being removed.
+    leaving: BTreeSet<String>,
+    /// How many subscriptions this leader has removed.
+    removals: u32,
+    refused: BTreeMap<String, Refusal>,
+    request: Option<Request>,
+    /// The filter that was being requested when the last connection was lost.
+    suspect: Option<String>,
+    needs_clean_start: bool,
+    retained: Retained,
+    delivery: Delivery,
+    /// Whether anything has happened since the last tick.
+    is_active: bool,
+    /// Seconds since the last message or change.
+    quiet_s: u32,
+    /// Seconds since the last request or change.
+    unchanged_s: u32,
+}
+
+impl Session {
+    /// The session of a new leader. Without a record, an earlier version may have served the functions that exist.
+    pub fn new(state: &State) -> Self {
+        let record = state.mqtt().cloned().unwrap_or_else(|| Record {
+            functions: subscribers(state),
+            ..Record::default()
+        });
+        Self {
+            record,
+            ..Self::default()
+        }
+    }
+
+    /// What the next leader needs to know.
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+
+    /// Whether there is a reason to be connected: topics to receive, or subscriptions to remove.
+    pub fn is_needed(&self, state: &State) -> bool {
+        !self.record.subscriptions.is_empty() || super::are_wanted(state)
+    }
+
+    /// Whether the broker should discard what it has stored for this client when it connects.
+    pub fn needs_clean_start(&self) -> bool {
+        self.needs_clean_start || self.record.functions.is_empty()
+    }
+
+    /// Notes a new connection to `broker`. `is_resumed` says whether the broker still had a session.
+    pub fn connected(&mut self, broker: &str, identifiers: bool, is_resumed: bool) {
+        let record = &mut self.record;
+        if !is_resumed {
+            record.subscriptions.clear();
+            record.inherited = false;
+            if record.broker != broker {
+                record.functions.clear();
+            }
+        } else if record.broker != broker || record.identifiers != identifiers {
+            record.inherited = true;
+            for subscription in &mut record.subscriptions {
+                subscription.granted = false;
+            }
+        }
+        if record.broker != broker {
+            self.refused.clear();
+        }
+        broker.clone_into(&mut record.broker);
+        record.identifiers = identifiers;
+        self.needs_clean_start = false;
+        self.followed = None;
+        self.delivery = Delivery::default();
+        self.leaving.clear();
+        self.changed();
+    }
+
+    /// Notes the end of the connection. A filter is blamed if the connection `was_lost` twice in a row while it was being requested.
+    pub fn disconnected(&mut self, was_lost: bool) {
+        // A backlog may build up until the next attempt.
+        self.needs_clean_start &= !was_lost;
+        let Some(request) = self.request.take() else {
+            return;
+        };
+        self.retained.missing.extend(request.fetches);
+        if was_lost && self.suspect.replace(request.filter.clone()).as_ref() == Some(&request.filter) {
+            self.refuse(request.filter, true);
+        }
+    }
+
+    /// Forgets which filters the broker has refused: another user may have other rights.
+    pub fn forget_refusals(&mut self) {
+        self.refused.clear();
+    }
+
+    /// The next step; `None` if there is nothing to do until something happens.
+    pub fn step(&mut self, state: &State) -> Option<Step> {
+        self.follow(state);
+        if self.request.is_some() {
+            return None;
+        }
+        let addition = self.next_addition();
+        if let Some(filter) = &addition {
+            let listed = self.record.subscriptions.len();
+            self.record.add(filter, self.removals);
+            self.is_unsaved |= listed != self.record.subscriptions.len();
+        } else {
+            self.retire();
+        }
+        if take(&mut self.is_unsaved) {
+            return Some(Step::Save);
+        }
+        if let Some(filter) = addition {
+            return Some(self.subscribe(filter));
+        }
+        if let Some(filter) = self.leaving.first().cloned() {
+            self.send(filter.clone(), false, BTreeSet::new());
+            return Some(Step::Unsubscribe(filter));
+        }
+        // Only a clean start removes unknown subscriptions. It loses what is published meanwhile, so it waits for a pause.
+        self.needs_clean_start = self.record.inherited && self.quiet_s > 0;
+        self.needs_clean_start.then_some(Step::Reconnect)
+    }
+
+    /// Whether no request is waiting for its answer.
+    pub fn is_idle(&self) -> bool {
+        self.request.is_none()
+    }
+
+    /// Notes the broker's answer to the latest request.
+    pub fn answered(&mut self, is_granted: bool) {
+        let Some(request) = self.request.take() else {
+            return;
+        };
+        let filter = request.filter;
+        self.suspect.take_if(|suspect| *suspect == filter);
+        self.changed();
+        if !request.is_subscribe {
+            self.record.subscriptions.retain(|one| one.filter != filter);
+            self.leaving.remove(&filter);
+            self.removals = self.removals.wrapping_add(1);
+        } else if is_granted {
+            self.record.set_granted(&filter, true);
+            if self.refused.remove(&filter).is_some() {
+                self.plan();
+            }
+        } else {
+            self.retained.missing.extend(request.fetches);
+            self.refuse(filter, false);
+        }
+    }
+
+    /// The functions that `message` runs.
+    pub fn receive(&mut self, state: &State, message: &Message) -> Vec<FunctionName> {
+        self.follow(state);
+        (self.is_active, self.quiet_s) = (true, 0);
+        let mut functions = self.delivery.recipients(&self.record, message);
+        functions.retain(|name| {
+            self.retained.admits(name, message) && state.paused_lesson(name.namespace()).is_none()
+        });
+        functions
+    }
+
+    /// Notes that a second has passed. `is_busy` says whether messages are still being queued, so that more may wait at the broker.
+    /// Returns `false` if the broker has left a request unanswered for too long.
+    #[must_use]
+    pub fn tick(&mut self, is_busy: bool) -> bool {
+        self.unchanged_s = self.unchanged_s.saturating_add(1);
+        if take(&mut self.is_active) || is_busy {
+            self.quiet_s = 0;
+        } else {
+            self.quiet_s = self.quiet_s.saturating_add(1);
+            self.delivery.end_message();
+        }
+        for refusal in self.refused.values_mut() {
+            refusal.retry_in_s = refusal.retry_in_s.saturating_sub(1);
+        }
+        if self.is_idle() && (self.quiet_s >= RETAINED_S || self.unchanged_s >= BACKLOG_S) {
+            self.retained.expire();
+        }
+        self.is_idle() || self.unchanged_s < ANSWER_S
+    }
+
+    /// Why the messages of a function's `filter` do not arrive, if they do not.
+    pub(crate) fn problem(&self, filter: &str) -> Option<String> {
+        let is_settling = self.record.inherited && self.unchanged_s < INHERITED_S;
+        let covers = |other: &str| {
+            let may_stand_in = !self.record.identifiers || self.refused.contains_key(filter);
+            let is_wider = !topic::is_shared(other) && topic::matches(other, topic::unshared(filter));
+            other == filter || (may_stand_in && is_wider && self.desired.contains(other))
+        };
+        if !is_settling && self.record.granted().any(|one| covers(&one.filter)) {
+            return None;
+        }
+        Some(match self.refused.get(filter) {
+            Some(Refusal { is_fatal: true, .. }) => format!(
+                "the broker closes the connection when this bramble subscribes to {filter}: check the broker's log"
+            ),
+            Some(_) => format!("the broker does not let this user read {filter}"),
+            None => format!("this bramble is subscribing to {filter}"),
+        })
+    }
+
+    /// What a broker without subscription identifiers cannot do for a function's `filter`.
+    pub(crate) fn notice(&self, filter: &str) -> Option<String> {
+        if self.record.identifiers {
+            return None;
+        }
+        let overlapping = self.desired.iter();
+        let overlapping: Vec<_> = overlapping
+            .filter(|other| topic::merge(other, filter).is_some())
+            .collect();
+        match overlapping[..] {
+            _ if self.refused.contains_key(filter) => None,
+            [only] if only != filter && topic::is_shared(filter) => Some(format!(
+                "{filter} overlaps another topic, so it gets every message instead of a share: use a broker with MQTT 5"
+            )),
+            [_, _, ..] => Some(format!(
+                "{filter} overlaps another topic and the broker denies a filter that covers both, so a message may arrive twice"
+            )),
+            _ => None,
+        }
+    }
+
+    /// Reads the functions' topics if they may have changed.
+    fn follow(&mut self, state: &State) {
+        let versions = state.functions().values().map(|function| function.version);
+        let functions = Some((state.functions().len(), versions.max().unwrap_or(0)));
+        if self.followed == functions {
+            return;
+        }
+        let subscribers = subscribers(state);
+        if subscribers != self.record.functions || self.followed.is_none() {
+            self.retained.follow(&self.record.functions, &subscribers);
+            self.is_unsaved |= subscribers != self.record.functions;
+            self.record.functions = subscribers;
+            self.plan();
+        }
+        self.followed = functions;
+    }
+
+    /// Chooses the desired subscriptions, and lists those that are new.
+    fn plan(&mut self) {
+        let before = self.record.subscriptions.clone();
+        let is_refused = |filter: &str| self.refused.contains_key(filter);
+        let wanted = self.record.wanted();
+        self.record
+            .subscriptions
+            .retain(|one| one.granted || !is_refused(&one.filter) || wanted.contains(&one.filter));
+        let allowed = wanted.into_iter().filter(|filter| !is_refused(filter)).collect();
+        self.desired = match self.record.identifiers {
+            true => allowed,
+            false => without_overlaps(allowed, is_refused),
+        };
+        for filter in &self.desired {
+            self.record.add(filter, self.removals);
+        }
+        if !self.record.identifiers {
+            // Until the old filters are removed, messages may arrive twice. Saving this now keeps that time short.
+            for subscription in &mut self.record.subscriptions {
+                subscription.granted &= self.desired.contains(&subscription.filter);
+            }
+        }
+        self.leaving.clear();
+        self.is_unsaved |= before != self.record.subscriptions;
+        self.changed();
+    }
+
+    /// The next filter to subscribe to: a new one, one whose retained messages are needed, or a refused one that is due again.
+    fn next_addition(&self) -> Option<String> {
+        let granted: BTreeSet<_> = self.record.granted().map(|one| &one.filter).collect();
+        let is_needed = |filter: &&String| !granted.contains(filter) || self.fetches(filter).next().is_some();
+        let is_wanted = |filter| {
+            self.record
+                .functions
+                .values()
+                .any(|one| one.filters.contains(filter))
+        };
+        let mut refused = self.refused.iter();
+        let retry = refused.find(|(filter, refusal)| refusal.retry_in_s == 0 && is_wanted(*filter));
+        let addition = self.desired.iter().find(is_needed);
+        addition.or(retry.map(|(filter, _)| filter)).cloned()
+    }
+
+    /// The functions' filters whose retained messages are missing, and that a subscription to `filter` would bring.
+    fn fetches<'a>(&'a self, filter: &'a str) -> impl Iterator<Item = &'a String> {
+        let is_merged = !self.record.identifiers && !topic::is_shared(filter);
+        let missing = self.retained.missing.iter();
+        missing.filter(move |missing| *missing == filter || (is_merged && topic::matches(filter, missing)))
+    }
+
+    fn subscribe(&mut self, filter: String) -> Step {
+        let fetches: BTreeSet<_> = self.fetches(&filter).cloned().collect();
+        self.retained.missing.retain(|missing| !fetches.contains(missing));
+        let step = Step::Subscribe {
+            id: Some(self.record.add(&filter, self.removals)).filter(|_| self.record.identifiers),
+            filter: filter.clone(),
+            retained: !fetches.is_empty(),
+        };
+        self.send(filter, true, fetches);
+        step
+    }
+
+    /// Marks the subscriptions that are no longer desired for removal.
+    fn retire(&mut self) {
+        // The backlog may have copies only for the old subscription. A shared one cannot wait: it takes messages from other clients.
+        let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
+        for one in &mut self.record.subscriptions {
+            let stays = match one.granted {
+                true => has_backlog && !topic::is_shared(&one.filter),
+                false => self.refused.contains_key(&one.filter),
+            };
+            if !stays && !self.desired.contains(&one.filter) {
+                self.is_unsaved |= take(&mut one.granted);
+                self.leaving.insert(one.filter.clone());
+            }
+        }
+    }
+
+    fn send(&mut self, filter: String, is_subscribe: bool, fetches: BTreeSet<String>) {
+        self.request = Some(Request {
+            filter,
+            is_subscribe,
+            fetches,
+        });
+        self.changed();
+    }
+
+    fn refuse(&mut self, filter: String, is_fatal: bool) {
+        let retry_in_s = if is_fatal { RETRY_FATAL_S } else { RETRY_DENIED_S };
+        self.record.set_granted(&filter, false);
+        if self
+            .refused
+            .insert(filter, Refusal { is_fatal, retry_in_s })
+            .is_none()
+        {
+            self.plan();
+        }
+    }
+
+    fn changed(&mut self) {
+        (self.is_active, self.quiet_s, self.unchanged_s) = (true, 0, 0);
+    }
+}

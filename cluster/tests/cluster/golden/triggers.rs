@@ -1,0 +1,61 @@
+//! Schedules without the cron topic, and the session at the MQTT broker.
+
+use std::sync::Arc;
+
+use api::{FunctionSpec, Timestamp, versioned::Versioned as _};
+use cluster::{Action, Command, State, command::Expect, topics::Session, versions::controllers_without};
+
+use super::{facts, id, matches_golden};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+fn after(actions: &[&Action]) -> State {
+    let mut state = State::default();
+    for action in actions {
+        let outcome = state.apply(Command::by_bramble(AT, (*action).clone()));
+        outcome.into_result().unwrap();
+    }
+    state
+}
+
+fn actions() -> [Action; 2] {
+    let bell = r#"{"service":"bell","image":"bell","annotations":{"schedule":"@daily","topic":"door/+"}}"#;
+    let deploy = Action::PutFunction {
+        spec: Arc::new(FunctionSpec::check(&serde_json::from_str(bell).unwrap(), "").unwrap()),
+        expect: Expect::Any,
+    };
+    let state = after(&[&deploy]);
+    let mut session = Session::new(&state);
+    session.connected("mqtt://broker:1883", true, false);
+    while session.step(&state).is_some() {}
+    session.answered(true);
+    let record = Arc::new(session.record().clone());
+    [deploy, Action::RecordMqtt { record }]
+}
+
+#[test]
+fn triggers_are_written_as_they_always_were() {
+    let [deploy, record] = actions();
+    matches_golden("state-triggers", &after(&[&deploy, &record]));
+    matches_golden(
+        "command-put-function-schedule",
+        &Command::by_user("ada", AT, deploy),
+    );
+    matches_golden("command-record-mqtt", &Command::by_bramble(AT, record));
+}
+
+#[test]
+fn neither_is_written_while_a_controller_would_lose_it() {
+    let mut facts = facts();
+    "0.6.0".clone_into(&mut facts.version);
+    let with_old_controller = after(&[&Action::AdmitNode {
+        id: id(),
+        facts,
+        controller: true,
+        awaited: false,
+    }]);
+    for action in actions() {
+        assert_eq!(controllers_without(&with_old_controller, &action).len(), 1);
+        assert_eq!(after(&[&action]).version(), 6);
+    }
+}

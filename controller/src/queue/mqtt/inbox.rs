@@ -1,0 +1,120 @@
+//! Messages whose calls are being queued, and that the broker has not been told to forget yet.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::FunctionName;
+use cluster::topics;
+use futures_util::{
+    FutureExt, StreamExt,
+    future::BoxFuture,
+    stream::{self, FuturesOrdered},
+};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::{message::Message, packets::AT_ONCE, with_session};
+use crate::{
+    Controller,
+    queue::{intake::QueueError, schedules::queue_event},
+};
+
+/// How many calls of one message are queued at the same time.
+const FUNCTIONS_AT_ONCE: usize = 4;
+
+/// Pause before a call that could not be stored is tried again.
+const RETRY: Duration = Duration::from_secs(3);
+
+/// The same while other calls are being stored, and for how long. After that, the namespace must not hold up the others any longer.
+const RETRY_BUSY: Duration = Duration::from_millis(100);
+const BUSY_LIMIT: Duration = Duration::from_secs(30);
+
+/// A message's packet identifier and digest.
+pub(super) type Receipt = (u16, u64);
+
+/// The messages of one connection.
+pub(super) struct Inbox<'a> {
+    controller: &'a Controller,
+    /// Brokers expect acknowledgements in the order of the messages.
+    pending: FuturesOrdered<BoxFuture<'a, Receipt>>,
+    /// Messages that were queued after the last connection had broken. The broker sends them again.
+    unacknowledged: BTreeSet<Receipt>,
+}
+
+impl<'a> Inbox<'a> {
+    pub(super) fn new(controller: &'a Controller, unacknowledged: BTreeSet<Receipt>) -> Self {
+        Self {
+            controller,
+            pending: FuturesOrdered::new(),
+            unacknowledged,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Whether further messages have to wait. The broker itself limits neither QoS 0 nor, in MQTT 3.1.1, any other.
+    pub(super) fn is_full(&self) -> bool {
+        self.pending.len() >= AT_ONCE.into()
+    }
+
+    /// Starts to queue a call of each function that `message` runs.
+    pub(super) fn add(&mut self, message: Message) {
+        let controller = self.controller;
+        let copy = topics::Message {
+            topic: &message.topic,
+            payload: &message.payload,
+            subscriptions: &message.subscriptions,
+            retained: message.is_retained,
+        };
+        let receipt = (message.number, copy.digest());
+        let mut functions = with_session(controller, |session, state| session.receive(state, &copy));
+        if message.is_repeated && self.unacknowledged.remove(&receipt) {
+            functions.clear();
+        }
+        let queued = async move {
+            let calls = stream::iter(functions);
+            let queue = |function| queue(controller, function, &message);
+            calls.for_each_concurrent(FUNCTIONS_AT_ONCE, queue).await;
+            receipt
+        };
+        self.pending.push_back(queued.boxed());
+    }
+
+    /// Waits until the oldest message can be acknowledged; `None` if there is none.
+    pub(super) async fn next(&mut self) -> Option<Receipt> {
+        self.pending.next().await
+    }
+}
+
+/// Queues one call. A refusal that concerns only this function drops the call: waiting would hold up every other function.
+async fn queue(controller: &Controller, function: FunctionName, message: &Message) {
+    let (started, clock) = (Instant::now(), controller.clock);
+    let drop_call = |reason| {
+        let mut memory = controller.queue.triggers();
+        memory.note_dropped(&controller.state(), &function, clock.wall(), reason);
+    };
+    if message.is_too_long() {
+        return drop_call("the message is longer than 1 MiB".to_owned());
+    }
+    loop {
+        // A schedule counts from the recorded time, so a message must not move it.
+        let has_schedule = |function: &cluster::state::Function| function.spec.written_schedule().is_some();
+        let fired = match controller.state().function(&function).map(has_schedule) {
+            Some(has_schedule) => (!has_schedule).then(|| clock.wall()),
+            None => return,
+        };
+        match queue_event(controller, &function, message.headers(), &message.payload, fired).await {
+            Ok(()) => {
+                let mut memory = controller.queue.triggers();
+                return memory.note_message(&controller.state(), &function, clock.wall());
+            }
+            Err(QueueError::Busy) if started.elapsed() < BUSY_LIMIT => sleep(RETRY_BUSY).await,
+            Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.to_string()),
+            Err(error) => {
+                warn!(%function, %error, "failed to queue an MQTT message");
+                sleep(RETRY).await;
+            }
+        }
+    }
+}
