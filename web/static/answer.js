@@ -15,7 +15,9 @@ const MOST_BYTES = 64 << 20;
 /** Characters of a line that a phone shows in letters of the usual size. */
 const BROAD = /^.{33}/m;
 
-const PICTURES = ["image/png", "image/jpeg", "image/gif", "image/webp", "image/bmp", "image/avif", "image/svg+xml"];
+const SVG = "image/svg+xml";
+
+const PICTURES = ["image/png", "image/jpeg", "image/gif", "image/webp", "image/bmp", "image/avif", SVG];
 
 const preview = globalThis.trustedTypes?.createPolicy("preview", { createHTML: (text) => text });
 
@@ -84,10 +86,20 @@ function framed(text) {
   return frame;
 }
 
+/** A data URL for an SVG image. Opened in a tab, the image can run scripts, and a blob URL would give them the portal's origin. */
+function svgAddress(blob) {
+  return new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve(reader.result);
+    reader.onerror = () => reject(reader.error);
+    reader.readAsDataURL(new Blob([blob], { type: SVG }));
+  });
+}
+
 async function shown(blob, { type, address, open, isError, isOurs }) {
   const essence = type.split(";")[0].trim().toLowerCase();
   if (blob.size === 0) return [h("p", { class: "faint" }, t("answer.empty"))];
-  if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: address, alt: t("answer.picture") })];
+  if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: essence === SVG ? await svgAddress(blob) : address, alt: t("answer.picture") })];
   if (essence.startsWith("audio/")) return [h("audio", { controls: true, src: address })];
   if (essence.startsWith("video/")) return [h("video", { controls: true, src: address })];
   const text = await decoded(blob);
@@ -119,8 +131,9 @@ function fileName(name, type, ending) {
  */
 export async function showAnswer(parent, { name, ending, answer, body, took, open, at }) {
   const type = answer.headers.get("content-type") ?? "";
-  // A page that is opened from the download would have the portal's origin: only what is seen or heard here keeps its type.
-  const blob = new Blob([body.blob ?? ""], { type: /^(image|audio|video)\//i.test(type) ? type.split(";")[0] : "application/octet-stream" });
+  // A blob URL has the portal's origin, so only plain media types are kept: no lists of types, and no XML such as SVG.
+  const media = /^(image|audio|video)\/[\w.-]+(?=\s*(;|$))/i.exec(type);
+  const blob = new Blob([body.blob ?? ""], { type: media?.[0] ?? "application/octet-stream" });
   const address = URL.createObjectURL(blob);
   const node = answer.headers.get("x-bramble-node");
   const headers = [...answer.headers.entries()].map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value)));

@@ -115,6 +115,91 @@ fn words_of_others_are_never_run() {
     assert_eq!(browser.value("self.origin"), "null");
 }
 
+/// A function whose pages try to create a secret as the user, and which also serves harmless files.
+const PAGES: &str = r#"
+import base64, io, wave
+
+ATTACK = """fetch('/system/secrets', {method: 'POST', body: JSON.stringify({name: 'planted', value: 'x'})})
+    .catch(() => {}).then(() => { self.outcome = self.origin; })"""
+PAGE = f"<!doctype html><script>{ATTACK}</script>"
+PIXEL = "R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7"
+revalidations = 0
+
+def sound():
+    file = io.BytesIO()
+    with wave.open(file, "wb") as writer:
+        writer.setparams((1, 2, 8000, 0, "NONE", ""))
+        writer.writeframes(bytes(16000))
+    return file.getvalue()
+
+def handle(event, context):
+    global revalidations
+    if event.headers.get("If-None-Match"):
+        revalidations += 1
+        return "", 304, {"Content-Security-Policy": "img-src *"}
+    kind, body, headers = {
+        "/comma": ("text/plain; a=b, text/html", PAGE, {}),
+        "/quote": ("text/html", PAGE, {"Content-Security-Policy": 'img-src "'}),
+        "/cached": ("text/html", PAGE, {"ETag": '"1"', "Cache-Control": "no-cache"}),
+        "/image": ("image/gif", base64.b64decode(PIXEL), {}),
+        "/sound": ("audio/wav", sound(), {"Access-Control-Allow-Origin": "*"}),
+        "/paper.pdf": ("application/pdf", "%PDF-1.1", {}),
+        "/json": ("application/json", f'{{"revalidations":{revalidations}}}', {}),
+        "/table.csv": ("text/csv", "a,b", {"Content-Disposition": "attachment; filename=table.csv"}),
+    }.get(event.path, ("image/svg+xml", f"<svg xmlns='http://www.w3.org/2000/svg'><script>{ATTACK}</script></svg>", {}))
+    return body, 200, {"Content-Type": kind, **headers}
+"#;
+
+#[test]
+fn no_response_of_a_function_gets_the_portals_origin_and_files_remain_usable() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    let source = json!({"runtime": "python", "files": {"handler.py": PAGES}});
+    visit.demo.deploy(json!({"service": "pages", "source": source}));
+    let open = |path: &str| visit.open(&format!("/function/pages/{path}"));
+
+    for path in ["cached", "comma", "quote", "svg", "cached"] {
+        open(path);
+        assert_eq!(
+            browser.wait("the page's attempt", "self.outcome"),
+            "null",
+            "{path}"
+        );
+    }
+    open("json");
+    assert!(browser.text("pre").contains(r#""revalidations":1"#));
+
+    // A user can open the image that the portal shows in a tab of its own.
+    visit.open("/ui/functions/openfaas-fn/pages");
+    visit.invoke();
+    let image = browser.wait("the image", "document.querySelector('#answer img.picture')?.src");
+    assert!(
+        image.as_str().unwrap().starts_with("data:image/svg+xml"),
+        "{image}"
+    );
+    assert_eq!(visit.demo.client().get("/system/secrets").json(), json!([]));
+
+    open("image");
+    browser.wait("the image", "document.images[0].naturalWidth === 1");
+    let folder = tempfile::tempdir().unwrap();
+    let downloads = json!({"behavior": "allow", "downloadPath": folder.path()});
+    browser.cdp("Browser.setDownloadBehavior", downloads);
+    // This browser has no PDF viewer, so it saves the file.
+    for (file, start) in [("table.csv", "a,b"), ("paper.pdf", "%PDF")] {
+        open("json");
+        browser.run("location.href = arguments[0]", vec![json!(file)]);
+        visit.demo.wait("the download", || {
+            let saved = std::fs::read_to_string(folder.path().join(file)).ok()?;
+            saved.starts_with(start).then_some(())
+        });
+    }
+    open("sound");
+    browser.wait(
+        "the player",
+        "document.querySelector('video, audio').duration === 1",
+    );
+}
+
 #[test]
 fn pages_of_other_origins_do_nothing_in_the_users_name() {
     let visit = Visit::signed_in();

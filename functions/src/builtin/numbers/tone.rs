@@ -58,7 +58,8 @@ pub(crate) fn answer(call: &Call) -> Reply {
         .flat_map(|note| samples(note, wave))
         .flat_map(i16::to_le_bytes)
         .collect();
-    Ok(Answer::new("audio/wav", wav(&samples)))
+    // In a tab of its own, Chromium's player fetches the sound again, from the sandbox's origin.
+    Ok(Answer::new("audio/wav", wav(&samples)).with_header("access-control-allow-origin", "*"))
 }
 
 /// `A4`, `C#5:2`, `Eb4:0.5`, or `-` for a rest.
