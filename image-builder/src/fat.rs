@@ -123,13 +123,22 @@ impl<'a> Fat<'a> {
     /// Finds a file of the root folder, after a check whether it may be changed: fatfs trusts all data that it reads.
     fn find_to_change(&self, name: &str) -> io::Result<Option<Entry>> {
         let mut tables = self.tables()?;
+        if !tables.shape.is_table_active {
+            return Err(damaged(
+                "its first table of clusters is not in use: write the card again",
+            ));
+        }
         let root = tables.folder_bytes(tables.shape.root)?;
         if !folder::is_sound(&root) {
             return Err(damaged("its root folder is invalid: write the card again"));
         }
+        tables.check_unshared(tables.shape.root, "its root folder")?;
         let found = tables.find(name)?;
         if let Some(entry) = &found {
             tables.content(entry)?;
+            if entry.first != 0 {
+                tables.check_unshared(entry.first, &entry.name)?;
+            }
         }
         Ok(found)
     }
@@ -174,22 +183,9 @@ impl<'a> Fat<'a> {
     /// # Errors
     /// When the file system is damaged.
     pub fn files(&self) -> io::Result<Vec<(String, u64)>> {
-        let mut tables = self.tables()?;
-        let mut found = Vec::new();
-        let mut seen = BTreeSet::from([tables.shape.root]);
-        let mut left = vec![(tables.shape.root, String::new(), 0)];
-        while let Some((first, prefix, depth)) = left.pop() {
-            for entry in tables.folder(first)? {
-                let path = format!("{prefix}{}", entry.name);
-                if !entry.is_folder {
-                    found.push((path, u64::from(entry.size)));
-                } else if depth == MOST_DEEP || !seen.insert(entry.first) {
-                    return Err(damaged(&format!("the folder {path} contains itself")));
-                } else {
-                    left.push((entry.first, format!("{path}/"), depth + 1));
-                }
-            }
-        }
+        let entries = self.tables()?.walk()?.into_iter();
+        let files = entries.filter(|(_, entry)| !entry.is_folder);
+        let mut found: Vec<_> = files.map(|(path, entry)| (path, u64::from(entry.size))).collect();
         found.sort();
         Ok(found)
     }
@@ -235,6 +231,39 @@ impl<'a> Fat<'a> {
 impl Tables<'_> {
     fn root(&mut self) -> io::Result<Vec<Entry>> {
         self.folder(self.shape.root)
+    }
+
+    /// All files and folders with their paths.
+    fn walk(&mut self) -> io::Result<Vec<(String, Entry)>> {
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::from([self.shape.root]);
+        let mut left = vec![(self.shape.root, String::new(), 0)];
+        while let Some((first, prefix, depth)) = left.pop() {
+            for entry in self.folder(first)? {
+                let path = format!("{prefix}{}", entry.name);
+                if entry.is_folder {
+                    if depth == MOST_DEEP || !seen.insert(entry.first) {
+                        return Err(damaged(&format!("the folder {path} contains itself")));
+                    }
+                    left.push((entry.first, format!("{path}/"), depth + 1));
+                }
+                found.push((path, entry));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Checks that nothing else uses the chain that begins at `first`: changing or freeing it would destroy the other file.
+    fn check_unshared(&mut self, first: u32, name: &str) -> io::Result<()> {
+        let chain = BTreeSet::from_iter(self.table.chain(first)?);
+        let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first);
+        let links = firsts.chain([self.shape.root]).chain(self.table.links());
+        match links.filter(|cluster| chain.contains(cluster)).count() > chain.len() {
+            true => Err(damaged(&format!(
+                "{name} shares clusters with another file: write the card again"
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn folder(&mut self, first: u32) -> io::Result<Vec<Entry>> {

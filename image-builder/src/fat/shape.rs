@@ -10,6 +10,8 @@ use std::{io, ops::Range};
 pub(super) struct Shape {
     /// The first table of clusters.
     pub table: u64,
+    /// Whether that table is the active one. Linux always reads the first; fatfs writes the one that the first sector names.
+    pub is_table_active: bool,
     /// The sector with the amount of free space.
     pub summary: u64,
     /// The first cluster, which is number 2.
@@ -58,6 +60,7 @@ impl Shape {
         let clusters = ((all - before) / cluster_sectors).min(table_sectors * sector_bytes / 4 - 2);
         let shape = Self {
             table: reserved * sector_bytes,
+            is_table_active: sector[40] & 0x80 == 0 || sector[40] & 0x0f == 0,
             summary: short(48) * sector_bytes,
             data: before * sector_bytes,
             cluster: cluster_sectors * sector_bytes,
@@ -122,6 +125,11 @@ impl Table {
             at = self.next.get(at as usize).copied().unwrap_or(0);
         }
         Ok(chain)
+    }
+
+    /// Every cluster that follows another one, as often as it does.
+    pub(super) fn links(&self) -> impl Iterator<Item = u32> {
+        self.clusters().map(|(_, next)| next).filter(|next| *next != 0)
     }
 
     /// The number of free clusters.

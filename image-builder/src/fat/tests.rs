@@ -149,6 +149,46 @@ fn a_folder_that_leads_back_to_itself_is_damage_and_no_endless_way() {
 }
 
 #[test]
+fn a_file_that_shares_clusters_with_another_is_not_changed() {
+    let (_bench, file, part) = card();
+    let fat = Fat::open(&file, part).unwrap();
+    fat.write("A.TXT", b"a").unwrap();
+    let mut tables = fat.tables().unwrap();
+    let root = tables.folder_bytes(tables.shape.root).unwrap();
+    let at = root.windows(11).position(|name| name == b"A       TXT").unwrap() as u64;
+    let field = tables.shape.place(tables.shape.root) + at + 26;
+    // A file beside it, a folder, a file in that folder, and the root folder.
+    let others = tables
+        .walk()
+        .unwrap()
+        .into_iter()
+        .filter(|(path, _)| path != "A.TXT");
+    for cluster in others.map(|(_, entry)| entry.first).chain([tables.shape.root]) {
+        tables.window.seek(SeekFrom::Start(field)).unwrap();
+        tables.window.write_all(&cluster.to_le_bytes()[..2]).unwrap();
+        for refused in [fat.write("A.TXT", b"b"), fat.remove("A.TXT")] {
+            let error = refused.unwrap_err().to_string();
+            assert!(error.contains("shares clusters"), "{error}");
+        }
+    }
+    assert_eq!(fat.read("config.txt").unwrap(), b"gpu_mem=16\n");
+}
+
+#[test]
+fn nothing_is_written_if_the_first_sector_names_another_table() {
+    let (_bench, file, part) = card();
+    let fat = Fat::open(&file, part).unwrap();
+    for flags in [0x81, 0xff] {
+        let mut window = Window::new(&file, part);
+        window.seek(SeekFrom::Start(40)).unwrap();
+        window.write_all(&[flags]).unwrap();
+        let error = fat.write("bramble.toml", b"x").unwrap_err().to_string();
+        assert!(error.contains("table of clusters is not in use"), "{error}");
+        assert_eq!(fat.read("config.txt").unwrap(), b"gpu_mem=16\n");
+    }
+}
+
+#[test]
 fn noise_in_the_root_folder_is_no_reason_to_panic() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
