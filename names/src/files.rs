@@ -3,6 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
+use simple_dns::Name;
+
 /// As many as the C library asks.
 const MOST_SERVERS: usize = 3;
 
@@ -74,7 +76,9 @@ impl Settings {
         let domains = self.search.iter().map(|domain| domain.trim_matches('.'));
         let longer = domains
             .filter(|domain| !domain.is_empty())
-            .map(|domain| format!("{name}.{domain}"));
+            .map(|domain| format!("{name}.{domain}"))
+            // One that cannot be sent would fail the whole look-up.
+            .filter(|longer| Name::new(longer).is_ok());
         let mut candidates: Vec<String> = longer.collect();
         let dots = name.matches('.').count();
         let place = if dots >= self.dots { 0 } else { candidates.len() };
@@ -115,6 +119,16 @@ mod tests {
 
     fn ip(text: &str) -> IpAddr {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn search_domains_that_yield_no_valid_name_are_skipped() {
+        let long = ["a".repeat(62).as_str(); 4].join(".");
+        let text = format!("search {} {long} school.test", "a".repeat(64));
+        assert_eq!(
+            Settings::parse(&text).candidates("gateway"),
+            ["gateway.school.test", "gateway"]
+        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, UdpSocket};
 const LONGEST: usize = 4096;
 
 /// The content of the records in an answer; none where the name does not exist, or has no record of this kind.
-type Records = Vec<RData<'static>>;
+pub(super) type Records = Vec<RData<'static>>;
 
 /// Why a server gave no usable answer.
 #[derive(Debug, thiserror::Error)]
@@ -37,25 +37,34 @@ pub enum Trouble {
 
 /// Queries `server` for records of the full name `name`.
 pub(super) async fn ask(server: SocketAddr, name: &str, kind: TYPE) -> Result<Records, Trouble> {
-    let query = Query::new(name, kind)?;
+    // The standard library's source of randomness: enough that a remote attacker cannot guess it, together with the
+    // port.
+    let chance = RandomState::new().build_hasher().finish().to_ne_bytes();
+    let id = u16::from_ne_bytes([chance[0], chance[1]]);
+    let query = Query::new(id, name, kind)?;
     match query.over_udp(server).await? {
         Some(answer) => Ok(answer),
         None => query.over_tcp(server).await,
     }
 }
 
-struct Query<'a> {
+/// What a UDP packet means for a query.
+pub(super) enum Datagram {
+    Answer(Records),
+    /// The whole answer is available over TCP.
+    Truncated,
+    /// It answers another query, late or forged: the right answer may still come.
+    Unrelated,
+}
+
+pub(super) struct Query<'a> {
     id: u16,
     question: Question<'a>,
     bytes: Vec<u8>,
 }
 
 impl<'a> Query<'a> {
-    fn new(name: &'a str, kind: TYPE) -> Result<Self, Trouble> {
-        // The standard library's source of randomness: enough that a remote attacker cannot guess it, together with the
-        // port.
-        let chance = RandomState::new().build_hasher().finish().to_ne_bytes();
-        let id = u16::from_ne_bytes([chance[0], chance[1]]);
+    pub(super) fn new(id: u16, name: &'a str, kind: TYPE) -> Result<Self, Trouble> {
         let question = Question::new(Name::new(name)?, kind.into(), CLASS::IN.into(), false);
         let mut packet = Packet::new_query(id);
         packet.set_flags(PacketFlag::RECURSION_DESIRED);
@@ -77,21 +86,22 @@ impl<'a> Query<'a> {
         let mut bytes = vec![0; LONGEST];
         loop {
             let length = socket.recv(&mut bytes).await?;
-            // An answer to another query may be late, or forged: the right one may still come.
-            let Ok(packet) = Packet::parse(&bytes[..length]) else {
-                if is_cut_short(&bytes[..length], self.id) {
-                    return Ok(None);
-                }
-                continue;
-            };
-            if !self.is_answered_by(&packet) {
-                continue;
+            match self.read_datagram(&bytes[..length])? {
+                Datagram::Answer(records) => return Ok(Some(records)),
+                Datagram::Truncated => return Ok(None),
+                Datagram::Unrelated => {}
             }
-            if packet.has_flags(PacketFlag::TRUNCATION) {
-                return Ok(None);
-            }
-            return read(&packet).map(Some);
         }
+    }
+
+    pub(super) fn read_datagram(&self, bytes: &[u8]) -> Result<Datagram, Trouble> {
+        Ok(match Packet::parse(bytes) {
+            Ok(packet) if !self.is_answered_by(&packet) => Datagram::Unrelated,
+            Ok(packet) if packet.has_flags(PacketFlag::TRUNCATION) => Datagram::Truncated,
+            Ok(packet) => Datagram::Answer(read(&packet)?),
+            Err(_) if is_cut_short(bytes, self.id) => Datagram::Truncated,
+            Err(_) => Datagram::Unrelated,
+        })
     }
 
     async fn over_tcp(&self, server: SocketAddr) -> Result<Records, Trouble> {
@@ -104,7 +114,12 @@ impl<'a> Query<'a> {
         let length = stream.read_u16().await?;
         let mut bytes = vec![0; usize::from(length)];
         stream.read_exact(&mut bytes).await?;
-        let packet = Packet::parse(&bytes)?;
+        self.read_message(&bytes)
+    }
+
+    /// Reads the answer that came over TCP.
+    pub(super) fn read_message(&self, bytes: &[u8]) -> Result<Records, Trouble> {
+        let packet = Packet::parse(bytes)?;
         if self.is_answered_by(&packet) {
             read(&packet)
         } else {
@@ -115,6 +130,8 @@ impl<'a> Query<'a> {
     fn is_answered_by(&self, packet: &Packet<'_>) -> bool {
         packet.id() == self.id
             && packet.has_flags(PacketFlag::RESPONSE)
+            // Some servers do not repeat the question in an error.
+            && (!packet.questions.is_empty() || packet.answers.is_empty())
             && packet.questions.iter().all(|question| {
                 question.qtype == self.question.qtype
                     && question
@@ -139,5 +156,27 @@ fn read(packet: &Packet<'_>) -> Result<Records, Trouble> {
         }
         RCODE::NameError => Ok(Vec::new()),
         other => Err(Trouble::Refused(other)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_count_only_in_an_answer_that_repeats_the_question() {
+        let query = Query::new(7, "gateway", TYPE::A).unwrap();
+        let record = b"\x07gateway\0\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\0\0\x01";
+        let read = |parts: &[&[u8]]| query.read_message(&parts.concat());
+        let answer = read(&[
+            &[0, 7, 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0],
+            &query.bytes[12..],
+            record,
+        ]);
+        assert_eq!(answer.unwrap().len(), 1);
+        let unasked = read(&[&[0, 7, 0x81, 0x80, 0, 0, 0, 1, 0, 0, 0, 0], record]);
+        assert!(matches!(unasked, Err(Trouble::Astray)));
+        let refusal = read(&[&[0, 7, 0x81, 0x85, 0, 0, 0, 0, 0, 0, 0, 0]]);
+        assert!(matches!(refusal, Err(Trouble::Refused(RCODE::Refused))));
     }
 }
