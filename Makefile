@@ -7,7 +7,7 @@ PROFILE ?= release
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build builtin test test-quick test-all test-list soak check bench dist image boot-test screenshot plot clean
+.PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check bench dist image boot-test screenshot plot clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -41,6 +41,9 @@ test-list: ## print the names of all tests, and which command runs them
 soak: ## simulate whole nodes while things go wrong (HISTORIES=100; SEED=… of the first; NODES=…; LOG=1 prints all)
 	$(CARGO) build --locked --workspace --example soak
 	target/debug/examples/soak --histories $(or $(HISTORIES),100) $(SEED:%=--seed %) $(NODES:%=--nodes %) $(if $(LOG),--log)
+
+fuzz: ## fuzz our parsers, five minutes each (TARGET=… for some; TIME=… in seconds; INPUT=… runs one file)
+	FUZZ_SECONDS="$(TIME)" FUZZ_INPUT="$(INPUT)" scripts/fuzz $(TARGET)
 
 check: ## what has to hold before a change lands: format, lints, arrows between crates, licences
 	$(CARGO) fmt --all --check

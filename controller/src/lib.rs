@@ -40,6 +40,8 @@ mod clock;
 mod code_rate_limiter;
 mod connection;
 mod founding;
+#[doc(hidden)]
+pub mod fuzz;
 mod http;
 mod https;
 mod images;

@@ -10,6 +10,8 @@
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod files;
+#[doc(hidden)]
+pub mod fuzz;
 mod listen;
 mod question;
 

@@ -27,6 +27,8 @@
 mod attempt;
 mod fingerprint;
 mod frame;
+#[doc(hidden)]
+pub mod fuzz;
 mod host;
 mod key;
 mod limits;

@@ -9,6 +9,7 @@
 //! [`file`] is the format, [`make`] writes one, [`restore`] reads one, [`stick`] answers nodes that have a USB stick.
 
 mod file;
+pub(crate) mod fuzz;
 pub(crate) mod http;
 mod make;
 mod restore;

@@ -48,7 +48,7 @@ const CALLS: usize = 16;
 const NAMED: usize = 12;
 
 /// Reads the lines of a file, each with its length.
-struct Records<R>(BufReader<Content<R>>);
+pub(super) struct Records<R>(pub(super) BufReader<Content<R>>);
 
 impl<R: Read> Records<R> {
     fn read(&mut self) -> Result<Option<(usize, Record)>, BadBackup> {

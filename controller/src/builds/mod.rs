@@ -12,6 +12,7 @@
 mod archive;
 mod directories;
 mod dockerfile;
+pub(crate) mod fuzz;
 pub(crate) mod http;
 mod stages;
 pub(crate) mod turns;

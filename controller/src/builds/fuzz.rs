@@ -1,0 +1,10 @@
+//! Opens the Dockerfile rewriter to the `fuzz` crate.
+
+use std::collections::BTreeSet;
+
+use super::dockerfile::Dockerfile;
+
+/// The rewritten Dockerfile, and the images that it names.
+pub fn rewrite_dockerfile(text: &str) -> Result<(String, BTreeSet<String>), String> {
+    Dockerfile::read(text).map(|dockerfile| (dockerfile.text, dockerfile.images))
+}

@@ -1,0 +1,6 @@
+//! Opens private parsers to the `fuzz` crate.
+
+pub use crate::{
+    backup::fuzz::{read_backup, seal_backup},
+    builds::fuzz::rewrite_dockerfile,
+};

@@ -1,0 +1,65 @@
+//! A backup's content is sealed here, so that it reaches the JSON reader and the state. What is read can be written and read again,
+//! restoring it twice changes nothing, and the resulting state survives a snapshot. A damaged file is always refused.
+
+use api::{
+    Revision, Timestamp,
+    backup::{Header, MAGIC},
+    versioned::{decode, encode},
+};
+use cluster::{
+    Action, Command, State,
+    backup::{Item, items},
+};
+use controller::fuzz::{read_backup, seal_backup};
+
+use crate::input::split;
+
+pub(crate) fn run(input: &[u8]) {
+    let (content, mut choices) = split(input);
+    // The first line also serves as a header, with a valid checksum.
+    let header = content.split(|byte| *byte == b'\n').next().unwrap();
+    let magic = format!("{MAGIC}{:08x}\n", crc32fast::hash(header));
+    let forged = [magic.as_bytes(), content].concat();
+    Header::find(&forged);
+    assert!(read_backup(&forged).is_none(), "a file without a seal was read");
+
+    let file = seal_backup(content);
+    if !choices.is_empty() {
+        let mut damaged = file.clone();
+        choices.damage(&mut damaged);
+        assert!(
+            damaged == file || read_backup(&damaged).is_none(),
+            "damage went unnoticed"
+        );
+    }
+    let Some((written, items)) = read_backup(&file) else {
+        return;
+    };
+    let again = read_backup(&seal_backup(written.as_bytes())).expect("what was written cannot be read");
+    assert_eq!((&again.0, &again.1), (&written, &items));
+    restore(items);
+}
+
+fn restore(backup: Vec<Item>) {
+    let action = Action::Restore {
+        revision: Revision(42),
+        items: backup,
+    };
+    let command = Command::by_user("admin", Timestamp::default(), action);
+    let mut state = State::default();
+    // As every controller gets it: from the log.
+    let logged = decode(&encode(&command)).expect("the command cannot be read from the log");
+    if state.apply(logged).into_result().is_err() {
+        assert_eq!(items(&state), [], "a refused backup has left something");
+        return;
+    }
+    let restored = items(&state);
+    let snapshot: State = decode(&encode(&state)).expect("the snapshot cannot be read");
+    assert_eq!(items(&snapshot), restored);
+    _ = state.apply(command);
+    assert_eq!(
+        items(&state),
+        restored,
+        "the second restore has changed something"
+    );
+}

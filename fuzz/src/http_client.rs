@@ -1,0 +1,143 @@
+//! `http1`'s client must read a response as hyper does, however it is split, and may reuse a connection only if it has read exactly
+//! one response from it.
+
+use std::future::poll_fn;
+
+use bytes::Bytes;
+use futures_util::future::join;
+use http::{
+    HeaderMap, Method, StatusCode,
+    header::{CONTENT_LENGTH, TRANSFER_ENCODING},
+};
+use http_body_util::{BodyExt as _, Empty};
+use http1::{
+    Headers,
+    client::{Connection, Error, HeadLimit, RequestHead},
+};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+
+use crate::{
+    input::{Choices, split},
+    wire::{Wire, sorted, until_idle},
+};
+
+/// hyper's default number of headers.
+const LIMIT: HeadLimit = HeadLimit {
+    bytes: 64 << 10,
+    headers: 100,
+};
+
+pub(crate) fn run(input: &[u8]) {
+    let (bytes, mut choices) = split(input);
+    let method = [Method::GET, Method::HEAD][choices.below(2)].clone();
+    let wire = Wire::from_server(bytes, choices);
+    let ours = by_us(&wire, &method);
+    let at_once = by_us(&Wire::from_server(bytes, Choices(&[])), &method);
+    let response = ours.as_ref().ok().map(|(response, _)| response);
+    assert_eq!(
+        response,
+        at_once.as_ref().ok().map(|(response, _)| response),
+        "split and at once"
+    );
+
+    match (&ours, by_hyper(bytes, &method)) {
+        (Ok((ours, _)), Ok(hypers)) => assert_eq!(*ours, hypers),
+        (Ok((ours, _)), Err(error)) => panic!("only hyper refuses {ours:?}: {error:?}"),
+        // Upgrades never take this path.
+        (Err(_), Ok(hypers)) if hypers.status == StatusCode::SWITCHING_PROTOCOLS => {}
+        // hyper passes on a body with a transfer coding that it has not decoded.
+        (Err(Error::Encoded), Ok(_)) => {}
+        // hyper allows a bare line feed in trailers, and any number of zeros before the size of a chunk.
+        (Err(Error::Invalid("an invalid trailer")), Ok(_)) if has_bare_line_feed(bytes) => {}
+        (Err(Error::Invalid("a chunk without a size")), Ok(_)) if has_long_number(bytes) => {}
+        // hyper ignores an invalid length where it does not need one.
+        (Err(Error::Invalid("a wrong Content-Length")), Ok(_)) => {}
+        (Err(error), Ok(hypers)) => panic!("only hyper accepts {hypers:?}: {error}"),
+        (Err(_), Err(_)) => {}
+    }
+
+    if let Ok((ours, true)) = ours {
+        let read = &bytes[..bytes.len() - wire.unread()];
+        assert_eq!(
+            by_hyper(read, &method).unwrap(),
+            ours,
+            "a part of the response is left"
+        );
+        let shorter = by_hyper(&read[..read.len() - 1], &method);
+        assert!(shorter.is_err(), "more than the response was read");
+    }
+}
+
+fn has_bare_line_feed(bytes: &[u8]) -> bool {
+    bytes.windows(2).any(|pair| pair[0] != b'\r' && pair[1] == b'\n')
+}
+
+fn has_long_number(bytes: &[u8]) -> bool {
+    bytes
+        .split(|byte| !byte.is_ascii_hexdigit())
+        .any(|digits| digits.len() > 16)
+}
+
+#[derive(Debug, PartialEq)]
+struct Received {
+    status: StatusCode,
+    /// Without those that frame the body.
+    headers: Vec<(String, Bytes)>,
+    body: Bytes,
+}
+
+impl Received {
+    fn new(status: StatusCode, mut headers: HeaderMap, body: Bytes) -> Self {
+        headers.remove(CONTENT_LENGTH);
+        headers.remove(TRANSFER_ENCODING);
+        headers.remove(http1::name::FRAMED.as_str());
+        let headers = sorted(&headers);
+        Self {
+            status,
+            headers,
+            body,
+        }
+    }
+}
+
+/// The response, and whether the connection may be reused.
+fn by_us(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
+    let request = RequestHead {
+        method,
+        path: "/",
+        host: b"function",
+        headers: &Headers::default(),
+    };
+    let outcome = until_idle(async {
+        let mut connection = Connection::new(wire.clone(), LIMIT);
+        let head = connection.exchange(&request, Empty::<Bytes>::new()).await?;
+        let mut body = Vec::new();
+        while let Some(piece) = poll_fn(|context| connection.poll_data(context)).await? {
+            body.extend_from_slice(&piece);
+        }
+        let response = Received::new(head.status, head.headers.into(), body.into());
+        Ok((response, connection.finish()))
+    });
+    outcome.expect("the client waits on a closed connection")
+}
+
+fn by_hyper(bytes: &[u8], method: &Method) -> hyper::Result<Received> {
+    let outcome = until_idle(async {
+        let wire = TokioIo::new(Wire::from_server(bytes, Choices(&[])));
+        let (mut sender, connection) = handshake(wire).await?;
+        let request = http::Request::builder()
+            .method(method)
+            .body(Empty::<Bytes>::new());
+        let response = async move {
+            let (head, body) = sender.send_request(request.unwrap()).await?.into_parts();
+            Ok(Received::new(
+                head.status,
+                head.headers,
+                body.collect().await?.to_bytes(),
+            ))
+        };
+        join(response, connection).await.0
+    });
+    outcome.expect("hyper waits on a closed connection")
+}

@@ -1,0 +1,144 @@
+//! `http1`'s server, which hands unusual requests over to hyper, must behave like hyper alone, however the input is split: the same
+//! requests reach the service, the same responses reach the client, and the connection ends or stays open alike. The one exception
+//! is a target that hyper refuses: it is escaped, and must be restored exactly.
+
+use std::{
+    cell::{Cell, RefCell},
+    convert::Infallible,
+    future::pending,
+};
+
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use http1::{
+    Headers, Response,
+    name::{DATE, ESCAPES},
+    server::{Escaping, Request, Service, serve},
+    target::restore,
+};
+use hyper::{body::Incoming, server::conn::http1::Builder, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::{
+    input::split,
+    wire::{Wire, sorted, until_idle},
+};
+
+pub(crate) fn run(input: &[u8]) {
+    let (bytes, cuts) = split(input);
+    // hyper answers no invalid request if the preface of HTTP/2 happens to be next in its buffer.
+    if bytes.windows(5).any(|bytes| bytes == b"PRI *") {
+        return;
+    }
+    // hyper may not look at an invalid head before its empty line has arrived.
+    let bytes = &[bytes, b"\r\n\r\n"].concat();
+    let (ours, wire) = (Recorder::default(), Wire::from_client(bytes, cuts.clone()));
+    let ended = until_idle(async {
+        if let Some(rest) = serve(wire.clone(), &ours, None, pending()).await {
+            by_hyper(Escaping::new(rest), &ours).await;
+        }
+    });
+    let (hypers, hyper_wire) = (Recorder::default(), Wire::from_client(bytes, cuts));
+    let hyper_ended = until_idle(by_hyper(hyper_wire.clone(), &hypers));
+
+    let awaits_escaped_body = ours.awaits_escaped_body.get();
+    let (ours, hypers) = (ours.requests.take(), hypers.requests.take());
+    if let Some(escaped) = ours.get(hypers.len()) {
+        assert_eq!(ours[..hypers.len()], hypers, "requests before the escaped one");
+        let mut marks = Headers::default();
+        let header = escaped.headers.iter().find(|(name, _)| name == ESCAPES.as_str());
+        marks.append(ESCAPES, &header.expect("only hyper refuses a request").1);
+        let sent = restore(&escaped.target, &marks);
+        // hyper normalises the scheme and the empty path of an absolute target.
+        assert!(
+            !sent.starts_with('/') || String::from_utf8_lossy(bytes).contains(&*sent),
+            "{sent}"
+        );
+        return;
+    }
+    assert_eq!(ours, hypers, "requests");
+    if awaits_escaped_body {
+        return;
+    }
+    assert_eq!(lines(&wire), lines(&hyper_wire), "responses");
+    assert_eq!(ended, hyper_ended, "end of the connection");
+}
+
+/// The lines that were written, sorted because the two order headers differently.
+fn lines(wire: &Wire) -> Vec<String> {
+    let written = wire.written();
+    let mut lines: Vec<_> = String::from_utf8_lossy(&written)
+        .lines()
+        .map(str::to_owned)
+        .collect();
+    lines.sort();
+    lines
+}
+
+#[derive(Debug, PartialEq)]
+struct Received {
+    method: Method,
+    target: String,
+    headers: Vec<(String, Bytes)>,
+    /// `None` if it was invalid.
+    body: Option<Bytes>,
+}
+
+/// Records requests, and answers each with its number.
+#[derive(Default)]
+struct Recorder {
+    requests: RefCell<Vec<Received>>,
+    awaits_escaped_body: Cell<bool>,
+}
+
+impl Recorder {
+    fn record(&self, request: Received) -> Response<Full<Bytes>> {
+        self.requests.borrow_mut().push(request);
+        let body = format!("{}\n", self.requests.borrow().len());
+        let mut response = Response::new(StatusCode::OK, Full::from(body));
+        response.headers.append(DATE, "today");
+        response
+    }
+}
+
+impl Service for &Recorder {
+    type Body = Full<Bytes>;
+
+    fn takes(&self, path: &str) -> bool {
+        path != "/other"
+    }
+
+    async fn answer(&self, request: Request) -> Response<Self::Body> {
+        self.record(Received {
+            method: request.method,
+            target: request.target.to_string(),
+            headers: sorted(&HeaderMap::from(request.headers)),
+            body: Some(request.body),
+        })
+    }
+
+    fn is_leaving(&self) -> bool {
+        false
+    }
+}
+
+async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin, recorder: &Recorder) {
+    let service = service_fn(|request: http::Request<Incoming>| async {
+        let (head, body) = request.into_parts();
+        let is_escaped = head.headers.contains_key(ESCAPES.as_str());
+        recorder.awaits_escaped_body.set(is_escaped);
+        let body = body.collect().await.ok().map(|body| body.to_bytes());
+        recorder.awaits_escaped_body.set(false);
+        Ok::<_, Infallible>(http::Response::from(recorder.record(Received {
+            method: head.method,
+            target: head.uri.to_string(),
+            headers: sorted(&head.headers),
+            body,
+        })))
+    });
+    let mut builder = Builder::new();
+    builder.auto_date_header(false);
+    _ = builder.serve_connection(TokioIo::new(stream), service).await;
+}

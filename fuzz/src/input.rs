@@ -1,0 +1,50 @@
+//! The form that most inputs share: content for the parser, then a line `%%`, then bytes that make the target's choices.
+
+const SEPARATOR: &[u8] = b"\n%%\n";
+
+/// Splits an input into its content and its choices.
+pub(crate) fn split(input: &[u8]) -> (&[u8], Choices<'_>) {
+    match input
+        .windows(SEPARATOR.len())
+        .rposition(|bytes| bytes == SEPARATOR)
+    {
+        Some(at) => (&input[..at], Choices(&input[at + SEPARATOR.len()..])),
+        None => (input, Choices(&[])),
+    }
+}
+
+/// Bytes that are read as decisions. When they run out, every choice is 0.
+#[derive(Clone, Debug)]
+pub(crate) struct Choices<'a>(pub(crate) &'a [u8]);
+
+impl Choices<'_> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn byte(&mut self) -> u8 {
+        self.0.split_off_first().copied().unwrap_or(0)
+    }
+
+    /// A number below `bound`.
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
+        let high = if bound > 256 { self.byte() } else { 0 };
+        usize::from(u16::from_be_bytes([high, self.byte()])) % bound.max(1)
+    }
+
+    /// Damages `bytes` in one place: flips bits, zeroes a range, or cuts off the end.
+    pub(crate) fn damage(&mut self, bytes: &mut Vec<u8>) {
+        if self.is_empty() || bytes.is_empty() {
+            return;
+        }
+        let (kind, at) = (self.below(4), self.below(bytes.len()));
+        match kind {
+            0 => bytes.truncate(at),
+            1 => {
+                let length = self.below(bytes.len() - at);
+                bytes[at..=at + length].fill(0);
+            }
+            _ => bytes[at] ^= self.byte(),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Both sides of the join protocol read the input, bare and with a valid proof around it. Only a proof makes a request count as proved,
+//! a certificate is issued only for the joiner's key, and a joiner accepts only its host and that host's authority.
+//!
+//! Keys differ from run to run, so the input names them: `$JOINER`, `$HOST`, `$BRAMBLE`, and in Base64 `$AUTHORITY`, `$CERTIFICATE`
+//! and `$REQUEST`. The choices damage the last three.
+
+use std::sync::{Arc, LazyLock};
+
+use api::join::{BrambleId, Role, Standing};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use transport::{
+    Authority, Identity, NodeKey,
+    join::{
+        HostSelf, JoinSecret,
+        fuzz::{Parties, check_round_trips},
+    },
+};
+
+use crate::input::split;
+
+struct World {
+    authority: Authority,
+    bramble: BrambleId,
+    parties: Parties,
+    /// The joiner's certificate request, and the certificate issued for it.
+    request: Vec<u8>,
+    certificate: Vec<u8>,
+}
+
+static WORLD: LazyLock<World> = LazyLock::new(|| {
+    let authority = Authority::create().unwrap();
+    let (host, joiner) = (
+        Identity::issued_by(&authority).unwrap(),
+        NodeKey::generate().unwrap(),
+    );
+    let secret = JoinSecret::stretch("correct horse battery").unwrap();
+    let bramble = BrambleId::from_authority(authority.certificate());
+    let standing = Standing::Member {
+        bramble,
+        key: Some(secret.tag()),
+        role: Role::Controller,
+        work: false,
+    };
+    let me = HostSelf {
+        announcement: fixtures::announcement(host.id(), standing),
+        authority: Some(authority.certificate().clone()),
+        secret: Some(Arc::new(secret)),
+    };
+    let request = joiner.request().unwrap();
+    World {
+        parties: Parties::new(me, host.certificate().clone(), joiner.id()),
+        certificate: authority.issue(&request).unwrap().1.to_vec(),
+        request,
+        bramble,
+        authority,
+    }
+});
+
+pub(crate) fn run(input: &[u8]) {
+    let (world, parties) = (&*WORLD, &WORLD.parties);
+    let (content, mut choices) = split(input);
+    let mut text = String::from_utf8_lossy(content)
+        .replace("$JOINER", &parties.joiner().to_string())
+        .replace("$HOST", &parties.host().to_string())
+        .replace("$BRAMBLE", &world.bramble.to_string());
+    for (name, der) in [
+        ("$AUTHORITY", &world.authority.certificate()[..]),
+        ("$CERTIFICATE", &world.certificate),
+        ("$REQUEST", &world.request),
+    ] {
+        if text.contains(name) {
+            let mut der = der.to_vec();
+            choices.damage(&mut der);
+            text = text.replace(name, &BASE64_STANDARD.encode(der));
+        }
+    }
+    check_round_trips(text.as_bytes());
+
+    // A whole conversation from a stranger: as it is, and with each line as a frame.
+    let frame = |line: &str| [&u32::try_from(line.len()).unwrap().to_be_bytes(), line.as_bytes()].concat();
+    let frames: Vec<_> = text.lines().map(frame).collect();
+    for stream in [content, &frames.concat()] {
+        assert!(parties.host_reads(stream).is_none_or(|request| !request.proved));
+    }
+    assert!(
+        !parties.joiner_trusts(text.as_bytes()),
+        "a greeting without a proof"
+    );
+
+    if let Some(request) = parties.proved_request(&text) {
+        assert!(request.proved);
+        assert_eq!(request.sighting.announcement.node, parties.joiner());
+        if let Ok(certificate) = request.certify(&world.authority) {
+            assert!(parties.is_for_joiner(&certificate));
+        }
+    }
+    if let Some(announcement) = parties.proved_greeting(&text) {
+        assert_eq!(announcement.node, parties.host());
+    }
+    if let Some(admitted) = parties.answer(text.as_bytes()) {
+        assert_eq!(admitted.bramble, world.bramble);
+        assert!(parties.is_for_joiner(&admitted.certificate));
+    }
+}

@@ -1,0 +1,146 @@
+//! Opens both sides of the join protocol to the `fuzz` crate.
+
+use std::{fmt::Debug, net::Ipv4Addr};
+
+use api::{
+    NodeId,
+    join::Announcement,
+    versioned::{Versioned, decode, encode},
+};
+use futures_util::FutureExt as _;
+use rustls_pki_types::CertificateDer;
+
+use super::{
+    Admitted, HostSelf, JoinRequest, frame,
+    message::{Blob, FromHost, FromJoiner, Greeting, Request},
+    proof::{Bytes32, Channel, Prover, hash, prove},
+    protocol::{Heard, Host, HostStep, Joiner, KnownHost},
+};
+use crate::verify::node_of;
+
+const CHANNEL: Channel = Channel {
+    exporter: [1; 32],
+    host_key: [2; 32],
+    joiner_key: [3; 32],
+};
+
+/// The nonce of both sides, as in the golden request.
+const NONCE: Bytes32 = [6; 32];
+
+/// Checks that each kind of message that can be read from `bytes` is the same after it was written and read again.
+pub fn check_round_trips(bytes: &[u8]) {
+    fn check<T: Versioned + PartialEq + Debug>(bytes: &[u8]) {
+        if let Ok(message) = decode::<T>(bytes) {
+            assert_eq!(decode(&encode(&message)).ok(), Some(message));
+        }
+    }
+    check::<FromJoiner>(bytes);
+    check::<FromHost>(bytes);
+    check::<Greeting>(bytes);
+    check::<Request>(bytes);
+}
+
+/// A host and a joiner that share a join key. Each method is a new conversation.
+#[derive(Debug)]
+pub struct Parties {
+    host: HostSelf,
+    joiner: Joiner,
+    joiner_id: NodeId,
+    /// The host after its real greeting, and the hash of that greeting.
+    known: (KnownHost, Bytes32),
+}
+
+fn start(host: &HostSelf, joiner: NodeId) -> Host {
+    Host::new(
+        host.clone(),
+        CHANNEL,
+        joiner,
+        (Ipv4Addr::LOCALHOST, 1).into(),
+        NONCE,
+    )
+}
+
+impl Parties {
+    /// `certificate` is the host's.
+    pub fn new(host: HostSelf, certificate: CertificateDer<'static>, joiner_id: NodeId) -> Self {
+        let joiner = Joiner::new(joiner_id, CHANNEL, certificate, host.secret.clone(), NONCE);
+        let HostStep::Say(greeting) = start(&host, joiner_id).heard(joiner.hello()) else {
+            panic!("the host does not answer")
+        };
+        let Ok(FromHost::Greeting { said, .. }) = decode(&greeting) else {
+            panic!("the host does not greet")
+        };
+        let known = joiner.greeted(&greeting).expect("the greeting is valid");
+        Self {
+            host,
+            joiner,
+            joiner_id,
+            known: (known, hash(said.as_bytes())),
+        }
+    }
+
+    /// The host's id.
+    pub fn host(&self) -> NodeId {
+        self.host.announcement.node
+    }
+
+    /// The joiner's id.
+    pub fn joiner(&self) -> NodeId {
+        self.joiner_id
+    }
+
+    /// Whether `certificate` is for the joiner's key.
+    pub fn is_for_joiner(&self, certificate: &CertificateDer<'_>) -> bool {
+        node_of(certificate).is_ok_and(|node| node == self.joiner_id)
+    }
+
+    /// The request that the host finds in a stream of frames.
+    pub fn host_reads(&self, mut stream: &[u8]) -> Option<JoinRequest> {
+        let mut host = start(&self.host, self.joiner_id);
+        loop {
+            let message = frame::read(&mut stream, frame::LONG).now_or_never()?.ok()?;
+            match host.heard(&message) {
+                HostStep::Say(_) => {}
+                HostStep::Decide(request) => return Some(*request),
+                _ => return None,
+            }
+        }
+    }
+
+    /// Whether the joiner accepts `message` as a greeting.
+    pub fn joiner_trusts(&self, message: &[u8]) -> bool {
+        self.joiner.greeted(message).is_ok()
+    }
+
+    /// The request that the host reads from `said`, which is sent with a valid proof.
+    pub fn proved_request(&self, said: &str) -> Option<JoinRequest> {
+        let mut host = start(&self.host, self.joiner_id);
+        host.heard(self.joiner.hello());
+        let all = [hash(self.joiner.hello()), self.known.1, hash(said.as_bytes())];
+        let (said, proof) = (said.to_owned(), self.proof(Prover::Joiner, &all));
+        match host.heard(&encode(&FromJoiner::Request { said, proof })) {
+            HostStep::Decide(request) => Some(*request),
+            _ => None,
+        }
+    }
+
+    /// The announcement that the joiner accepts from the greeting `said`, which is sent with a valid proof.
+    pub fn proved_greeting(&self, said: &str) -> Option<Announcement> {
+        let all = [hash(self.joiner.hello()), hash(said.as_bytes())];
+        let (said, proof) = (said.to_owned(), self.proof(Prover::Host, &all));
+        let known = self.joiner.greeted(&encode(&FromHost::Greeting { said, proof }));
+        known.ok().map(|known| known.announcement)
+    }
+
+    /// The admission that the joiner reads from the host's last message.
+    pub fn answer(&self, message: &[u8]) -> Option<Admitted> {
+        match self.joiner.answered(&self.known.0, message) {
+            Ok(Heard::Admitted(admitted)) => Some(*admitted),
+            _ => None,
+        }
+    }
+
+    fn proof(&self, who: Prover, said: &[Bytes32]) -> Option<Blob<Bytes32>> {
+        Some(Blob(prove(self.host.secret.as_ref()?, who, &CHANNEL, said)))
+    }
+}
