@@ -64,6 +64,9 @@ impl Framing {
             };
             *self = match (*self, &arrived[..=end]) {
                 (Self::Trailers(_), b"\r\n") => Self::Length(0),
+                (Self::Trailers(_), line) if !is_field(line) => {
+                    return Err(Error::Invalid("an invalid trailer"));
+                }
                 (Self::Trailers(bytes), _) if bytes < LONGEST_LINE => Self::Trailers(bytes + end + 1),
                 (Self::Trailers(_), _) => return Err(Error::Invalid("too many trailers")),
                 (Self::Chunk(_), b"\r\n") => Self::ChunkSize,
@@ -77,5 +80,28 @@ impl Framing {
             arrived.advance(end + 1);
         }
         Ok(())
+    }
+}
+
+/// Whether `line` is one header field, with its line ending.
+fn is_field(line: &[u8]) -> bool {
+    line.ends_with(b"\r\n")
+        && httparse::parse_headers(line, &mut [httparse::EMPTY_HEADER]) == Ok(Status::Partial)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_header_fields_may_follow_the_last_chunk() {
+        let after_last_chunk =
+            |rest: &str| Framing::ChunkSize.step(&mut format!("0\r\n{rest}\r\n").as_str().into());
+        for trailers in ["", "a: b\r\nc:\r\n"] {
+            assert_eq!(after_last_chunk(trailers).unwrap(), Step::End);
+        }
+        for other in ["2\r\nhi\r\n0\r\n", "HTTP/1.1 200 OK\r\n", "a: b\rc\r\n", "\n"] {
+            assert!(after_last_chunk(other).is_err(), "{other:?}");
+        }
     }
 }
