@@ -114,7 +114,7 @@ impl Mode {
     }
 }
 
-/// Bytes per second that source code may log in the long run, unless `log_rate` says otherwise.
+/// Bytes per second that source code may log in the long run, unless `bramble_log_rate` says otherwise.
 const SOURCE_LOG_RATE: u32 = 32 << 10;
 
 /// The format in which a process's output is logged.
@@ -222,7 +222,7 @@ impl Config {
                 prefix: variables.go_bool("prefix_logs").unwrap_or(true),
                 longest_line: variables.longest_line(),
                 rate: variables
-                    .parsed("log_rate", "number of bytes per second")?
+                    .parsed("bramble_log_rate", "number of bytes per second")?
                     .unwrap_or(default_log_rate),
             },
             log_call_id: variables.go_bool("log_callid").unwrap_or(false),

@@ -1,7 +1,7 @@
 //! Writes the log lines that OpenFaaS tools look for (docs/openfaas.md), and relays the function's output.
 //!
 //! The watchdog's own lines go to standard error after a UTC date, as Go's logger writes them. The output of a forked
-//! process is passed on line by line, each with date and stream name (`prefix_logs=true`) and within `log_rate`; without
+//! process is passed on line by line, each with date and stream name (`prefix_logs=true`) and within `bramble_log_rate`; without
 //! either, the process simply inherits our streams and nothing passes through here.
 //!
 //! Writing the lines out is [`crate::log_sink`]'s task.
@@ -144,7 +144,7 @@ pub(crate) fn release_held() {
     let (dropped, lines) = released.unwrap_or_default();
     if dropped > 0 {
         log!(
-            "{dropped} lines were left out because the function prints too fast: print less, or raise log_rate"
+            "{dropped} lines were left out because the function prints too fast: print less, or raise bramble_log_rate"
         );
     }
     for (stream, text) in lines {
