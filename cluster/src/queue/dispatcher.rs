@@ -20,6 +20,9 @@ const MAX_RUNNING: u64 = 64;
 /// A result takes one more callback slot for each this many bytes, because the leader holds it in memory until it is delivered.
 const BYTES_PER_SLOT: u64 = 512 << 10;
 
+/// Attempts at a function that does not exist: enough for one that is deployed half a minute later.
+const ATTEMPTS_IF_UNKNOWN: u32 = 3;
+
 /// The leader's memory of queued calls: a new leader starts those again that ran, and counts their attempts anew.
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
@@ -159,8 +162,9 @@ impl Dispatcher {
         let attempts = self.attempts.get(&number).map_or(1, |before| before + 1);
         self.attempts.insert(number, attempts);
         let verdict = match state.function(&name) {
-            // Retries would only hold a place in the queue.
-            None if answer.by_gateway => Verdict::GivenUp("there is no such function".to_owned()),
+            None if answer.by_gateway && attempts >= ATTEMPTS_IF_UNKNOWN => {
+                Verdict::GivenUp("there is no such function".to_owned())
+            }
             function => RetryPolicy::of(function.map(|function| &*function.spec)).judge(answer, attempts),
         };
         let line = self.lines.entry(name).or_default();

@@ -1,6 +1,9 @@
 //! Records how calls ended, and limits the calls that are kept after they were given up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use crate::{
     command::Action,
@@ -23,7 +26,7 @@ impl Settled {
         self.done.is_empty() && self.failed.is_empty()
     }
 
-    /// Returns the action that records them. Each newly failed call may displace the oldest failed call of its own namespace.
+    /// Returns the action that records them. Each newly failed call may displace an earlier one of its own namespace.
     pub fn action(&self, state: &State) -> Action {
         let mut newly_failed = BTreeMap::<&str, usize>::new();
         for (call, ..) in self
@@ -51,17 +54,30 @@ fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
         .queue()
         .calls()
         .filter(|(_, call, _)| call.failed.is_some() && state.account(call.function.namespace()) == account);
+    let mut failed: Vec<_> = failed.collect();
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (_, call, _) in &failed {
+        *counts.entry(&call.function).or_default() += 1;
+    }
+    // Calls of functions that do not exist go first, then the oldest calls of the function that has the most.
+    failed.sort_by_key(|(_, call, _)| {
+        (
+            state.function(&call.function).is_some(),
+            Reverse(counts[&call.function]),
+        )
+    });
     let failed: Vec<_> = failed
+        .into_iter()
         .map(|(number, _, batch)| (number, batch.bytes / batch.calls.len() as u64))
         .collect();
     let mut count = (failed.len() + new) as u64;
     let mut bytes: u64 = failed.iter().map(|(_, bytes)| bytes).sum();
     let most = share(state, account, Resource::QueuedCalls).div_ceil(10);
     let most_bytes = share(state, account, Resource::QueuedBytes) / 2;
-    let oldest = failed.into_iter().take(new).take_while(|(_, size)| {
+    let displaced = failed.into_iter().take(new).take_while(|(_, size)| {
         let is_crowded = count > most || bytes > most_bytes;
         (count, bytes) = (count - 1, bytes - size);
         is_crowded
     });
-    oldest.map(|(number, _)| number).collect()
+    displaced.map(|(number, _)| number).collect()
 }

@@ -250,7 +250,7 @@ fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
 }
 
 #[test]
-fn a_call_of_a_function_that_does_not_exist_is_given_up_at_once() {
+fn a_call_of_a_function_that_does_not_exist_is_given_up_after_half_a_minute() {
     let mut leader = Leader::new(bramble().does(queued(&["gone"])));
     assert_eq!(leader.next(), [0]);
     let unknown = Answer {
@@ -258,6 +258,14 @@ fn a_call_of_a_function_that_does_not_exist_is_given_up_at_once() {
         by_gateway: true,
         retry_after: None,
     };
+    for seconds in [10, 20] {
+        assert_eq!(
+            leader.answer(0, unknown),
+            Verdict::Again(Duration::from_secs(seconds))
+        );
+        leader.now += seconds * 1000;
+        assert_eq!(leader.next(), [0]);
+    }
     assert_eq!(
         leader.answer(0, unknown),
         Verdict::GivenUp("there is no such function".to_owned())
@@ -309,5 +317,26 @@ fn a_callback_url_that_a_release_stored_is_shown_without_credentials() {
     ] {
         let reason = |rest| format!("its result could not be sent to {rest}");
         assert_eq!(without_credentials(&reason(stored)), reason(shown));
+    }
+}
+
+#[test]
+fn calls_of_a_misspelt_or_noisy_function_do_not_displace_those_of_its_neighbours() {
+    for noisy in ["misspelt.ada", "noisy.ada"] {
+        let calls = [vec!["env.ada"], vec![noisy; 40]].concat();
+        let world = bramble()
+            .class(&["ada"])
+            .deployed("env.ada")
+            .deployed("noisy.ada");
+        let mut world = world.does(queued(&calls));
+        for number in 0..41 {
+            let settled = Settled {
+                failed: [(number, "no".to_owned())].into(),
+                ..Settled::default()
+            };
+            world.apply(settled.action(&world.state));
+        }
+        assert_eq!(world.state.queue().calls().count(), 32);
+        assert!(world.state.queue().call(0).is_some(), "{noisy}");
     }
 }

@@ -171,7 +171,7 @@ async fn make(controller: &Controller, number: u64) -> Ended {
     let Some(stored) = controller.queued_request(&file, place).await else {
         return Ended::Call(number, lost, None);
     };
-    let context = callback::Context::of(&stored.headers, &call.id);
+    let context = callback::Context::of(&stored.headers, &super::http::call_id(&stored.headers));
     let url = stored.headers.get(callback::URL);
     let url = url.and_then(|url| callback::read_url(url).ok());
     let name = super::http::name_in(&stored.path).to_owned();

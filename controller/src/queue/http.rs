@@ -12,14 +12,17 @@ use axum::{
 use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 
-use super::{CALLER, callback, calls::deletion, egress, intake::QueueError, requests::StoredRequest};
+use super::{
+    CALLER, callback,
+    calls::deletion,
+    egress,
+    intake::{QueueError, stored_id},
+    requests::StoredRequest,
+};
 use crate::{Controller, Visitor, auth::SignedIn, http::ApiError, outbound::origin};
 
 /// Longest body of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
-
-/// Longest `X-Call-Id` of a queued call. Unlike the rest of the request, it is part of the state that every controller has in memory.
-const MAX_ID_BYTES: usize = 256;
 
 /// The function, and the path of its invocation, for the part of a path behind `/async-function/`.
 ///
@@ -85,11 +88,6 @@ pub(crate) async fn enqueue(
         function,
         failed: None,
     };
-    if call.id.len() > MAX_ID_BYTES {
-        return Err(ApiError::bad_request(format!(
-            "X-Call-Id may have {MAX_ID_BYTES} characters in a queued call: send a shorter one, or none"
-        )));
-    }
     let request = StoredRequest { path, headers, body };
     match controller.queue_call(call, request, None).await {
         Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),
@@ -116,7 +114,10 @@ pub(crate) async fn cancel(
 ) -> Result<StatusCode, ApiError> {
     let calls: BTreeSet<u64> = {
         let state = controller.state();
-        let calls = state.queue().calls().filter(|(_, call, _)| call.id == id);
+        let calls = state
+            .queue()
+            .calls()
+            .filter(|(_, call, _)| call.id == stored_id(&id));
         calls.map(|(number, ..)| number).collect()
     };
     if calls.is_empty() {

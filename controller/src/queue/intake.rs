@@ -44,6 +44,11 @@ const OTHER_BUFFER_BYTES: usize = 8 << 20;
 /// The least that a waiting call counts for, so that their number has a limit too.
 const SMALLEST: usize = 32 << 10;
 
+/// Returns the part of an `X-Call-Id` that goes into the state, which every controller has in memory. The request keeps all of it.
+pub(super) fn stored_id(id: &str) -> &str {
+    &id[..id.floor_char_boundary(256)]
+}
+
 /// Why a call is not queued.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum QueueError {
@@ -105,7 +110,9 @@ impl Controller {
         request: StoredRequest,
         fired: Option<Timestamp>,
     ) -> Result<(), QueueError> {
-        self.submit(call, request, fired, false).await
+        let id = stored_id(&call.id).to_owned();
+        self.submit(QueuedCall { id, ..call }, request, fired, false)
+            .await
     }
 
     /// The same for a call from a backup.

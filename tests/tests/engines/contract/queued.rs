@@ -57,21 +57,13 @@ fn what_cannot_be_queued_is_refused_with_the_reason() {
         status == 400 && words.contains("X-Callback-Url"),
         "{status} {words}"
     );
-    for (header, value) in [
-        ("x-call-id", "1".repeat(257)),
-        ("x-callback-url", format!("http://{}/", "a".repeat(256))),
-    ] {
-        let (status, words) = refused(
-            client
-                .clone()
-                .with(header, &value)
-                .post("/async-function/env", ""),
-        );
-        assert!(
-            status == 400 && words.to_lowercase().contains(header),
-            "{status} {words}"
-        );
-    }
+    let too_long = client
+        .clone()
+        .with("x-callback-url", &format!("http://{}/", "a".repeat(256)));
+    assert_eq!(too_long.post("/async-function/env", "").status, 400);
+    let long_id = client.clone().with("x-call-id", &"1".repeat(10_000));
+    assert_eq!(long_id.post("/async-function/unknown", "").status, 202);
+    assert_eq!(client.get("/api/v1/calls").json()[0]["id"], "1".repeat(256));
     assert_eq!(client.get("/async-function/env").status, 405);
     assert_eq!(client.post("/async-function/No!", "").status, 404);
     assert_eq!(client.send("DELETE", "/async-function/nobodys", "").status, 404);
