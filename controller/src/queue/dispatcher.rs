@@ -8,7 +8,7 @@ use std::{future::pending, time::Duration};
 use bytes::Bytes;
 use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
 use http::{HeaderName, Request, StatusCode};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::BodyExt;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
@@ -19,14 +19,12 @@ use tracing::warn;
 use super::{
     CALLER,
     callback::{self, CallResult},
+    results::ResultError,
 };
 use crate::{Controller, outbound::retry_after};
 
 /// How long a function may take until its answer begins, if its own time limit is not longer: queued calls are for what takes long.
 const LIMIT: Duration = Duration::from_secs(3600);
-
-/// Longest answer that is sent to a callback; a longer one is told as status 413.
-const MAX_RESULT_BYTES: usize = 4 << 20;
 
 /// Pause after the state could not be changed, or no majority of the controllers answers.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -194,11 +192,11 @@ async fn make(controller: &Controller, number: u64) -> Ended {
             Ended::Call(number, read.unwrap_or(answer), None)
         }
         Some(url) => {
-            let body = timeout(LIMIT, Limited::new(body, MAX_RESULT_BYTES).collect()).await;
-            let (answer, status, body) = match body {
-                Ok(Ok(body)) => (answer, parts.status, body.to_bytes()),
+            let read = timeout(LIMIT, controller.read_result(&call.function, body)).await;
+            let (answer, status, body) = match read {
+                Ok(Ok(body)) => (answer, parts.status, body),
                 // Another run would not make it shorter.
-                Ok(Err(error)) if error.is::<LengthLimitError>() => {
+                Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
                     (function_says(status), status, Bytes::new())
                 }

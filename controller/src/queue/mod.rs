@@ -22,6 +22,7 @@ mod intake;
 mod keeper;
 mod mqtt;
 mod requests;
+mod results;
 mod schedules;
 
 use std::{
@@ -33,7 +34,7 @@ use std::{
 use cluster::{queue::Dispatcher, triggers};
 use tokio_util::sync::CancellationToken;
 
-use crate::Controller;
+use crate::{Controller, shares::Permits};
 use files::Files;
 use intake::Intake;
 
@@ -53,6 +54,8 @@ const STOP_GRACE: Duration = Duration::from_secs(3);
 pub(crate) struct CallQueue {
     files: Files,
     intake: Intake,
+    /// The memory for large results that wait for their callback.
+    results: Permits,
     /// The memory of the leader.
     dispatcher: Arc<Mutex<Dispatcher>>,
     /// What the leader knows about schedules and the MQTT broker.
@@ -65,6 +68,7 @@ impl CallQueue {
         Self {
             files: Files::new(dir),
             intake: Intake::new(),
+            results: Permits::new(results::TOTAL_BYTES),
             dispatcher: Arc::default(),
             triggers: Arc::default(),
         }

@@ -1,0 +1,136 @@
+//! Reads the result of a queued call into the leader's memory, where it stays until its callback has been delivered.
+
+use std::time::Duration;
+
+use api::FunctionName;
+use bytes::Bytes;
+use cluster::shares::Tier;
+use http_body::Body;
+use http_body_util::BodyExt;
+use tokio::time::sleep;
+
+use crate::{
+    Controller,
+    shares::{Permit, Permits},
+};
+
+/// Longest result that is sent to a callback; a longer one is reported as status 413.
+const MAX_BYTES: usize = 4 << 20;
+
+/// Results up to this size need no permit, because the number of callback slots already limits them.
+const SMALL_BYTES: usize = 128 << 10;
+
+/// The memory for all larger results.
+pub(super) const TOTAL_BYTES: usize = 48 * MAX_BYTES;
+
+/// Time between two attempts to get a permit.
+const AGAIN: Duration = Duration::from_millis(50);
+
+/// Why there is no result.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ResultError {
+    TooLong,
+    Broken,
+}
+
+/// A result, with the memory that it takes until its last clone is dropped.
+struct Held {
+    bytes: Vec<u8>,
+    _permit: Option<Permit>,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Controller {
+    /// Reads a result of `function`. A large one waits until its namespace has memory for it.
+    pub(super) async fn read_result(
+        &self,
+        function: &FunctionName,
+        body: gateway::Body,
+    ) -> Result<Bytes, ResultError> {
+        let results = match Tier::of(&self.state(), function.namespace()) {
+            Tier::Default => 16,
+            Tier::Ordinary => 4,
+            Tier::Pupil => 1,
+        };
+        read(
+            body,
+            &self.queue.results,
+            function.namespace(),
+            results * MAX_BYTES,
+        )
+        .await
+    }
+}
+
+async fn read(
+    mut body: impl Body<Data = Bytes> + Unpin,
+    memory: &Permits,
+    namespace: &str,
+    share: usize,
+) -> Result<Bytes, ResultError> {
+    let (mut bytes, mut permit) = (Vec::new(), None);
+    while let Some(frame) = body
+        .frame()
+        .await
+        .map(|frame| frame.map_err(|_| ResultError::Broken))
+    {
+        let data = frame?.into_data().unwrap_or_default();
+        let length = bytes.len() + data.len();
+        if length > MAX_BYTES {
+            return Err(ResultError::TooLong);
+        }
+        // One permit for the longest result: readers that each held a part could wait for each other for ever.
+        while length > SMALL_BYTES && permit.is_none() {
+            permit = memory.take(namespace, MAX_BYTES, share);
+            if permit.is_none() {
+                sleep(AGAIN).await;
+            }
+        }
+        bytes.extend_from_slice(&data);
+    }
+    bytes.shrink_to_fit();
+    if let Some(permit) = &mut permit {
+        permit.shrink_to(bytes.len());
+    }
+    Ok(Bytes::from_owner(Held {
+        bytes,
+        _permit: permit,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::Full;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_result_waits_only_for_those_of_its_own_namespace() {
+        let memory = Permits::new(TOTAL_BYTES);
+        let result = |namespace, bytes| {
+            let read = read(
+                Full::new(Bytes::from(vec![0; bytes])),
+                &memory,
+                namespace,
+                MAX_BYTES,
+            );
+            timeout(Duration::from_secs(5), read)
+        };
+        let held = result("ada", MAX_BYTES).await.unwrap().unwrap();
+        result("ada", SMALL_BYTES + 1).await.unwrap_err();
+        result("ada", SMALL_BYTES).await.unwrap().unwrap();
+        result("ben", MAX_BYTES).await.unwrap().unwrap();
+        drop(held);
+        result("ada", MAX_BYTES).await.unwrap().unwrap();
+        assert_eq!(
+            result("ada", MAX_BYTES + 1).await.unwrap(),
+            Err(ResultError::TooLong)
+        );
+    }
+}
