@@ -628,7 +628,7 @@ pub enum Action {
 
 impl Action {
     /// Whether it stores a namespace for which an admin has set shares.
-    pub(crate) fn sets_shares(&self) -> bool {
+    pub fn sets_shares(&self) -> bool {
         match self {
             Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
                 !namespace.shares.is_empty()

@@ -43,6 +43,11 @@ impl Controller {
         };
         let before = self.state();
         check_controllers(&before, &action)?;
+        if action.sets_shares() && !self.all_controllers_have(SHARES) {
+            return Err(ApiError::unavailable(
+                "shares cannot be saved during an update: try again when it has finished",
+            ));
+        }
         let removes_functions = matches!(
             action,
             Action::RemoveFunction { .. } | Action::RemoveNamespace { .. } | Action::EndLesson { .. }

@@ -3,7 +3,7 @@
 use api::{FunctionName, FunctionSpec, source::Source};
 
 use super::{
-    Exhausted, Resource, Usage,
+    Exhausted, Resource, Usage, share,
     usage::{secret_bytes, settings_bytes},
 };
 use crate::{
@@ -141,6 +141,8 @@ impl<'a> Check<'a> {
         let kept = function.map_or(0, |function| bytes(&kept_beside(new, function)));
         let own = (kept + new.bytes()) as u64;
         let fits = nearby + own <= used + room && all + own <= source::MAX_BYTES as u64;
-        Ok((!fits).then_some(used + room))
+        // `apply` will see the pending changes too, so the budget includes them.
+        let most = share(self.state, namespace, Resource::Source).max(used);
+        Ok((!fits).then_some(most.min(usage.used(namespace) + room)))
     }
 }

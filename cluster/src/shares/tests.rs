@@ -193,6 +193,18 @@ fn earlier_versions_of_any_function_make_room_for_new_code() {
 }
 
 #[test]
+fn concurrent_saves_that_fit_together_are_both_applied() {
+    let mut world = bramble()
+        .class(&["ada"])
+        .does(save("old.ada", 0, 200 * KIB))
+        .does(save("old.ada", 1, 0));
+    let first = admit(&world.state, &[], save("one.ada", 0, 200 * KIB)).unwrap();
+    let second = admit(&world.state, &first.claims, save("two.ada", 0, 200 * KIB)).unwrap();
+    world = world.does(first.action).does(second.action);
+    assert!(world.used("ada", Resource::Source) <= 512 * KIB);
+}
+
+#[test]
 fn a_full_default_namespace_leaves_room_for_pupils_and_its_backup_can_be_restored() {
     let mut world = bramble().class(&["ada"]);
     let fitting = (0..).take_while(|number| world.request(save(&format!("f{number}"), 0, 255 * KIB)).is_ok());

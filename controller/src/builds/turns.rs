@@ -20,8 +20,8 @@ use crate::{
     shares::{Permit, Permits},
 };
 
-/// How long a request waits for earlier builds.
-const PATIENCE: Duration = Duration::from_secs(1800);
+/// How long a request waits for earlier builds: longer than one build may run.
+const PATIENCE: Duration = Duration::from_secs(3 * 3600);
 
 /// Most builds that are running or waiting, for one user and in total.
 const PER_USER: usize = 16;
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_users_builds_neither_refuse_nor_overtake_those_of_another() {
+    async fn users_take_turns_and_each_has_a_limited_number_of_waiting_builds() {
         let turns = BuildTurns::default();
         let running = turns.next("ada").await.unwrap();
         let mut waiting: Vec<_> = (1..PER_USER).map(|_| Box::pin(turns.next("ada"))).collect();
