@@ -160,7 +160,9 @@ where
         }
         // Many servers send a body anyway, and it may arrive at any time.
         let may_have_surplus = head.has_no_body && !self.trust.is_complete();
-        self.is_kept_alive = head.is_kept_alive && !may_have_surplus;
+        let may_have_leftover =
+            self.upload.has_body && !head.is_framed && trust::leaves_bodies_unread(&head.response.headers);
+        self.is_kept_alive = head.is_kept_alive && !may_have_surplus && !may_have_leftover;
         self.framing = head.framing;
         self.exchanges = self.exchanges.saturating_add(1);
         Ok(Some(head.response))

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use memchr::memmem;
 
+use crate::{Headers, Name};
+
 /// What is known about one server. All connections to it share this.
 #[derive(Debug, Default)]
 pub struct Trust {
@@ -48,9 +50,17 @@ impl Trust {
     }
 }
 
+/// Whether a response comes from Python's `http.server`. Unlike other servers, it neither skips a request body that its handler did
+/// not read nor closes the connection. It takes the body for the start of the next request, and quotes it in the error for that caller.
+pub(super) fn leaves_bodies_unread(response: &Headers) -> bool {
+    const SERVER: Name = Name::new("server");
+    let server = response.get(SERVER).unwrap_or_default();
+    server.starts_with(b"BaseHTTP/") || server.starts_with(b"SimpleHTTP/")
+}
+
 /// Looks for the word `HTTP` in a request, which arrives in pieces.
 ///
-/// A caller needs that word to forge a message: a second request, for a server that leaves the body unread, or a second response, for
+/// A heuristic: unless the function decodes its input, a caller needs that word to forge a message. That is a second request, for a server that leaves the body unread, or a second response, for
 /// one that echoes its input and miscounts the length.
 #[derive(Debug, Default)]
 pub(super) struct ForgeryScan {

@@ -29,6 +29,7 @@ pub(super) struct Upload<B> {
     written: usize,
     piece: Bytes,
     after: &'static [u8],
+    pub(super) has_body: bool,
     is_begun: bool,
     /// Whether the stream may still hold some of what was written, as TLS does.
     is_unflushed: bool,
@@ -47,6 +48,7 @@ impl<B> Default for Upload<B> {
             written: 0,
             piece: Bytes::new(),
             after: b"",
+            has_body: false,
             is_begun: false,
             is_unflushed: false,
             is_refused: false,
@@ -67,7 +69,8 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
         } else {
             body.size_hint().exact()
         };
-        self.body = (self.left != Some(0)).then_some(body);
+        self.has_body = self.left != Some(0);
+        self.body = self.has_body.then_some(body);
         self.is_begun = false;
         head.write(self.left, &mut self.before);
     }

@@ -62,6 +62,38 @@ fn no_response_reaches_the_wrong_caller_when_a_server_sends_too_much() {
 }
 
 #[test]
+fn a_connection_to_pythons_server_is_not_reused_after_a_body_that_it_may_not_have_read() {
+    for (server, body, is_reused) in [
+        ("BaseHTTP/0.6", "password", false),
+        ("BaseHTTP/0.6", "", true),
+        ("gunicorn", "password", true),
+    ] {
+        let upstream = Upstream::start(move |_, stream| {
+            let peer = stream.peer_addr().unwrap().to_string();
+            respond(
+                stream,
+                "200 OK",
+                &format!("Server: {server}\r\n"),
+                peer.as_bytes(),
+            );
+        });
+        let watchdog = Watchdog::start(&[
+            ("mode", "http"),
+            ("fprocess", "sleep 1000"),
+            ("upstream_url", upstream.url.as_str()),
+        ]);
+        let peer = || {
+            watchdog
+                .request("POST", "/", &[], body.as_bytes())
+                .text()
+                .to_owned()
+        };
+        // An idle connection is kept only briefly, so a busy machine may need several pairs.
+        assert_eq!((0..10).any(|_| peer() == peer()), is_reused, "{server} {body}");
+    }
+}
+
+#[test]
 fn the_gateway_is_told_that_the_watchdog_frames_its_responses() {
     let (watchdog, _upstream) = sloppy();
     assert_eq!(watchdog.get("/").header("x-bramble-framed"), Some("1"));
