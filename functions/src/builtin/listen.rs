@@ -13,8 +13,10 @@ use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use http1::name::FRAMED;
 use http1::server::Escaping;
 use hyper::body::{Body, Bytes, Incoming};
+use hyper::header::HeaderValue;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
@@ -110,7 +112,14 @@ where
     _ = stream.set_nodelay(true);
     let answer = service_fn(move |request| {
         let answer = service(request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        async move {
+            let mut answer = answer.await;
+            // hyper frames every response, so the gateway needs no precautions when it reuses the connection.
+            answer
+                .headers_mut()
+                .insert(FRAMED.as_str(), HeaderValue::from_static("1"));
+            Ok::<_, Infallible>(answer)
+        }
     });
     let serving = hyper::server::conn::http1::Builder::new()
         .max_headers(MAX_HEADERS)

@@ -17,7 +17,7 @@ pub const USER_AGENT: Name = Name::new("user-agent");
 /// Records which escapes of the request's [target](crate::target) the client did not send.
 pub const ESCAPES: Name = Name::new("x-bramble-escapes");
 
-/// Sent by Bramble's watchdog, which frames every response itself: no surplus bytes follow it, whatever the function does.
+/// Sent by Bramble's watchdog and built-in servers, which frame every response themselves: no surplus bytes follow it, whatever the function does.
 pub const FRAMED: Name = Name::new("x-bramble-framed");
 
 /// Those that concern one connection, not the request or response.
