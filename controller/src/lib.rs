@@ -299,6 +299,8 @@ impl Controller {
     }
 
     async fn run_parts(&self, stop: CancellationToken) -> Result<(), ControllerError> {
+        // Queued calls finish after `stop`, and may still write to the key-value store.
+        let queue_ended = CancellationToken::new();
         let ended = tokio::select! {
             ended = async {
                 tokio::try_join!(
@@ -309,8 +311,8 @@ impl Controller {
                     always(members::run(self, &stop)),
                     always(standstill::run(self, &stop)),
                     always(standstill::ask_around(self, &stop)),
-                    always(queue::run(self, &stop)),
-                    always(kv::run(self, &stop)),
+                    always(queue::run(self, &stop).map(|()| queue_ended.cancel())),
+                    always(kv::run(self, &queue_ended)),
                     always(updates::run(self, &stop)),
                 )
             } => ended.map(drop),
