@@ -53,6 +53,20 @@ fn filters(spec: &FunctionSpec) -> impl Iterator<Item = &str> {
     spec.topics().filter(|filter| topic::check(filter).is_ok())
 }
 
+/// Leaves out the plain `filters` that another one covers, except those to `keep`. Each extra copy of a message would count against
+/// the broker's queue for the whole bramble.
+fn without_covered(mut filters: BTreeSet<String>, keep: &BTreeSet<String>) -> BTreeSet<String> {
+    let wide = filters
+        .iter()
+        .filter(|filter| !topic::is_shared(filter) && filter.contains(['+', '#']));
+    let wide: Vec<_> = wide.cloned().collect();
+    filters.retain(|filter| {
+        let covers = |other: &String| other != filter && topic::matches(other, filter);
+        topic::is_shared(filter) || keep.contains(filter) || !wide.iter().any(covers)
+    });
+    filters
+}
+
 /// Merges overlapping `filters`, so that a broker has no reason to send a message twice. Filters stay separate where the broker
 /// has refused their merged form.
 fn without_overlaps(filters: BTreeSet<String>, is_refused: impl Fn(&str) -> bool) -> BTreeSet<String> {

@@ -113,7 +113,8 @@ fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<
         let filters: Vec<_> = filters.filter(|filter| topic::matches(filter, topic)).collect();
         let own = matching.iter().find(|one| filters.contains(&&one.filter));
         let route = match filters.iter().any(|filter| !topic::is_shared(filter)) {
-            true => plain.or(own),
+            // Until its plain subscription exists, a function that had a shared one keeps using that.
+            true => plain.or(own).or(matching.first()),
             false => own.or(plain),
         };
         if let Some(route) = route.filter(|_| !filters.is_empty()) {

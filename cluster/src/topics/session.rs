@@ -14,7 +14,7 @@ use super::{
     delivery::{Delivery, Message},
     record::{Record, subscribers},
     retained::Retained,
-    without_overlaps,
+    without_covered, without_overlaps,
 };
 use crate::state::State;
 
@@ -222,7 +222,8 @@ impl Session {
             self.removals = self.removals.wrapping_add(1);
         } else if is_granted {
             self.record.set_granted(&filter, true);
-            if self.refused.remove(&filter).is_some() {
+            let has_fetched = self.record.identifiers && !request.fetches.is_empty();
+            if self.refused.remove(&filter).is_some() || has_fetched {
                 self.plan();
             }
         } else {
@@ -266,7 +267,8 @@ impl Session {
     pub(crate) fn problem(&self, filter: &str) -> Option<String> {
         let is_settling = self.record.inherited && self.unchanged_s < INHERITED_S;
         let covers = |other: &str| {
-            let may_stand_in = !self.record.identifiers || self.refused.contains_key(filter);
+            let may_stand_in =
+                !self.record.identifiers || !topic::is_shared(filter) || self.refused.contains_key(filter);
             let is_wider = !topic::is_shared(other) && topic::matches(other, topic::unshared(filter));
             other == filter || (may_stand_in && is_wider && self.desired.contains(other))
         };
@@ -330,7 +332,8 @@ impl Session {
             .retain(|one| one.granted || !is_refused(&one.filter) || wanted.contains(&one.filter));
         let allowed = wanted.into_iter().filter(|filter| !is_refused(filter)).collect();
         self.desired = match self.record.identifiers {
-            true => allowed,
+            // A covered filter is needed only for its retained messages.
+            true => without_covered(allowed, &self.retained.missing),
             false => without_overlaps(allowed, is_refused),
         };
         for filter in &self.desired {
@@ -350,7 +353,10 @@ impl Session {
     /// The next filter to subscribe to: a new one, one whose retained messages are needed, or a refused one that is due again.
     fn next_addition(&self) -> Option<String> {
         let granted: BTreeSet<_> = self.record.granted().map(|one| &one.filter).collect();
-        let is_needed = |filter: &&String| !granted.contains(filter) || self.fetches(filter).next().is_some();
+        let is_needed = |filter: &&String| {
+            let fetches = || !self.record.identifiers && self.fetches(filter).next().is_some();
+            !granted.contains(filter) || self.retained.missing.contains(*filter) || fetches()
+        };
         let is_wanted = |filter| {
             self.record
                 .functions
@@ -359,7 +365,14 @@ impl Session {
         };
         let mut refused = self.refused.iter();
         let retry = refused.find(|(filter, refusal)| refusal.retry_in_s == 0 && is_wanted(*filter));
-        let addition = self.desired.iter().find(is_needed);
+        // Functions with few topics go first, so that one with thousands does not keep them waiting.
+        let mut functions: Vec<_> = self.record.functions.values().collect();
+        functions.sort_by_key(|function| function.filters.len());
+        let own = functions.into_iter().flat_map(|function| &function.filters);
+        let mut desired = own
+            .filter(|filter| self.desired.contains(*filter))
+            .chain(&self.desired);
+        let addition = desired.find(is_needed);
         addition.or(retry.map(|(filter, _)| filter)).cloned()
     }
 

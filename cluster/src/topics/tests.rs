@@ -265,6 +265,49 @@ fn a_shared_filter_runs_only_for_its_share() {
 }
 
 #[test]
+fn covered_filters_do_not_multiply_the_copies_at_the_broker() {
+    let mut link = Link::new(FIVE);
+    link.publish("home/plug/power", true);
+    link.deploy("plug", "home/plug/power");
+    link.deploy("all", "#, home/#, home/+/power, +/plug/+");
+    assert_eq!(link.ran(), ["all", "plug"]);
+    assert_eq!(link.filters(), ["#"]);
+    assert_eq!(link.session.problem("home/plug/power"), None);
+    link.deploy("late", "home/plug/+");
+    assert_eq!(
+        link.ran(),
+        ["late"],
+        "only the new function gets the retained message"
+    );
+    assert_eq!(link.filters(), ["#"]);
+    link.remove("all");
+    assert_eq!(link.runs_for("home/plug/power"), ["late", "plug"]);
+}
+
+#[test]
+fn a_function_with_many_topics_does_not_delay_anothers_subscription() {
+    let mut link = Link::new(FIVE);
+    let many: Vec<_> = (0..200).map(|number| format!("a/{number}")).collect();
+    link.deploy("many", &many.join(","));
+    link.deploy("one", "z");
+    while link.subscriptions.is_empty() {
+        assert!(link.step());
+    }
+    assert_eq!(link.filters(), ["z"]);
+}
+
+#[test]
+fn a_function_that_leaves_its_group_gets_the_groups_messages_until_it_has_its_own() {
+    let mut link = Link::new(FIVE);
+    link.deploy("worker", "$share/g/jobs/a");
+    link.settle();
+    link.deploy("worker", "jobs/a");
+    link.publish("jobs/a", false);
+    link.deliver();
+    assert_eq!(link.ran(), ["worker"]);
+}
+
+#[test]
 fn identical_messages_each_run_the_function() {
     let mut link = Link::new(FIVE);
     link.deploy("bell", "door/+, +/front");
