@@ -25,6 +25,9 @@ pub const TOPIC: &str = "topic";
 /// The topic by which the cron connector finds functions with a schedule.
 pub const CRON: &str = "cron-function";
 
+/// Most rules in a new schedule. The leader evaluates each of them every second.
+const MAX_RULES: usize = 100;
+
 /// Names of common schedules.
 const NAMED: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
@@ -47,6 +50,9 @@ pub enum ScheduleError {
     /// A rule such as 30 February.
     #[error("`{0}` never runs, because that date does not exist: check the day and the month")]
     Never(String),
+    /// More rules than the leader evaluates.
+    #[error("a schedule may have {MAX_RULES} parts: combine some, as in `0 8,20 * * *`")]
+    TooMany,
     /// The cron connector's topic without a schedule.
     #[error(
         "the cron topic needs the annotation schedule: add one such as `*/5 * * * *`, or remove the topic"
@@ -80,6 +86,9 @@ impl Schedule {
 
     /// Checks that `text` is a schedule, and that each of its rules runs at some time.
     pub(crate) fn check(text: &str) -> Result<(), ScheduleError> {
+        if rules(text).count() > MAX_RULES {
+            return Err(ScheduleError::TooMany);
+        }
         for (rule, written) in Self::parse(text)?.0.iter().zip(rules(text)) {
             if let Rule::Crontab(crontab, _) = rule {
                 let first = crontab.next_after(jiff::Timestamp::UNIX_EPOCH, &TimeZone::UTC);

@@ -19,7 +19,7 @@ pub enum TopicError {
     #[error("a topic is too long: the limits are 65535 bytes and 200 levels")]
     TooLong,
     /// `$share` without a group or a filter.
-    #[error("the topic {0} is not a shared subscription: write `$share/GROUP/TOPIC`")]
+    #[error("the topic {0} is not a valid shared subscription: write `$share/GROUP/TOPIC`")]
     Share(String),
     /// A misplaced wildcard. The topics of other connectors may look like this.
     #[error("{0} matches nothing: `+` stands for one part between slashes, and `#` for the rest, at the end")]

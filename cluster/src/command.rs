@@ -56,10 +56,8 @@ impl Versioned for Command {
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
 
-    /// Controllers before 0.7 must refuse a namespace with shares, or a schedule without the cron topic: they would drop the field.
     fn version(&self) -> u32 {
-        let is_new = self.action.sets_shares() || self.action.has_standalone_schedule();
-        if is_new { 2 } else { 1 }
+        if self.action.needs_version_2() { 2 } else { 1 }
     }
 }
 
@@ -627,8 +625,13 @@ pub enum Action {
 }
 
 impl Action {
+    /// Whether it has a field that controllers before 0.7 would drop: shares, or a schedule without the cron topic.
+    pub fn needs_version_2(&self) -> bool {
+        self.sets_shares() || self.has_standalone_schedule()
+    }
+
     /// Whether it stores a namespace for which an admin has set shares.
-    pub fn sets_shares(&self) -> bool {
+    pub(crate) fn sets_shares(&self) -> bool {
         match self {
             Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
                 !namespace.shares.is_empty()

@@ -43,9 +43,9 @@ impl Controller {
         };
         let before = self.state();
         check_controllers(&before, &action)?;
-        if action.sets_shares() && !self.all_controllers_have(SHARES) {
+        if action.needs_version_2() && !self.all_controllers_have(SHARES) {
             return Err(ApiError::unavailable(
-                "shares cannot be saved during an update: try again when it has finished",
+                "shares and schedules without a topic cannot be saved during an update: try again when it has finished",
             ));
         }
         let removes_functions = matches!(

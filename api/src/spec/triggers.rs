@@ -113,6 +113,7 @@ mod tests {
             ("schedule", "at noon", "is not a schedule"),
             ("schedule", "0 0 31 2 *", "never runs"),
             ("schedule", "@daily; 0 0 30 2 *", "`0 0 30 2 *` never runs"),
+            ("schedule", &"@daily;".repeat(101), "100 parts"),
             ("bramble.missed-runs", "all", "once or skip"),
             ("topic", "a\tb", r"a\tb contains a character"),
             ("topic", "ok,a\0", "contains a character"),
