@@ -25,9 +25,7 @@ fn main() {
 /// Builds both, static, since images hold nothing else; answers their folder.
 fn build(out: &Path) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    for room in ["watchdog", "functions"] {
-        println!("cargo::rerun-if-changed={}", root.join(room).display());
-    }
+    println!("cargo::rerun-if-changed={}", root.join("functions").display());
     let (target, folder) = (variable("TARGET"), out.join("builtin"));
     let profile = match variable("PROFILE").as_str() {
         "release" => "release",

@@ -1,6 +1,6 @@
 //! The templates for new functions: their files, as `faas-cli` and `bramble new` copy them.
 //!
-//! They are in the folder `templates/` of the repository, and a part of the program: nobody needs the Internet for them. Their
+//! They are in the folder `functions/templates/` of the repository, and a part of the program: nobody needs the Internet for them. Their
 //! images are made of built-in ones, so that a bramble builds them without it, too.
 //!
 //! Not here: the git repository that clients clone (`controller`), what is made of a folder (`cli`).
@@ -24,7 +24,7 @@ pub struct Template {
 
 macro_rules! files {
     ($template:literal: $($path:literal)*) => {
-        &[$(($path, include_str!(concat!("../../templates/", $template, "/", $path)))),*]
+        &[$(($path, include_str!(concat!("../../functions/templates/", $template, "/", $path)))),*]
     };
 }
 
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn every_file_of_the_folder_is_in_the_program() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../templates");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../functions/templates");
         let mut there = Vec::new();
         files_below(&root, &root, &mut there);
         there.sort();

@@ -234,7 +234,7 @@ pub(crate) async fn serve_inside(
         let address = *bridge.borrow_and_update();
         let mut listeners = Vec::new();
         if let Some(address) = address {
-            match names::listen(Some((address, INSIDE_PORT).into()), INSIDE_PORT) {
+            match dns::listen(Some((address, INSIDE_PORT).into()), INSIDE_PORT) {
                 Ok(listener) => {
                     info!(%address, "functions reach the gateway");
                     listeners.push(listener);

@@ -318,7 +318,7 @@ impl Node {
 
 /// Listens at the given address, else on `port` of all addresses, IPv6 as well where the machine has it.
 pub(crate) fn bind(told: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
-    let listened = names::listen(told, port);
+    let listened = dns::listen(told, port);
     let place = told.map_or_else(|| format!("port {port}"), |address| address.to_string());
     listened.with_context(|| format!("failed to listen on {place}: is another node running on this machine?"))
 }

@@ -79,7 +79,7 @@ where
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let stdin_ends = stdin_ends(exit_with_stdin)?;
-    let listener = names::listen(address.map(|address| (address, port).into()), port)?;
+    let listener = dns::listen(address.map(|address| (address, port).into()), port)?;
     let closing = watch::Sender::new(false);
     let accept = async {
         loop {

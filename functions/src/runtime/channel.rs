@@ -1,4 +1,4 @@
-//! The runtimes' end of the frames in which the watchdog sends calls (watchdog/src/mode/source/frame.rs has their form).
+//! The runtimes' end of the frames in which the watchdog sends calls (functions/watchdog/src/mode/source/frame.rs has their form).
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use names::NamesError;
+use dns::NamesError;
 use simple_dns::TYPE;
 use simple_dns::rdata::RData;
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use names::{Names, NamesError, Trouble};
+use dns::{Names, NamesError, Trouble};
 
 /// How long a name server may take.
 const PATIENCE: Duration = Duration::from_secs(2);

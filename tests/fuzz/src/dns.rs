@@ -1,7 +1,7 @@
 //! The resolver uses only an answer to its own question, reads it alike over UDP and TCP, and can send every query that `resolv.conf`
 //! leads to. The input is read as a packet and as both files.
 
-use names::fuzz::{QUERY_ID, answer, candidates};
+use ::dns::fuzz::{QUERY_ID, answer, candidates};
 
 /// The question for `gateway.test`, type A.
 const QUESTION: &[u8] = b"\x07gateway\x04test\0\0\x01";

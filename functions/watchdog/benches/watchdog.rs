@@ -176,7 +176,7 @@ fn binary() -> PathBuf {
     if let Some(asked) = std::env::var_os("BENCH_WATCHDOG") {
         return asked.into();
     }
-    let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/builtin/fwatchdog");
+    let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/builtin/fwatchdog");
     fs::canonicalize(built_in).unwrap_or_else(|_| env!("CARGO_BIN_EXE_fwatchdog").into())
 }
 

@@ -63,7 +63,7 @@ impl Server {
     /// When the address or port cannot be had.
     pub(crate) fn bind(config: &Config, door: ListenerKind, port: u16) -> io::Result<Self> {
         let address = config.listen_address.map(|address| (address, port).into());
-        let listener = names::listen(address, port)?;
+        let listener = dns::listen(address, port)?;
         Ok(Self {
             listener,
             door,

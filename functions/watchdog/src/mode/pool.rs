@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dns::Names;
 use http1::client::{Connection, HeadLimit, Trust};
-use names::Names;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
