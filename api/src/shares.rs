@@ -1,6 +1,6 @@
 //! The resources that all namespaces draw on, and how amounts of them are written.
 //!
-//! Not here: how large the shares are, and how usage is counted (`cluster::shares`).
+//! Not here: how large the shares are, and how usage is counted (`cluster::access::shares`).
 
 use std::{fmt, str::FromStr};
 

@@ -21,7 +21,10 @@ use api::{
     versioned::encode,
 };
 use cluster::{
-    Action, Command, LeaderMemory, Moment, State, capacity, command::Expect, routes::routes, sync,
+    Action, Command, LeaderMemory, Moment, State,
+    leader::sync,
+    placement::{capacity, routes::routes},
+    state::command::Expect,
 };
 use serde_json::json;
 

@@ -16,13 +16,13 @@ use api::{
 
 use crate::{
     Action, Command, Observed, Outcome, Plan, State,
-    command::{Expect, PhaseChange, Preconditions},
-    liveness::Moment,
-    namespaces::Namespace,
-    occupancy::Occupancy,
-    permissions::Role,
-    plan::plan,
-    state::{NodePhase, User},
+    access::{namespaces::Namespace, permissions::Role},
+    nodes::liveness::Moment,
+    placement::{occupancy::Occupancy, plan::plan},
+    state::{
+        NodePhase, User,
+        command::{Expect, PhaseChange, Preconditions},
+    },
 };
 
 pub(crate) fn pi(number: u128) -> NodeId {

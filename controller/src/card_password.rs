@@ -10,7 +10,7 @@ use axum::{
 };
 use cluster::{
     Action,
-    versions::{SOURCE, controllers_before},
+    state::versions::{SOURCE, controllers_before},
 };
 use http::StatusCode;
 use sha2::{Digest as _, Sha256};

@@ -2,8 +2,10 @@
 
 use api::{Revision, v1::UpdatePhase};
 use cluster::{
-    Action, Command, Refusal, State, permissions, updates,
-    versions::{SHARES, controllers_before, controllers_without},
+    Action, Command, Refusal, State,
+    access::permissions,
+    state::versions::{SHARES, controllers_before, controllers_without},
+    updates,
 };
 use http::StatusCode;
 

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::{Action, permissions::Role};
+use cluster::{Action, access::permissions::Role};
 use subtle::ConstantTimeEq as _;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

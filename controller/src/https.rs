@@ -15,8 +15,8 @@ use axum::{
 };
 use cluster::{
     Action,
-    https::{HttpsChange, SealedChain},
-    versions::SETTINGS,
+    settings::https::{HttpsChange, SealedChain},
+    state::versions::SETTINGS,
 };
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use transport::https::{certify, check, describe, fingerprint, new_authority};

@@ -1,6 +1,6 @@
 //! Handles other brambles in sight with the same join key: ours dissolves into one of them, or users decide.
 //!
-//! The node (`cli`) discovers them and verifies that they are what they claim to be; `cluster::bootstrap::meet`
+//! The node (`cli`) discovers them and verifies that they are what they claim to be; `cluster::nodes::bootstrap::meet`
 //! decides what follows. Brambles that need a user's decision are in the leader's memory: every new leader discovers
 //! them anew.
 

@@ -1,4 +1,4 @@
-//! Keeps the right nodes as controllers: the leader's loop around `cluster::autopilot`, one step at a time.
+//! Keeps the right nodes as controllers: the leader's loop around `cluster::nodes::autopilot`, one step at a time.
 //!
 //! A node is told to start a controller before it becomes a member, and told to stop it only after it has left: in
 //! between it has to answer. The membership is Raft's own; the state says which nodes run a controller.
@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 use api::NodeId;
 use cluster::{
     Action,
-    autopilot::{Membership, MembershipStep, Patience, Progress, candidates, step},
+    nodes::autopilot::{Membership, MembershipStep, Patience, Progress, candidates, step},
     state::NodePhase,
 };
 use tokio::time::{Instant, sleep};

@@ -9,7 +9,7 @@ use api::{sync::ReplicaUsage, text::metrics::Metrics, v1};
 use axum::{Json, extract::State};
 use cluster::{
     LeaderMemory,
-    usage::{self, Used},
+    leader::usage::{self, Used},
     views,
 };
 use schemars::JsonSchema;

@@ -11,7 +11,7 @@ use axum::{
     body::{Body, to_bytes},
     response::{IntoResponse, Response},
 };
-use cluster::secrets::{Keyring, granted};
+use cluster::functions::secrets::{Keyring, granted};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::time::{sleep, timeout};
@@ -126,7 +126,7 @@ pub(crate) async fn answer(controller: &Controller, from: NodeId, body: Body) ->
 
 #[cfg(test)]
 mod tests {
-    use cluster::secrets::Sealed;
+    use cluster::functions::secrets::Sealed;
 
     use super::*;
 

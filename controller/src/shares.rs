@@ -1,4 +1,4 @@
-//! Enforces the shares of common resources on the leader. `cluster::shares` makes the decisions.
+//! Enforces the shares of common resources on the leader. `cluster::access::shares` makes the decisions.
 
 mod permits;
 
@@ -9,7 +9,7 @@ use std::{
 
 use cluster::{
     Action, State,
-    shares::{Admission, Claim, Exhausted, admit},
+    access::shares::{Admission, Claim, Exhausted, admit},
 };
 
 pub(crate) use permits::{Permit, Permits};

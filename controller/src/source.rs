@@ -9,7 +9,7 @@ use axum::{
     body::Body,
     response::{IntoResponse, Response},
 };
-use cluster::source::granted;
+use cluster::functions::source::granted;
 use http::StatusCode;
 
 use crate::{Controller, secrets::read_request};

@@ -1,6 +1,6 @@
 //! Notices a standstill, and asks around meanwhile which nodes are there: their agents report to a leader only.
 //!
-//! Not here: when nobody leads for too long, and the words for it (`cluster::standstill`); what is answered then (`http::standstill`).
+//! Not here: when nobody leads for too long, and the words for it (`cluster::nodes::standstill`); what is answered then (`http::standstill`).
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use std::{
 use api::{NodeId, sync::SILENCE};
 use cluster::{
     Moment,
-    standstill::{Standstill, StandstillWatch, UNHEARD, missed},
+    nodes::standstill::{Standstill, StandstillWatch, UNHEARD, missed},
 };
 use futures_util::future::join_all;
 use tokio::{sync::watch, time::sleep};

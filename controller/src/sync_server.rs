@@ -1,6 +1,6 @@
 //! The sync server: receives agents' sync requests, answers them, and turns them into commands.
 //!
-//! The decisions are made by `cluster::sync`; this module does the waiting. A request is held until there is news for
+//! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
 //! its node, at most [`MAX_WAIT`].
 
 use std::{
@@ -13,7 +13,10 @@ use api::{
     NodeId,
     sync::{MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
-use cluster::{Action, Command, LeaderMemory, Moment, State, autoscale, standstill::unheard, sync};
+use cluster::{
+    Action, Command, LeaderMemory, Moment, State, leader::sync, nodes::standstill::unheard,
+    placement::autoscale,
+};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, timeout_at},

@@ -13,7 +13,7 @@ use api::{
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use cluster::{
     Action, State,
-    secrets::{Sealed, SecretName},
+    functions::secrets::{Sealed, SecretName},
 };
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use transport::Authority;
@@ -223,7 +223,7 @@ fn open(key: &LessSafeKey, sealed: &Sealed, purpose: &str) -> Result<Zeroizing<V
 #[cfg(test)]
 mod tests {
     use api::Timestamp;
-    use cluster::{Command, command::Expect};
+    use cluster::{Command, state::command::Expect};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use api::{NodeId, ids::DEFAULT_NAMESPACE, sensors::Warning, sync::Routes};
-use cluster::standstill::{Standstill, UNHEARD};
+use cluster::nodes::standstill::{Standstill, UNHEARD};
 use web::meanwhile::{self, KnownPi};
 
 use crate::trouble;

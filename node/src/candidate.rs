@@ -1,6 +1,6 @@
 //! A node that is not part of a bramble: looks for one, founds one, or waits to be admitted.
 //!
-//! `cluster::bootstrap` decides; this module feeds it events and carries out its decisions.
+//! `cluster::nodes::bootstrap` decides; this module feeds it events and carries out its decisions.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -13,8 +13,10 @@ use api::{
 };
 use cluster::{
     Moment,
-    bootstrap::{self, Bootstrap, BootstrapStep, BootstrapTimings, Decision},
-    lights::LONGEST_IDENTIFY,
+    nodes::{
+        bootstrap::{self, Bootstrap, BootstrapStep, BootstrapTimings, Decision},
+        lights::LONGEST_IDENTIFY,
+    },
 };
 use futures_util::future::BoxFuture;
 use tokio::{

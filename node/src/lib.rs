@@ -58,7 +58,7 @@ mod store;
 pub mod traces;
 mod trouble;
 
-pub use cluster::autopilot::fitting as fitting_controllers;
+pub use cluster::nodes::autopilot::fitting as fitting_controllers;
 pub use config::{NodeConfig, VirtualBoard};
 pub use controller::Plugs;
 pub use node::{End, clear, run};

@@ -1,7 +1,7 @@
 //! Handles other brambles on the network: decides which of them this node joins, with its whole bramble or alone, and
 //! which ones people are asked about.
 //!
-//! Level-triggered: all discovered brambles are examined together, at intervals. `cluster::bootstrap::meet` decides;
+//! Level-triggered: all discovered brambles are examined together, at intervals. `cluster::nodes::bootstrap::meet` decides;
 //! before anything comes of it the other bramble has to prove the join key, where there is one.
 
 use std::{
@@ -16,7 +16,7 @@ use api::{
     join::{BrambleId, Sighting},
     v1,
 };
-use cluster::bootstrap::{BootstrapTimings, Meeting, SeenBramble, goes_over, meet};
+use cluster::nodes::bootstrap::{BootstrapTimings, Meeting, SeenBramble, goes_over, meet};
 use controller::Controller;
 use tokio::task::JoinSet;
 use tracing::{info, warn};

@@ -8,7 +8,7 @@ use std::{
 
 use agent::{LeaderNotice, Members};
 use api::{NodeId, sensors::Warning};
-use cluster::standstill::UNHEARD;
+use cluster::nodes::standstill::UNHEARD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, text_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};

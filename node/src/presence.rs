@@ -14,7 +14,7 @@ use api::{
     NodeId,
     join::{Announcement, BrambleId, KeyTag, Role, Standing},
 };
-use cluster::bootstrap::{BootstrapTimings, SeenBramble};
+use cluster::nodes::bootstrap::{BootstrapTimings, SeenBramble};
 use futures_util::future::BoxFuture;
 use gateway::Gateway;
 use tokio::{

@@ -7,7 +7,7 @@ use std::{
 
 use agent::ScreenMessage;
 use api::{NodeId, join::Announcement};
-use cluster::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
+use cluster::nodes::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
 use tokio::time::Instant;
 use tracing::info;
 use transport::join::Refusal;

@@ -22,7 +22,7 @@
 //! part of the listener connect them to sockets.
 //!
 //! Not here: the decision on admission ([`Admission`] is implemented by the controller or the candidate), when to
-//! send join requests (`cluster::bootstrap`).
+//! send join requests (`cluster::nodes::bootstrap`).
 
 mod attempt;
 mod fingerprint;

@@ -15,7 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use cluster::standstill::Standstill;
+use cluster::nodes::standstill::Standstill;
 use controller::Controller;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, request::Parts};
 use tower::ServiceExt as _;

@@ -4,7 +4,7 @@
 use api::ids::DEFAULT_NAMESPACE;
 use cluster::{
     State,
-    permissions::{Denied, Permission, allows},
+    access::permissions::{Denied, Permission, allows},
     state::User,
 };
 
@@ -73,7 +73,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use api::Timestamp;
-    use cluster::{Action, Command, command::Expect, namespaces::Namespace, permissions::Role};
+    use cluster::{
+        Action, Command,
+        access::{namespaces::Namespace, permissions::Role},
+        state::command::Expect,
+    };
 
     use super::*;
 

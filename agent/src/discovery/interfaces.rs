@@ -59,7 +59,7 @@ impl Interfaces {
         !(facts.bridge || facts.member || dockers)
     }
 
-    /// Whether an interface that counts is up and has an address: the state of the link for `cluster::bootstrap`.
+    /// Whether an interface that counts is up and has an address: the state of the link for `cluster::nodes::bootstrap`.
     pub fn link_is_up(&self) -> bool {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         interfaces.iter().any(|interface| {

@@ -1,9 +1,9 @@
 //! Finds the other nodes on this network.
 //!
 //! ```text
-//!   multicast (Mdns) ───┐                      ┌─► cluster::bootstrap, while this node is part of nothing
+//!   multicast (Mdns) ───┐                      ┌─► cluster::nodes::bootstrap, while this node is part of nothing
 //!                       ├─► Event ──► node ────┤
-//!   addresses (Peers) ──┘                      └─► cluster::bootstrap::meet, and who claims to lead
+//!   addresses (Peers) ──┘                      └─► cluster::nodes::bootstrap::meet, and who claims to lead
 //! ```
 //!
 //! Two sources of the same [`Event`]s: multicast DNS where the network carries it, and a list of addresses where it
@@ -13,7 +13,7 @@
 //! Decided without I/O: which interfaces count ([`interfaces`]), what an announcement looks like in a TXT record, and
 //! whether to answer for the bramble's name ([`OneName`]).
 //!
-//! Not here: how to act on discovered nodes (`cluster::bootstrap`), asking to join (`transport::join`).
+//! Not here: how to act on discovered nodes (`cluster::nodes::bootstrap`), asking to join (`transport::join`).
 
 pub mod interfaces;
 mod mdns;

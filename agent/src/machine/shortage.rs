@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Pure: the caller passes readings and time in. What follows: [`crate::sleep`] stops replicas that nobody calls, and the leader
-//! places no new ones on a node whose shortage lasts (`cluster::schedule`).
+//! places no new ones on a node whose shortage lasts (`cluster::placement::schedule`).
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@
 //! only.
 //!
 //! The leader takes no part: for it, a replica that sleeps is ready. After a longer while it takes the replicas of such a
-//! function away (`cluster::sleep`).
+//! function away (`cluster::placement::sleep`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},

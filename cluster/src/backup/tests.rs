@@ -9,11 +9,9 @@ use api::{
 use super::*;
 use crate::{
     Action, Outcome, Refusal,
-    command::Expect,
+    access::{namespaces::Pupil, permissions::Role},
     kv::KeyChanges,
-    namespaces::Pupil,
-    permissions::Role,
-    state::MAX_USERS,
+    state::{MAX_USERS, command::Expect},
     testing::{World, bramble, name, spec},
 };
 

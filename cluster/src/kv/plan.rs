@@ -6,8 +6,8 @@ use api::FunctionName;
 
 use super::{Allowances, KeyChanges, Keys, MAX_OF_FUNCTION, Value, size};
 use crate::{
-    liveness::Moment,
-    shares::{Exhausted, Resource, Usage},
+    access::shares::{Exhausted, Resource, Usage},
+    nodes::liveness::Moment,
     state::State,
 };
 

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     Action, Outcome,
-    outcome::{Refusal, Stale},
+    state::outcome::{Refusal, Stale},
     testing::{World, bramble, moment, name},
 };
 

@@ -6,15 +6,15 @@ use api::FunctionName;
 
 use super::{Answer, Queue, RetryPolicy, Settled, Verdict, slots::Slots};
 use crate::{
-    liveness::Moment,
-    shares::{Resource, Tier, pool, share},
+    access::shares::{Resource, Tier, pool, share},
+    nodes::liveness::Moment,
     state::State,
 };
 
 /// Calls that run at once for each replica that serves: enough that the load asks for more replicas.
 const PER_REPLICA: usize = 4;
 
-/// Calls that run at once in each of the two pools (see [`crate::shares`]): each holds its request in the leader's memory.
+/// Calls that run at once in each of the two pools (see [`crate::access::shares`]): each holds its request in the leader's memory.
 const MAX_RUNNING: u64 = 64;
 
 /// A result takes one more callback slot for each this many bytes, because the leader holds it in memory until it is delivered.

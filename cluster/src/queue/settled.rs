@@ -6,9 +6,8 @@ use std::{
 };
 
 use crate::{
-    command::Action,
-    shares::{Resource, share},
-    state::State,
+    access::shares::{Resource, share},
+    state::{State, command::Action},
 };
 
 /// Calls that ended for good, to be noted in the state.

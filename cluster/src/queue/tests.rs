@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::*;
 use crate::{
     Action,
-    shares::{Resource, Usage},
+    access::shares::{Resource, Usage},
     testing::{World, bramble, moment, name, spec},
 };
 

@@ -2,7 +2,7 @@ use api::{sync::Phase, updates::UpdateReport};
 
 use super::*;
 use crate::{
-    sync::receive,
+    leader::sync::receive,
     testing::{World, bramble, moment, pi, report},
 };
 

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, sync::Arc};
 use api::v1;
 
 use crate::{
-    namespaces::{Lesson, Pupil},
+    access::namespaces::{Lesson, Pupil},
     state::State,
 };
 

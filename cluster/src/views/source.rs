@@ -3,7 +3,7 @@
 use api::{FunctionName, v1};
 
 use crate::{
-    source::{SourceVersion, changes},
+    functions::source::{SourceVersion, changes},
     state::State,
 };
 

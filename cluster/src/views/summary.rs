@@ -11,10 +11,9 @@ use api::{
 
 use super::{count, owner, refusals, sentences, status};
 use crate::{
-    capacity::Amounts,
-    memory::LeaderMemory,
+    leader::{memory::LeaderMemory, usage},
+    placement::capacity::Amounts,
     state::{Function, Replica, State},
-    usage,
 };
 
 /// All functions of all namespaces, by name.

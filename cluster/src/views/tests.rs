@@ -3,8 +3,8 @@ use api::{Cpu, Memory, NodeVitals, ReplicaId, sync::ReplicaUsage};
 use super::*;
 use crate::{
     Action, Command,
-    autopilot::Membership,
-    sync,
+    leader::sync,
+    nodes::autopilot::Membership,
     testing::{World, bramble, counters, moment, name, pi, report},
 };
 
@@ -130,7 +130,7 @@ fn a_memory_limit_that_docker_would_refuse_is_raised_in_orders_and_reported() {
 #[test]
 fn a_failing_replica_says_why() {
     let world = bramble().nodes(1).deployed("env").planned();
-    let change = crate::command::PhaseChange {
+    let change = crate::state::command::PhaseChange {
         phase: Phase::Failing,
         reason: "ran out of memory (limit 16 MiB)".to_owned(),
         restarts: 3,
@@ -177,7 +177,7 @@ fn nodes_show_what_they_are_and_how_they_are() {
         .down(3)
         .does(Action::WishController {
             id: pi(3),
-            wish: crate::autopilot::ControllerPreference::Excluded,
+            wish: crate::nodes::autopilot::ControllerPreference::Excluded,
         });
     let nodes = nodes(&world.state, &heard(&world));
     assert_eq!(nodes[0].name, "pi-3b-plus-0001");

@@ -4,10 +4,9 @@ use api::{FunctionName, sync::Phase};
 
 use super::{reason, sentences};
 use crate::{
-    command::Actor,
-    memory::LeaderMemory,
-    secrets::SecretName,
-    state::{Function, NodePhase, State},
+    functions::secrets::SecretName,
+    leader::memory::LeaderMemory,
+    state::{Function, NodePhase, State, command::Actor},
 };
 
 /// The status of a function, the state of each replica, and possible remedies.

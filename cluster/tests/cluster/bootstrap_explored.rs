@@ -15,7 +15,7 @@ use api::{
 };
 use cluster::{
     Moment,
-    bootstrap::{Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet},
+    nodes::bootstrap::{Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet},
 };
 
 const fn seconds(seconds: u64) -> Duration {

@@ -18,14 +18,18 @@ use api::{
 };
 use cluster::{
     Action, Command, Observed, Outcome, Refusal, State,
-    capacity::{self, Amounts},
-    command::{Expect, PhaseChange},
-    namespaces::{Lesson, Namespace, Pupil},
-    outcome::Stale,
+    access::namespaces::{Lesson, Namespace, Pupil},
+    leader::sync::desired,
+    placement::{
+        capacity::{self, Amounts},
+        routes::routes,
+    },
     plan,
-    routes::routes,
-    state::NodePhase,
-    sync::desired,
+    state::{
+        NodePhase,
+        command::{Expect, PhaseChange},
+        outcome::Stale,
+    },
 };
 use proptest::prelude::*;
 

@@ -6,10 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use api::{FunctionSpec, Quota, SessionId, Timestamp, openfaas::FunctionDeployment};
 use cluster::{
     Action, Command, Outcome, State,
-    command::Expect,
-    namespaces::{Lesson, Namespace, Pupil},
-    permissions::Role,
-    state::{Token, User},
+    access::{
+        namespaces::{Lesson, Namespace, Pupil},
+        permissions::Role,
+    },
+    state::{Token, User, command::Expect},
 };
 use proptest::prelude::*;
 

@@ -4,7 +4,7 @@
 //! in memory), the portal's sessions (`sessions`) with the names of browsers (`client`), and [`Auth`], which combines them with
 //! tokens.
 //!
-//! Not here: users' permissions (`cluster::permissions`), and the permission that each route needs (`http`).
+//! Not here: users' permissions (`cluster::access::permissions`), and the permission that each route needs (`http`).
 
 mod client;
 mod credentials;
@@ -16,9 +16,11 @@ use std::{sync::Arc, time::Duration};
 use api::{SessionId, v1};
 use cluster::{
     Action, Refusal,
-    permissions::Role,
+    access::{
+        permissions::Role,
+        tokens::{self, Unusable},
+    },
     state::Token,
-    tokens::{self, Unusable},
 };
 use http::{HeaderMap, Method};
 use tokio::sync::Mutex;

@@ -8,8 +8,9 @@ use std::{
 use api::SessionId;
 use base64::Engine as _;
 use cluster::{
-    Action, Command, Moment, Outcome, Refusal, sessions,
-    versions::{SOURCE, controllers_before},
+    Action, Command, Moment, Outcome, Refusal,
+    access::sessions,
+    state::versions::{SOURCE, controllers_before},
 };
 
 use super::{AuthError, SESSION_COOKIE};

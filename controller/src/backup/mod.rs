@@ -18,7 +18,7 @@ pub(crate) mod stick;
 use std::collections::BTreeSet;
 
 use api::{Revision, Timestamp, https::KeyedChain, secrets::SecretBytes, versioned::Versioned};
-use cluster::{backup::Item, kv::Value, queue::QueuedCall, secrets::SecretName};
+use cluster::{backup::Item, functions::secrets::SecretName, kv::Value, queue::QueuedCall};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use file::BadBackup;

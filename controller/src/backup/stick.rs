@@ -9,7 +9,7 @@ use axum::{
     body::Body,
     response::{IntoResponse, Response},
 };
-use cluster::{Action, State, versions::controllers_without};
+use cluster::{Action, State, state::versions::controllers_without};
 use http::{Method, Request, StatusCode};
 use zeroize::Zeroizing;
 

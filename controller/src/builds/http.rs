@@ -12,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use cluster::secrets::{PAYLOAD, SecretName};
+use cluster::functions::secrets::{PAYLOAD, SecretName};
 use futures_util::{StreamExt, stream};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use http::{HeaderMap, HeaderName, StatusCode, header};

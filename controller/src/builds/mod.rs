@@ -1,7 +1,7 @@
 //! Builds images for users, on the nodes themselves: `faas-cli` takes a bramble for a remote builder.
 //!
 //! ```text
-//!   request ─► http (who may), upload ─► archive ─► dockerfile (pure) ─► the nodes that cluster::images chooses
+//!   request ─► http (who may), upload ─► archive ─► dockerfile (pure) ─► the nodes that cluster::functions::images chooses
 //!   lines of the log ◄─────────────────────────────────────────────────── each builds for its own platform
 //! ```
 //!
@@ -32,7 +32,10 @@ use api::{
     versioned::{decode, encode},
 };
 use bytes::Bytes;
-use cluster::{Action, images, secrets::PAYLOAD};
+use cluster::{
+    Action,
+    functions::{images, secrets::PAYLOAD},
+};
 use futures_util::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};

@@ -5,7 +5,11 @@ use axum::{
     Json,
     response::{IntoResponse, Response},
 };
-use cluster::{Refusal, outcome::Stale, permissions::Denied, shares::Exhausted};
+use cluster::{
+    Refusal,
+    access::{permissions::Denied, shares::Exhausted},
+    state::outcome::Stale,
+};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use crate::{

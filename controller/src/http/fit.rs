@@ -29,7 +29,9 @@ pub(crate) async fn fit(
     }
     let state = controller.state();
     let memory = controller.sync_server.memory();
-    Ok(Json(cluster::fit::fit(&state, &memory, &user, &question)))
+    Ok(Json(cluster::placement::fit::fit(
+        &state, &memory, &user, &question,
+    )))
 }
 
 /// POST `/api/v1/stack`: the deployments of a stack file.

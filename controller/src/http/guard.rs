@@ -8,7 +8,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use cluster::permissions::Denied;
+use cluster::access::permissions::Denied;
 use tokio::sync::watch;
 
 use super::{error::ApiError, route::Access};

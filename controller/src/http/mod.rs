@@ -35,7 +35,7 @@ use axum::{
     middleware::from_fn_with_state,
     response::{IntoResponse, Redirect},
 };
-use cluster::permissions::Permission;
+use cluster::access::permissions::Permission;
 use http::StatusCode;
 
 pub(crate) use error::{ApiError, V1Error};

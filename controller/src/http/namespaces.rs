@@ -10,10 +10,11 @@ use axum::{
 };
 use cluster::{
     Action,
-    command::Expect,
-    namespaces::Namespace,
-    shares::{self, Overview},
-    versions::controllers_without,
+    access::{
+        namespaces::Namespace,
+        shares::{self, Overview},
+    },
+    state::{command::Expect, versions::controllers_without},
     views,
 };
 use http::StatusCode;

@@ -11,7 +11,11 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, autopilot::ControllerPreference, lights::LONGEST_IDENTIFY, state::NodePhase};
+use cluster::{
+    Action,
+    nodes::{autopilot::ControllerPreference, lights::LONGEST_IDENTIFY},
+    state::NodePhase,
+};
 use http::StatusCode;
 use serde::de::DeserializeOwned;
 

@@ -10,7 +10,7 @@ use axum::{
 };
 use cluster::{
     Action,
-    power::{CannotOrder, order},
+    nodes::power::{CannotOrder, order},
 };
 use http::StatusCode;
 use tokio::time::{Instant, sleep};

@@ -9,7 +9,7 @@ use axum::{
     middleware::from_fn_with_state,
     routing::{self, MethodRouter},
 };
-use cluster::permissions::Permission;
+use cluster::access::permissions::Permission;
 use http::Method;
 
 use super::{

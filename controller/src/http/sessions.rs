@@ -5,7 +5,7 @@ use axum::{
     Extension, Json,
     extract::{Path, State},
 };
-use cluster::{Action, permissions::Permission};
+use cluster::{Action, access::permissions::Permission};
 use http::{HeaderMap, StatusCode};
 
 use super::{ApiError, V1Error};

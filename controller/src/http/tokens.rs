@@ -6,7 +6,7 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, state::Token, tokens};
+use cluster::{Action, access::tokens, state::Token};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::{ApiError, V1Error, nodes::read, sessions::may_see};

@@ -9,7 +9,11 @@ use axum::{
     extract::{Path, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, Refusal, command::Expect, permissions::Role, state::User};
+use cluster::{
+    Action, Refusal,
+    access::permissions::Role,
+    state::{User, command::Expect},
+};
 use http::{HeaderMap, StatusCode, header};
 
 use super::{ApiError, V1Error, nodes::read};

@@ -5,7 +5,7 @@ use axum::{
     Extension, Json,
     extract::{Path, Query, State},
 };
-use cluster::{permissions::Permission, triggers, views};
+use cluster::{access::permissions::Permission, queue::triggers, views};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;

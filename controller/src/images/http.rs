@@ -9,8 +9,9 @@ use axum::{
     extract::{Query, State},
 };
 use cluster::{
-    Action, images,
-    permissions::{self, Permission},
+    Action,
+    access::permissions::{self, Permission},
+    functions::images,
 };
 use http::{HeaderMap, StatusCode, header};
 use schemars::JsonSchema;

@@ -10,7 +10,7 @@
 //!   node         requests of agents: images in use, credentials, images they removed
 //! ```
 //!
-//! Not here: decisions (`cluster::images`), requests to a registry ([`crate::registry`]), engines (the agent).
+//! Not here: decisions (`cluster::functions::images`), requests to a registry ([`crate::registry`]), engines (the agent).
 
 pub(crate) mod credentials;
 mod fresh;

@@ -9,7 +9,7 @@ use axum::{
     body::{Body, to_bytes},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, images};
+use cluster::{Action, functions::images};
 use http::{Request, StatusCode};
 
 use super::credentials;

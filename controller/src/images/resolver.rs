@@ -11,7 +11,7 @@ use api::{
 };
 use cluster::{
     Action, State,
-    images::{Meaning, from_registries, learned, meaning},
+    functions::images::{Meaning, from_registries, learned, meaning},
 };
 use tokio::{
     task::JoinSet,

@@ -250,7 +250,7 @@ mod tests {
     use std::sync::Arc;
 
     use api::{FunctionSpec, Timestamp};
-    use cluster::{Command, command::Expect};
+    use cluster::{Command, state::command::Expect};
 
     use super::*;
 

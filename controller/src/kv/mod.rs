@@ -18,7 +18,7 @@ use ::http::StatusCode;
 use cluster::{
     Action, Outcome,
     kv::{Allowances, Change, Plan, Refused, Write, plan},
-    versions::{SOURCE, controllers_before},
+    state::versions::{SOURCE, controllers_before},
 };
 use tokio::{
     sync::{mpsc, oneshot},

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use api::{FunctionName, FunctionSpec};
 use cluster::{
     State,
-    command::{Actor, Expect},
-    source::SourceVersion,
+    functions::source::SourceVersion,
+    state::command::{Actor, Expect},
 };
 
 /// What one pupil gets.
@@ -59,7 +59,7 @@ mod tests {
     };
     use cluster::{
         Action, Command, Outcome,
-        namespaces::{Lesson, Pupil},
+        access::namespaces::{Lesson, Pupil},
     };
 
     use super::*;

@@ -108,8 +108,8 @@ mod tests {
     use api::{FunctionSpec, openfaas::FunctionDeployment};
     use cluster::{
         Action, Command, Outcome,
-        command::Expect,
-        namespaces::{Lesson, Pupil},
+        access::namespaces::{Lesson, Pupil},
+        state::command::Expect,
     };
 
     use super::*;

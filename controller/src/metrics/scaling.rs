@@ -3,7 +3,7 @@
 use api::text::metrics::Metrics;
 use cluster::{
     State,
-    autoscale::{Measure, Policy},
+    placement::autoscale::{Measure, Policy},
 };
 
 use crate::Controller;

@@ -10,7 +10,7 @@ use axum::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
     Action,
-    permissions::{Permission::ChangeFunctions, allows},
+    access::permissions::{Permission::ChangeFunctions, allows},
     queue::{CallBatch, QueuedCall, without_credentials},
 };
 use http::{HeaderName, StatusCode, header};

@@ -13,9 +13,9 @@ use api::Timestamp;
 use bytes::Bytes;
 use cluster::{
     Action,
+    access::shares::{Exhausted, Resource, Tier, Usage},
     queue::QueuedCall,
-    shares::{Exhausted, Resource, Tier, Usage},
-    versions::{QUEUE, controllers_before},
+    state::versions::{QUEUE, controllers_before},
 };
 use futures_util::future::join_all;
 use tokio::{

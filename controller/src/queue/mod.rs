@@ -31,7 +31,7 @@ use std::{
     time::Duration,
 };
 
-use cluster::{queue::Dispatcher, triggers};
+use cluster::queue::{Dispatcher, triggers};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Controller, shares::Permits};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::FunctionName;
 use bytes::Bytes;
-use cluster::shares::Tier;
+use cluster::access::shares::Tier;
 use http_body::Body;
 use http_body_util::BodyExt;
 use tokio::time::sleep;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{FunctionName, Timestamp, schedule};
 use bytes::Bytes;
-use cluster::{queue::QueuedCall, triggers};
+use cluster::queue::{QueuedCall, triggers};
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue};
 use tokio::time::sleep;

@@ -13,7 +13,7 @@ use axum::{
 };
 use cluster::{
     Action,
-    permissions::{Permission, allows},
+    access::permissions::{Permission, allows},
     updates::{self, UpdateChange},
 };
 use futures_util::TryStreamExt as _;

@@ -17,7 +17,7 @@ use api::{
 use axum::body::Bytes;
 use cluster::{
     Action,
-    autopilot::MembershipStep,
+    nodes::autopilot::MembershipStep,
     updates::{self, UpdateChange, UpdateStep},
 };
 use flate2::read::GzDecoder;

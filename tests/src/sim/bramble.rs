@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use agent::plan::Step;
 use api::{FunctionSpec, Memory, NodeId, openfaas::FunctionDeployment, sync::SyncAnswer, versioned::encode};
-use cluster::{Action, command::Expect};
+use cluster::{Action, state::command::Expect};
 
 use super::{
     Scenario, Summary, Violation, checks,

@@ -4,7 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{NodeId, sync::Phase};
 use cluster::{
-    Action, Command, Observed, State, capacity, plan, routes::routes, state::NodePhase, sync::desired,
+    Action, Command, Observed, State,
+    leader::sync::desired,
+    placement::{capacity, routes::routes},
+    plan,
+    state::NodePhase,
 };
 
 use super::{

@@ -18,8 +18,9 @@ use api::{
 };
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, Refusal, State,
-    command::{FunctionPrecondition, NodePrecondition},
-    lights, sync,
+    leader::sync,
+    nodes::lights,
+    state::command::{FunctionPrecondition, NodePrecondition},
 };
 use controller::raft::{
     Enveloped, Types,

@@ -1,7 +1,7 @@
 //! Identical cards that are switched on together, simulated: links that come up late, announcements and join requests that get
 //! lost, networks that fall apart and heal, and somebody who makes up candidates.
 //!
-//! What decides is the real [`Bootstrap`](cluster::bootstrap::Bootstrap) of each card and the real [`meet`](cluster::bootstrap::meet) of each bramble. In the end there is exactly
+//! What decides is the real [`Bootstrap`](cluster::nodes::bootstrap::Bootstrap) of each card and the real [`meet`](cluster::nodes::bootstrap::meet) of each bramble. In the end there is exactly
 //! one bramble and every card is part of it; where the network never fell apart, no second one was ever founded.
 //!
 //! Not here: what is said while joining (tested in `transport`), and real multicast (tested in `agent`).

@@ -272,7 +272,7 @@ fn a_board_that_waits_to_be_let_in_shows_which_it_is_when_somebody_asks() {
 
 #[test]
 fn a_card_is_called_slow_by_the_limits_by_which_the_master_is_chosen() {
-    use cluster::autopilot::{SLOW_CARD, STALLING_CARD};
+    use cluster::nodes::autopilot::{SLOW_CARD, STALLING_CARD};
     let root = tempfile::tempdir().unwrap();
     let told = |p50, p99| {
         let readings = hardware::Readings::read(root.path(), Path::new("/nonexistent"), SystemTime::now());

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use api::{Revision, Timestamp, light::LightSettings};
 use cluster::{
     Action, Command, Outcome, State,
+    access::{
+        namespaces::{Lesson, Namespace},
+        permissions::Role,
+    },
     backup::{Item, KeptFunction, StickBackups},
+    functions::{secrets::SecretName, source::SourceVersion},
     kv::Value,
-    namespaces::{Lesson, Namespace},
-    permissions::Role,
-    secrets::SecretName,
-    source::SourceVersion,
     state::User,
 };
 

@@ -32,14 +32,16 @@ use api::{
 };
 use cluster::{
     Action, Command, Outcome, Refusal, State,
-    autopilot::ControllerPreference,
-    command::{Expect, FunctionPrecondition, NodePrecondition, PhaseChange, Placement, Preconditions},
+    access::permissions::Role,
+    functions::secrets::{Sealed, SecretName},
     kv::{KeyChanges, Value},
-    outcome::Stale,
-    permissions::Role,
+    nodes::autopilot::ControllerPreference,
     queue::QueuedCall,
-    secrets::{Sealed, SecretName},
-    state::NodePhase,
+    state::{
+        NodePhase,
+        command::{Expect, FunctionPrecondition, NodePrecondition, PhaseChange, Placement, Preconditions},
+        outcome::Stale,
+    },
 };
 use fixtures::golden;
 

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{Cpu, Memory, Quota, SessionId, Timestamp};
 use cluster::{
     Action, Command, Outcome, State,
-    command::Expect,
-    namespaces::{Lesson, Namespace, Pupil},
-    permissions::Role,
-    state::{Token, User},
+    access::{
+        namespaces::{Lesson, Namespace, Pupil},
+        permissions::Role,
+    },
+    state::{Token, User, command::Expect},
 };
 
 use super::matches_golden;

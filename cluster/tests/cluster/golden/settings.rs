@@ -4,8 +4,8 @@ use api::{Revision, Timestamp, versioned::Versioned as _};
 use cluster::{
     Action, Command, State,
     backup::items,
-    https::{HttpsChange, SealedChain},
-    routes::routes,
+    placement::routes::routes,
+    settings::https::{HttpsChange, SealedChain},
 };
 
 use super::{matches_golden, sealed};

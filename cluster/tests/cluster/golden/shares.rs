@@ -1,7 +1,11 @@
 //! Shares of common resources.
 
 use api::Timestamp;
-use cluster::{Action, Command, State, command::Expect, namespaces::Namespace, shares::Resource};
+use cluster::{
+    Action, Command, State,
+    access::{namespaces::Namespace, shares::Resource},
+    state::command::Expect,
+};
 
 use super::{change_source, matches_golden};
 

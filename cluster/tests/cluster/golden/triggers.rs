@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use api::{FunctionSpec, Timestamp, versioned::Versioned as _};
-use cluster::{Action, Command, State, command::Expect, topics::Session, versions::controllers_without};
+use cluster::{
+    Action, Command, State,
+    queue::topics::Session,
+    state::{command::Expect, versions::controllers_without},
+};
 
 use super::{facts, id, matches_golden};
 

@@ -2,7 +2,7 @@
 
 use api::FunctionName;
 use axum::{Extension, body::Bytes, extract::State};
-use cluster::{Action, autoscale::after_alert, permissions};
+use cluster::{Action, access::permissions, placement::autoscale::after_alert};
 use http::StatusCode;
 use serde::Deserialize;
 

@@ -11,7 +11,12 @@ use axum::{
     body::Bytes,
     extract::{Path, Query, State},
 };
-use cluster::{Action, command::Expect, secrets::SecretName, source, views};
+use cluster::{
+    Action,
+    functions::{secrets::SecretName, source},
+    state::command::Expect,
+    views,
+};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;

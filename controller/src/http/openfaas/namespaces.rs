@@ -6,7 +6,7 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, command::Expect, namespaces::Namespace};
+use cluster::{Action, access::namespaces::Namespace, state::command::Expect};
 use http::StatusCode;
 
 use super::{

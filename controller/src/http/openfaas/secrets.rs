@@ -14,7 +14,9 @@ use axum::{
     extract::{Query, State},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use cluster::{Action, command::Expect, permissions, secrets::SecretName, topics};
+use cluster::{
+    Action, access::permissions, functions::secrets::SecretName, queue::topics, state::command::Expect,
+};
 use http::StatusCode;
 use zeroize::{Zeroize, Zeroizing};
 

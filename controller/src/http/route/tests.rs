@@ -8,9 +8,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use cluster::{
     Action,
-    command::Expect,
-    permissions::Role::{self, Admin, Deployer, Invoker, Viewer},
-    state::{Token, User},
+    access::permissions::Role::{self, Admin, Deployer, Invoker, Viewer},
+    state::{Token, User, command::Expect},
 };
 use gateway::{Gateway, GatewayConfig};
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};

@@ -3,7 +3,7 @@
 use std::{io, mem::take, time::Duration};
 
 use bytes::{Buf, BytesMut};
-use cluster::topics::CERTIFICATE;
+use cluster::queue::topics::CERTIFICATE;
 use http::Uri;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

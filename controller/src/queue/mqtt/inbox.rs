@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use api::FunctionName;
-use cluster::topics;
+use cluster::queue::topics;
 use futures_util::{
     FutureExt, StreamExt,
     future::BoxFuture,

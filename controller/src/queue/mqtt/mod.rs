@@ -3,7 +3,7 @@
 //! Every leader has the same client id, so that the broker keeps messages while another one is elected. A message is
 //! acknowledged once its calls are queued.
 //!
-//! `cluster::topics` decides what to subscribe to and which functions a message runs. `broker` connects, `packets` and `message`
+//! `cluster::queue::topics` decides what to subscribe to and which functions a message runs. `broker` connects, `packets` and `message`
 //! know the protocol, and `inbox` queues the calls.
 
 mod broker;
@@ -22,10 +22,13 @@ use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
 use cluster::{
     Action,
-    secrets::SecretName,
-    topics::{self, Session, Step},
-    triggers, updates,
-    versions::controllers_without,
+    functions::secrets::SecretName,
+    queue::{
+        topics::{self, Session, Step},
+        triggers,
+    },
+    state::versions::controllers_without,
+    updates,
 };
 use ring::digest::{SHA256, digest};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};

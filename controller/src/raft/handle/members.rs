@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::NodeId;
-use cluster::autopilot::{Membership, MembershipStep, Position};
+use cluster::nodes::autopilot::{Membership, MembershipStep, Position};
 use openraft::{
     ChangeMembers, Instant as _,
     async_runtime::WatchReceiver,
@@ -109,7 +109,7 @@ impl<M: Machine> RaftHandle<M> {
         alone || answered.is_some_and(|at| at.into_inner().elapsed() < MAJORITY_WITHIN)
     }
 
-    /// Carries out a step that `cluster::autopilot` decided.
+    /// Carries out a step that `cluster::nodes::autopilot` decided.
     ///
     /// # Errors
     /// [`MembersError`]; its variants say whether the change may have been made all the same.

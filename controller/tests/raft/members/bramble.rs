@@ -9,7 +9,7 @@ use std::{
 
 use api::{Memory, NodeId};
 use bytes::Bytes;
-use cluster::autopilot::{ControllerCandidate, ControllerPreference, Membership, step};
+use cluster::nodes::autopilot::{ControllerCandidate, ControllerPreference, Membership, step};
 use controller::raft::{
     BoxFuture, Peers, RaftHandle, Store, Timings, begin_alone, begin_successor, log::sim::SimDisk,
 };

@@ -14,7 +14,7 @@ use api::{
 };
 use cluster::{
     Moment,
-    bootstrap::{Answer, Bootstrap},
+    nodes::bootstrap::{Answer, Bootstrap},
 };
 
 use super::{super::Violation, Founded, Founding};

@@ -4,7 +4,9 @@ use api::{
     NodeId,
     join::{BrambleId, Sighting},
 };
-use cluster::bootstrap::{Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet};
+use cluster::nodes::bootstrap::{
+    Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet,
+};
 
 use super::{super::FoundingBug, Event, KEY, KNOCK_LIMIT_MS, Life, QUERIES_MS, World, address};
 

@@ -1,0 +1,199 @@
+//! Users, their portal sessions and their tokens.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use api::{NodeId, Revision, SessionId};
+
+use crate::state::apply::{Change, too_many};
+use crate::{
+    access::permissions::Role,
+    state::{
+        MAX_CARD_PASSWORDS, MAX_SESSIONS, MAX_TOKENS, MAX_USERS, Session, Token, User,
+        command::{Actor, Expect},
+        outcome::Refusal,
+    },
+};
+
+impl Change<'_> {
+    /// Ends the sessions and tokens also if the password is the same.
+    pub(crate) fn put_user(&mut self, name: String, password_hash: String, role: Role) {
+        self.sign_out(&name);
+        let user = User {
+            password_hash,
+            role,
+            namespaces: None,
+        };
+        self.store_user(name, user);
+    }
+
+    /// Does nothing for a password that has counted before: it is read at each start of the node, also after somebody chose
+    /// another one.
+    pub(crate) fn take_card_password(&mut self, node: NodeId, name: String, password_hash: String) {
+        if self.state.has_taken(&password_hash) {
+            return;
+        }
+        let taken = &mut self.state.card_passwords;
+        if taken.len() >= MAX_CARD_PASSWORDS {
+            taken.remove(0);
+        }
+        taken.push(SessionId::from_token(&password_hash));
+        let place = self.state.node_name(node);
+        let text = format!("The password of {name} was replaced by the one on the card of {place}.");
+        self.put_user(name, password_hash, Role::Admin);
+        self.record(None, Some(node), text);
+    }
+
+    /// Who knew the password before is signed out.
+    pub(crate) fn save_user(&mut self, name: String, user: User, expect: Expect) -> Result<(), Refusal> {
+        let before = self.state.users.get(&name).cloned();
+        let is_own = matches!(self.actor, Actor::User(actor) if *actor == name);
+        let user = match &before {
+            // An admin may have changed the rest since they asked for another password.
+            Some(before) if is_own && before.role != Role::Admin => User {
+                password_hash: user.password_hash,
+                ..before.clone()
+            },
+            _ => User {
+                // Others change things everywhere, or nowhere.
+                namespaces: user.namespaces.filter(|_| user.role == Role::Deployer),
+                ..user
+            },
+        };
+        match (&before, expect) {
+            (Some(_), Expect::Absent) => return Err(Refusal::UserExists(name)),
+            (None, Expect::Present) => return Err(Refusal::NoSuchUser(name)),
+            (None, _) if self.state.users.len() >= MAX_USERS => return Err(too_many("users", MAX_USERS)),
+            _ => {}
+        }
+        for namespace in user.namespaces.iter().flatten() {
+            self.check_namespace(namespace)?;
+        }
+        if user.is_pupil() && !self.is_for_pupils(&user) {
+            return Err(Refusal::NeedsPassword(name));
+        }
+        if user.role != Role::Admin {
+            self.check_not_last_admin(&name)?;
+        }
+        match before {
+            None => self.record(None, None, format!("The user {name} was added: {}.", user.role)),
+            Some(before) => {
+                if before.password_hash != user.password_hash {
+                    self.sign_out(&name);
+                    self.record(None, None, format!("The password of {name} was changed."));
+                }
+                if (before.role, &before.namespaces) != (user.role, &user.namespaces) {
+                    self.record(
+                        None,
+                        None,
+                        format!("What {name} may do was changed: {}.", user.role),
+                    );
+                }
+            }
+        }
+        self.store_user(name, user);
+        Ok(())
+    }
+
+    /// Whether `user` may do no more than any pupil of a lesson.
+    pub(crate) fn is_for_pupils(&self, user: &User) -> bool {
+        let of_pupil = |name: &String| {
+            let namespace = self.state.namespaces.get(name);
+            namespace.is_some_and(|namespace| namespace.pupil.is_some())
+        };
+        match (user.role, &user.namespaces) {
+            (Role::Admin, _) | (Role::Deployer, None) => false,
+            (Role::Deployer, Some(namespaces)) => namespaces.iter().all(of_pupil),
+            (Role::Invoker | Role::Viewer, _) => true,
+        }
+    }
+
+    fn store_user(&mut self, name: String, user: User) {
+        // A user who can sign in can create further users; the code is no longer needed.
+        self.state.first_visit_code = None;
+        self.state.users.insert(name, user);
+    }
+
+    pub(crate) fn remove_user(&mut self, name: &str) -> Result<(), Refusal> {
+        if !self.state.users.contains_key(name) {
+            return Err(Refusal::NoSuchUser(name.to_owned()));
+        }
+        self.check_not_last_admin(name)?;
+        self.delete_user(name);
+        self.record(None, None, format!("The user {name} was removed."));
+        Ok(())
+    }
+
+    /// Removes a user, and all with which they could sign in.
+    pub(crate) fn delete_user(&mut self, name: &str) {
+        self.state.users.remove(name);
+        self.sign_out(name);
+    }
+
+    fn check_not_last_admin(&self, name: &str) -> Result<(), Refusal> {
+        let users = self.state.users.iter();
+        let mut admins = users.filter(|(_, user)| user.role == Role::Admin);
+        match (admins.next(), admins.next()) {
+            (Some((last, _)), None) if last == name => Err(Refusal::LastAdmin(name.to_owned())),
+            _ => Ok(()),
+        }
+    }
+
+    fn sign_out(&mut self, name: &str) {
+        self.state.sessions.retain(|_, session| session.user != name);
+        self.state.tokens.retain(|_, token| token.user != name);
+    }
+
+    /// Not added to the activity list: sessions would push out what happened to the bramble. The proposer has made
+    /// room; the limit is enforced here all the same.
+    pub(crate) fn open_session(
+        &mut self,
+        id: SessionId,
+        user: String,
+        client: Option<String>,
+    ) -> Result<(), Refusal> {
+        if !self.state.users.contains_key(&user) {
+            return Err(Refusal::NoSuchUser(user));
+        }
+        let sessions = &mut self.state.sessions;
+        while sessions.len() >= MAX_SESSIONS
+            && let Some(first) = sessions.iter().min_by_key(|(_, session)| session.opened)
+        {
+            let first = *first.0;
+            sessions.remove(&first);
+        }
+        let session = Session {
+            user,
+            opened: Revision(self.revision),
+            // Programs that name no client know no time either.
+            at: client.is_some().then_some(self.at),
+            client: client.unwrap_or_default(),
+        };
+        sessions.insert(id, Arc::new(session));
+        Ok(())
+    }
+
+    pub(crate) fn close_sessions(&mut self, closed: &BTreeSet<SessionId>) {
+        self.state.sessions.retain(|id, _| !closed.contains(id));
+    }
+
+    pub(crate) fn put_token(&mut self, id: SessionId, token: Token) -> Result<(), Refusal> {
+        if !self.state.users.contains_key(&token.user) {
+            return Err(Refusal::NoSuchUser(token.user));
+        }
+        let its = self
+            .state
+            .tokens
+            .values()
+            .filter(|other| other.user == token.user);
+        if its.count() >= MAX_TOKENS {
+            return Err(too_many("tokens of one user", MAX_TOKENS));
+        }
+        let text = format!("{} has a new token: {}.", token.user, token.name);
+        self.record(None, None, text);
+        self.state.tokens.insert(id, Arc::new(token));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,197 @@
+use api::Timestamp;
+
+use super::*;
+use crate::{
+    Command, Outcome,
+    state::command::Action,
+    testing::{World, bramble},
+};
+
+fn id(token: &str) -> SessionId {
+    SessionId::from_token(token)
+}
+
+fn save(name: &str, hash: &str, role: Role) -> Action {
+    let user = User {
+        password_hash: hash.to_owned(),
+        role,
+        namespaces: None,
+    };
+    Action::SaveUser {
+        name: name.to_owned(),
+        user,
+        expect: Expect::Any,
+    }
+}
+
+fn remove(name: &str) -> Action {
+    Action::RemoveUser {
+        name: name.to_owned(),
+    }
+}
+
+fn token(user: &str, text: &str) -> Action {
+    let token = Token {
+        user: user.to_owned(),
+        name: "CI".to_owned(),
+        created: Timestamp::default(),
+        expires: None,
+    };
+    Action::PutToken { id: id(text), token }
+}
+
+fn session(user: &str, text: &str) -> Action {
+    Action::OpenSession {
+        id: id(text),
+        user: user.to_owned(),
+        client: Some("Firefox on Android".to_owned()),
+    }
+}
+
+/// Two users, each with a session and a token.
+fn world() -> World {
+    let world = bramble()
+        .user("ada", Role::Admin, None)
+        .user("vera", Role::Viewer, None);
+    ["ada", "vera"].into_iter().fold(world, |world, user| {
+        world
+            .does(session(user, &format!("session of {user}")))
+            .does(token(user, &format!("token of {user}")))
+    })
+}
+
+/// The users who are signed in, in one way or the other.
+fn signed_in(world: &World) -> (Vec<&str>, Vec<&str>) {
+    let sessions = world.state.sessions().values();
+    let tokens = world.state.tokens().values();
+    let mut users: (Vec<_>, Vec<_>) = (
+        sessions.map(|session| session.user.as_str()).collect(),
+        tokens.map(|token| token.user.as_str()).collect(),
+    );
+    users.0.sort_unstable();
+    users.1.sort_unstable();
+    users
+}
+
+fn refused(world: &mut World, action: Action) -> Refusal {
+    match world.apply(action) {
+        Outcome::Refused(refusal) => refusal,
+        Outcome::Applied(_) => panic!("it was applied"),
+    }
+}
+
+#[test]
+fn another_password_ends_sessions_and_tokens_and_another_role_does_not() {
+    let both = || vec!["ada", "vera"];
+    let world = world().does(save("vera", "hash", Role::Deployer));
+    assert_eq!(signed_in(&world), (both(), both()));
+    let world = world.does(save("vera", "another hash", Role::Deployer));
+    assert_eq!(signed_in(&world), (vec!["ada"], vec!["ada"]));
+    let event = world.state.activity().next_back().unwrap();
+    assert_eq!(event.text, "The password of vera was changed.");
+}
+
+#[test]
+fn who_is_removed_is_signed_out_everywhere() {
+    let mut world = world().does(remove("vera"));
+    assert_eq!(signed_in(&world), (vec!["ada"], vec!["ada"]));
+    let missing = Refusal::NoSuchUser("vera".to_owned());
+    for action in [remove("vera"), session("vera", "s"), token("vera", "t")] {
+        assert_eq!(refused(&mut world, action), missing);
+    }
+}
+
+#[test]
+fn the_last_admin_stays() {
+    let mut world = world();
+    let last = Refusal::LastAdmin("ada".to_owned());
+    for action in [remove("ada"), save("ada", "hash", Role::Deployer)] {
+        assert_eq!(refused(&mut world, action), last);
+    }
+    let world = world.does(save("ben", "hash", Role::Admin)).does(remove("ada"));
+    assert_eq!(world.state.users().len(), 2);
+}
+
+#[test]
+fn who_has_no_password_gets_no_rights_that_the_rest_of_the_class_lacks() {
+    let mut world = world();
+    for role in [Role::Admin, Role::Deployer] {
+        let needs = Refusal::NeedsPassword("ben".to_owned());
+        assert_eq!(refused(&mut world, save("ben", "", role)), needs);
+    }
+    let world = world.does(save("ben", "", Role::Viewer));
+    world.does(save("ben", "hash", Role::Admin));
+}
+
+#[test]
+fn who_changes_their_own_password_keeps_the_role_that_they_have_by_now() {
+    let mut world = world();
+    let late = Command::by_user("vera", Timestamp::default(), save("vera", "new", Role::Admin));
+    assert!(matches!(world.state.apply(late), Outcome::Applied(_)));
+    let vera = &world.state.users()["vera"];
+    assert_eq!((vera.role, vera.password_hash.as_str()), (Role::Viewer, "new"));
+}
+
+#[test]
+fn a_user_is_created_or_changed_as_it_was_meant() {
+    let mut world = world();
+    let expecting = |name: &str, expect: Expect| match save(name, "hash", Role::Viewer) {
+        Action::SaveUser { name, user, .. } => Action::SaveUser { name, user, expect },
+        other => panic!("{other}"),
+    };
+    assert_eq!(
+        refused(&mut world, expecting("vera", Expect::Absent)),
+        Refusal::UserExists("vera".to_owned())
+    );
+    assert_eq!(
+        refused(&mut world, expecting("ben", Expect::Present)),
+        Refusal::NoSuchUser("ben".to_owned())
+    );
+}
+
+#[test]
+fn only_a_deployer_is_limited_to_namespaces_and_these_exist() {
+    let limited = |role: Role, namespace: &str| {
+        let user = User {
+            password_hash: "hash".to_owned(),
+            role,
+            namespaces: Some(BTreeSet::from([namespace.to_owned()])),
+        };
+        Action::SaveUser {
+            name: "ben".to_owned(),
+            user,
+            expect: Expect::Any,
+        }
+    };
+    let mut world = world();
+    assert_eq!(
+        refused(&mut world, limited(Role::Deployer, "shop")),
+        Refusal::NoSuchNamespace("shop".to_owned())
+    );
+    let world = world.does(limited(Role::Deployer, "openfaas-fn"));
+    assert!(world.state.users()["ben"].namespaces.is_some());
+    let world = world.does(limited(Role::Admin, "openfaas-fn"));
+    assert_eq!(world.state.users()["ben"].namespaces, None);
+}
+
+#[test]
+fn users_and_their_tokens_do_not_grow_without_bound() {
+    let mut world = world();
+    for number in 1..MAX_TOKENS {
+        world = world.does(token("vera", &number.to_string()));
+    }
+    let refusal = refused(&mut world, token("vera", "one more"));
+    assert_eq!(
+        refusal.to_string(),
+        "there can be 16 tokens of one user: remove some that are no longer needed"
+    );
+    let ids = [id("1")].into();
+    world = world
+        .does(Action::RemoveTokens { ids })
+        .does(token("vera", "one more"));
+    for number in world.state.users().len()..MAX_USERS {
+        world = world.does(save(&format!("user-{number}"), "", Role::Viewer));
+    }
+    let one_more = save("one-more", "", Role::Viewer);
+    assert!(matches!(refused(&mut world, one_more), Refusal::TooMany { .. }));
+}

@@ -1,0 +1,9 @@
+//! Users, their sessions and tokens, namespaces, and the permissions and limits that apply to them.
+
+pub(crate) mod apply;
+pub mod namespaces;
+pub mod permissions;
+pub(crate) mod quota;
+pub mod sessions;
+pub mod shares;
+pub mod tokens;

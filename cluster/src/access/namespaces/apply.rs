@@ -1,0 +1,164 @@
+//! Namespaces.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{Egress, FunctionName, FunctionSpec, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE};
+
+use crate::state::apply::{Change, too_many};
+use crate::{
+    access::namespaces::{MAX_NAMESPACES, Namespace},
+    state::{Replica, User, command::Expect, outcome::Refusal},
+};
+
+/// What replicas reach, each with its node; `None` is everything.
+type Reached = BTreeMap<ReplicaId, (NodeId, Option<Egress>)>;
+
+impl Change<'_> {
+    pub(crate) fn check_namespace(&self, name: &str) -> Result<(), Refusal> {
+        let there = name == DEFAULT_NAMESPACE || self.state.namespaces.contains_key(name);
+        there
+            .then_some(())
+            .ok_or_else(|| Refusal::NoSuchNamespace(name.to_owned()))
+    }
+
+    /// Refuses a function that asks to reach more than its namespace allows, or is in none.
+    pub(crate) fn check_egress(&self, spec: &FunctionSpec) -> Result<(), Refusal> {
+        let name = spec.name.namespace();
+        self.check_namespace(name)?;
+        let most = self.state.namespaces.get(name).map(|found| found.most_egress());
+        match spec.egress().zip(most) {
+            Some((asked, allowed)) if !allowed.allows(&asked) => Err(Refusal::Egress { asked, allowed }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replicas that reach something else from now on start again at once: their nodes get new orders.
+    pub(crate) fn put_namespace(
+        &mut self,
+        name: String,
+        namespace: Namespace,
+        expect: Expect,
+    ) -> Result<(), Refusal> {
+        for (_, (node, _)) in self.save_namespace(name, namespace, expect)? {
+            self.desired_changed(node);
+        }
+        Ok(())
+    }
+
+    /// Replicas that would reach something else belong to an older version from now on, which reaches what it did: the plan
+    /// replaces them one by one.
+    pub(crate) fn change_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
+        for (replica, (_, reached)) in self.save_namespace(name, namespace, Expect::Present)? {
+            let Some(Replica {
+                function, version, ..
+            }) = self.state.replica(replica)
+            else {
+                continue;
+            };
+            let (name, version) = (function.clone(), *version);
+            let Some(function) = self.state.function(&name) else {
+                continue;
+            };
+            let mut function = match function.version == version {
+                true => self.renewed(function),
+                false => function.clone(),
+            };
+            let reached = reached.unwrap_or(Egress::ALL);
+            function.older_egress.insert(version, reached);
+            self.state.functions.insert(name, Arc::new(function));
+        }
+        Ok(())
+    }
+
+    /// Returns the replicas that were to reach something else before, with that.
+    fn save_namespace(
+        &mut self,
+        name: String,
+        namespace: Namespace,
+        expect: Expect,
+    ) -> Result<Reached, Refusal> {
+        let before = self.state.namespace(&name);
+        let did = match (&before, expect) {
+            (Some(_), Expect::Absent) => return Err(Refusal::NamespaceExists(name)),
+            (None, Expect::Present) => return Err(Refusal::NoSuchNamespace(name)),
+            (Some(_), _) => "was changed",
+            (None, _) => "was created",
+        };
+        let (created, pupil) = match before {
+            Some(before) => (before.created, before.pupil.clone()),
+            None => (self.at, None),
+        };
+        let text = format!("The namespace {name} {did}.");
+        let namespace = Namespace {
+            created,
+            pupil,
+            ..namespace
+        };
+        let before = self.reached(&name);
+        self.store_namespace(name.clone(), namespace)?;
+        let now = self.reached(&name);
+        self.record(None, None, text);
+        let changed = before.into_iter().filter(|(id, was)| now.get(id) != Some(was));
+        Ok(changed.collect())
+    }
+
+    pub(crate) fn store_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
+        let namespaces = &mut self.state.namespaces;
+        if !namespaces.contains_key(&name) && namespaces.len() >= MAX_NAMESPACES {
+            return Err(too_many("namespaces", MAX_NAMESPACES));
+        }
+        namespaces.insert(name, Arc::new(namespace));
+        Ok(())
+    }
+
+    /// What the replicas of a namespace reach.
+    fn reached(&self, namespace: &str) -> Reached {
+        let replicas = self.state.replicas.iter();
+        let its = replicas.filter(|(_, r)| r.function.namespace() == namespace && !r.is_draining());
+        let reached = its.filter_map(|(id, replica)| {
+            let function = self.state.function(&replica.function)?;
+            let egress = self.state.egress_of(function, replica.version);
+            Some((*id, (replica.node, egress)))
+        });
+        reached.collect()
+    }
+
+    pub(crate) fn remove_namespace(&mut self, name: &str) -> Result<(), Refusal> {
+        if name == DEFAULT_NAMESPACE {
+            return Err(Refusal::DefaultNamespace);
+        }
+        self.check_namespace(name)?;
+        self.delete_namespace(name);
+        let text = format!("The namespace {name} was removed, with its functions and secrets.");
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    /// Removes a namespace with all that is in it. Nobody may change anything in a later one of the same name because of
+    /// what they were allowed in this.
+    pub(crate) fn delete_namespace(&mut self, name: &str) {
+        let functions = self.state.functions.keys();
+        let its: Vec<FunctionName> = functions
+            .filter(|function| function.namespace() == name)
+            .cloned()
+            .collect();
+        for function in &its {
+            self.delete_function(function);
+        }
+        self.state.secrets.retain(|secret, _| secret.namespace() != name);
+        self.delete_pupil(name);
+        for user in self.state.users.values_mut() {
+            if let Some(namespaces) = &mut user.namespaces {
+                namespaces.remove(name);
+            }
+        }
+        self.state.namespaces.remove(name);
+    }
+
+    /// Removes the pupil who owns a namespace. Whom an admin has given a password stays a user.
+    pub(crate) fn delete_pupil(&mut self, namespace: &str) {
+        if self.state.users.get(namespace).is_some_and(User::is_pupil) {
+            self.delete_user(namespace);
+        }
+    }
+}

@@ -1,0 +1,263 @@
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{SessionId, Timestamp, images::ImageFacts};
+
+use super::*;
+use crate::{
+    access::namespaces::{Lesson, Namespace, Pupil},
+    functions::secrets::{Sealed, SecretName},
+    queue::QueuedCall,
+    state::{Token, command::Expect},
+    testing::{World, bramble, name, pi, spec},
+};
+
+/// A bramble with a user of each kind; vera deploys only in the namespace `shop`.
+fn world() -> World {
+    bramble()
+        .nodes(1)
+        .namespace("shop", Namespace::default())
+        .user("ada", Role::Admin, None)
+        .user("dora", Role::Deployer, None)
+        .user("vera", Role::Deployer, Some("shop"))
+        .user("ines", Role::Invoker, None)
+        .user("vic", Role::Viewer, None)
+}
+
+/// Who may do `action`, of all users.
+fn allowed(world: &World, action: &Action) -> String {
+    let users = world.state.users().keys();
+    let allowed = users.filter(|user| check(&world.state, user, action).is_ok());
+    let allowed: Vec<_> = allowed.map(String::as_str).collect();
+    allowed.join(" ")
+}
+
+fn deploy(function: &str) -> Action {
+    Action::PutFunction {
+        spec: spec(function),
+        expect: Expect::Any,
+    }
+}
+
+fn save(user: &str, role: Role) -> Action {
+    Action::SaveUser {
+        name: user.to_owned(),
+        user: User {
+            password_hash: "another hash".to_owned(),
+            role,
+            namespaces: None,
+        },
+        expect: Expect::Present,
+    }
+}
+
+fn id(token: &str) -> SessionId {
+    SessionId::from_token(token)
+}
+
+#[test]
+fn each_change_is_open_to_some_and_closed_to_others() {
+    let call = |function: &str| QueuedCall {
+        id: function.to_owned(),
+        function: name(function),
+        failed: None,
+    };
+    let world = world().does(Action::QueueCalls {
+        file: "1f".to_owned(),
+        bytes: 1,
+        calls: vec![call("env"), call("env.shop")],
+        fired: BTreeMap::new(),
+    });
+    let secret = |namespace: &str| Action::PutSecret {
+        name: SecretName::new(namespace, "key"),
+        value: Sealed::default(),
+        expect: Expect::Any,
+    };
+    let retry = |calls: &[u64]| Action::RetryCalls {
+        calls: calls.iter().copied().collect(),
+    };
+    let put_image = Action::PutImage {
+        name: "team/hello:1".to_owned(),
+        facts: Arc::new(ImageFacts::nowhere(String::new(), Timestamp::default())),
+    };
+    let code = "silver-otter".to_owned();
+    for (action, who) in [
+        (deploy("env"), "ada dora"),
+        (deploy("env.shop"), "ada dora vera"),
+        (secret("openfaas-fn"), "ada dora"),
+        (secret("shop"), "ada dora vera"),
+        (retry(&[1]), "ada dora vera"),
+        (retry(&[0, 1]), "ada dora"),
+        (retry(&[7]), "ada dora vera"),
+        (put_image, "ada dora"),
+        (Action::SetSleep { after_s: None }, "ada dora"),
+        (Action::RemoveNode { id: pi(1) }, "ada"),
+        (
+            Action::RemoveNamespace {
+                name: "shop".to_owned(),
+            },
+            "ada",
+        ),
+        (Action::EndLesson { code, keep: true }, "ada"),
+        (save("vic", Role::Admin), "ada"),
+        (save("vic", Role::Viewer), "ada vic"),
+        (
+            Action::RemoveUser {
+                name: "vic".to_owned(),
+            },
+            "ada",
+        ),
+    ] {
+        assert_eq!(allowed(&world, &action), who, "{action}");
+    }
+}
+
+#[test]
+fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namespace() {
+    let secret = |name: &str| Action::PutSecret {
+        name: SecretName::new("openfaas-fn", name),
+        value: Sealed::default(),
+        expect: Expect::Any,
+    };
+    let world = world().user("omar", Role::Deployer, Some("openfaas-fn"));
+    assert_eq!(allowed(&world, &secret("key")), "ada dora omar");
+    for name in ["payload-secret", "mqtt-broker", "mqtt-broker-ca"] {
+        assert_eq!(allowed(&world, &secret(name)), "ada dora", "{name}");
+        // Its program could tell the value.
+        let reads = |namespace: &str| deploy(&format!(r#"env.{namespace},"secrets":["{name}"]"#));
+        assert_eq!(allowed(&world, &reads("openfaas-fn")), "ada dora", "{name}");
+        assert_eq!(
+            allowed(&world, &reads("shop")),
+            "ada dora vera",
+            "it is another one"
+        );
+    }
+}
+
+#[test]
+fn everybody_ends_their_own_sessions_and_tokens_and_admins_those_of_all() {
+    let token = |user: &str, text: &str| Action::PutToken {
+        id: id(text),
+        token: Token {
+            user: user.to_owned(),
+            name: "CI".to_owned(),
+            created: Timestamp::default(),
+            expires: None,
+        },
+    };
+    let session = |user: &str, text: &str| Action::OpenSession {
+        id: id(text),
+        user: user.to_owned(),
+        client: None,
+    };
+    let world = world()
+        .does(token("ines", "a"))
+        .does(token("vic", "b"))
+        .does(session("ines", "a"))
+        .does(session("vic", "b"));
+    assert_eq!(allowed(&world, &token("ines", "c")), "ada ines");
+    let close = |ids: &[SessionId]| Action::CloseSessions {
+        ids: ids.iter().copied().collect(),
+    };
+    let remove = |ids: &[SessionId]| Action::RemoveTokens {
+        ids: ids.iter().copied().collect(),
+    };
+    let ends: [fn(&[SessionId]) -> Action; 2] = [close, remove];
+    for end in ends {
+        assert_eq!(allowed(&world, &end(&[id("a")])), "ada ines");
+        assert_eq!(allowed(&world, &end(&[id("a"), id("b")])), "ada");
+    }
+}
+
+const CODE: &str = "silver-otter";
+
+/// The same with a lesson that zoe has joined.
+fn lesson() -> World {
+    let lesson = Lesson {
+        title: "Class 4b".to_owned(),
+        began: Timestamp::default(),
+        by: "ada".to_owned(),
+        quota: api::Quota::default(),
+        is_paused: false,
+    };
+    let pupil = Pupil {
+        lesson: CODE.to_owned(),
+        name: "Zoë".to_owned(),
+        colour: 0,
+    };
+    let code = || CODE.to_owned();
+    let start = Action::StartLesson { code: code(), lesson };
+    world().does(start).does(Action::JoinLesson {
+        code: code(),
+        namespace: "zoe".to_owned(),
+        pupil,
+        session: None,
+        client: None,
+    })
+}
+
+#[test]
+fn pupils_change_nothing_while_their_lesson_is_paused_and_their_teacher_does() {
+    let world = lesson();
+    assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora zoe");
+    let world = world.does(Action::PauseLesson {
+        code: CODE.to_owned(),
+        paused: true,
+    });
+    assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora");
+    let sign_out = Action::CloseSessions { ids: [].into() };
+    assert!(check(&world.state, "zoe", &sign_out).is_ok());
+}
+
+#[test]
+fn what_others_would_meet_of_a_lesson_is_up_to_the_teacher() {
+    for (function, words) in [
+        (
+            r#"lamp.zoe,"labels":{"bramble.public":"true"}"#,
+            "only your teacher can make a function public: ask for a copy",
+        ),
+        (
+            r#"lamp.zoe,"annotations":{"bramble.devices":"gpio"}"#,
+            "use devices",
+        ),
+        (r#"lamp.zoe,"annotations":{"topic":"garden/#"}"#, "MQTT"),
+    ] {
+        let world = lesson();
+        assert_eq!(allowed(&world, &deploy(function)), "ada dora", "{function}");
+        let told = check(&world.state, "zoe", &deploy(function)).unwrap_err();
+        assert!(told.to_string().contains(words), "{told}");
+        let world = world.deployed(function);
+        assert_eq!(
+            allowed(&world, &deploy(function)),
+            "ada dora zoe",
+            "it was so before: {function}"
+        );
+    }
+    let bell = r#"bell.zoe,"annotations":{"topic":"cron-function","schedule":"@every 10s"}"#;
+    assert_eq!(allowed(&lesson(), &deploy(bell)), "ada dora zoe");
+}
+
+#[test]
+fn a_refusal_says_what_is_missing_and_who_can_help() {
+    let world = world();
+    let told = |user: &str, action: Action| check(&world.state, user, &action).unwrap_err().to_string();
+    for (user, action, words) in [
+        (
+            "vic",
+            deploy("env"),
+            "this needs the role admin or deployer, and yours is viewer: ask an admin",
+        ),
+        (
+            "vera",
+            deploy("env"),
+            "this is in the namespace openfaas-fn, and you change things only in shop: ask an admin",
+        ),
+        (
+            "vera",
+            Action::SetSleep { after_s: None },
+            "this concerns the whole bramble, and you change things only in shop: ask an admin",
+        ),
+        ("ben", deploy("env"), "the user ben was removed: ask an admin"),
+    ] {
+        assert_eq!(told(user, action), words);
+    }
+}

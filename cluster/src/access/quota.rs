@@ -1,0 +1,172 @@
+//! Whether the functions of a namespace stay within its quota.
+//!
+//! `apply` asks here, so all versions of this program have to count alike (docs/decisions/0023-versions-side-by-side.md).
+
+use std::sync::Arc;
+
+use api::{Cpu, FunctionSpec, Memory, Quota, spec::Resources};
+
+use crate::{
+    placement::capacity::{self, Amounts},
+    state::{Function, State, command::Action},
+};
+
+/// What functions take together: their number, their replicas, the memory and the CPU that these request.
+type Taken = [u64; 4];
+
+/// What each replica takes at least: whoever requests nothing would have as many as they like. No runtime requests less.
+const LEAST: Amounts = Amounts {
+    memory: Memory::from_mib(16),
+    cpu: Cpu::from_millis(10),
+};
+
+/// The most that a replica may take without requesting it, where memory has a limit: the limit of one with source code, of which ten
+/// belong to each pupil.
+const UNCOUNTED: Memory = Memory::from_mib(128);
+
+fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
+    let written = &mut amounts.get_or_insert_default().memory;
+    if written.as_ref().is_none_or(|written| written.value != memory) {
+        *written = Some(memory.into());
+    }
+}
+
+fn taken(spec: &FunctionSpec, replicas: u32) -> Taken {
+    let each = capacity::request(spec);
+    let (memory, cpu) = (each.memory.max(LEAST.memory), each.cpu.max(LEAST.cpu));
+    let replicas = u64::from(replicas);
+    let memory = replicas.saturating_mul(memory.bytes());
+    [1, replicas, memory, replicas * u64::from(cpu.millis())]
+}
+
+fn cpu(millis: u64) -> Cpu {
+    Cpu::from_millis(u32::try_from(millis).unwrap_or(u32::MAX))
+}
+
+fn limits_of(quota: &Quota) -> [Option<u64>; 4] {
+    [
+        quota.functions.map(u64::from),
+        quota.replicas.map(u64::from),
+        quota.memory.map(Memory::bytes),
+        quota.cpu.map(|cpu| cpu.millis().into()),
+    ]
+}
+
+/// An amount of the kind at this place of [`Taken`], and of what it is.
+fn words(kind: usize, amount: u64) -> (String, &'static str) {
+    match kind {
+        0 if amount == 1 => (amount.to_string(), "function"),
+        0 => (amount.to_string(), "functions"),
+        1 if amount == 1 => (amount.to_string(), "replica"),
+        1 => (amount.to_string(), "replicas"),
+        2 => (Memory::from_bytes(amount).to_string(), "of memory"),
+        _ => (cpu(amount).to_string(), "of CPU"),
+    }
+}
+
+impl State {
+    fn taken(&self, namespace: &str) -> Taken {
+        let its = self.functions.iter();
+        let its = its.filter(|(name, _)| name.namespace() == namespace);
+        its.fold([0; 4], |sum, (_, function)| {
+            let more = taken(&function.spec, function.wanted);
+            std::array::from_fn(|kind| sum[kind].saturating_add(more[kind]))
+        })
+    }
+
+    /// What the functions of `namespace` take together, in the form of a quota that has all limits.
+    pub fn used(&self, namespace: &str) -> Quota {
+        let [functions, replicas, memory, millis] = self.taken(namespace);
+        let count = |number| Some(u32::try_from(number).unwrap_or(u32::MAX));
+        Quota {
+            functions: count(functions),
+            replicas: count(replicas),
+            memory: Some(Memory::from_bytes(memory)),
+            cpu: Some(cpu(millis)),
+        }
+    }
+
+    /// The same deployment, if it is one, with amounts that count: see [`Self::bounded`]. The leader proposes this one.
+    pub fn counted(&self, action: Action) -> Action {
+        match action {
+            Action::PutFunction { spec, expect } => Action::PutFunction {
+                spec: self.bounded(spec),
+                expect,
+            },
+            Action::DeploySource { spec, source, expect } => Action::DeploySource {
+                spec: self.bounded(spec),
+                source,
+                expect,
+            },
+            other => other,
+        }
+    }
+
+    /// `spec` for a namespace whose memory has a limit: only requests count, so a replica that may take much requests all of it, and
+    /// none may take what a whole node has.
+    pub(crate) fn bounded(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
+        let namespace = self.namespaces.get(spec.name.namespace());
+        if namespace.is_none_or(|namespace| namespace.quota.memory.is_none()) {
+            return spec;
+        }
+        let request = spec.memory_request();
+        let (limit, request) = match spec.memory_limit() {
+            None => (request.max(UNCOUNTED), request),
+            Some(limit) if limit > UNCOUNTED => (limit, limit),
+            Some(_) => return spec,
+        };
+        let bounded = Arc::make_mut(&mut spec);
+        set_memory(&mut bounded.limits, limit);
+        set_memory(&mut bounded.requests, request);
+        spec
+    }
+
+    /// Which limit of its namespace a function with `spec` and so many replicas exceeds, in words. It may always take what it
+    /// has, also after somebody lowered the quota.
+    pub(crate) fn exceeded(&self, spec: &FunctionSpec, replicas: u32) -> Option<String> {
+        let name = spec.name.namespace();
+        let namespace = self.namespaces.get(name)?;
+        if namespace.quota == Quota::default() {
+            return None;
+        }
+        let before = self.function(&spec.name);
+        let before = before.map_or([0; 4], |function| taken(&function.spec, function.wanted));
+        let (after, all) = (taken(spec, replicas), self.taken(name));
+        let mut limits = limits_of(&namespace.quota).into_iter().enumerate();
+        let exceeded = limits.find_map(|(kind, limit)| {
+            let sum = all[kind].saturating_sub(before[kind]).saturating_add(after[kind]);
+            let limit = limit.filter(|limit| after[kind] > before[kind] && sum > *limit)?;
+            Some((words(kind, limit), words(kind, sum).0))
+        });
+        let ((limit, what), sum) = exceeded?;
+        let who = match namespace.pupil {
+            Some(_) => "your teacher",
+            None => "an admin",
+        };
+        Some(format!(
+            "the quota of the namespace {name} is {limit} {what}, and this makes {sum}: remove functions there or scale them down, or \
+             ask {who} for more"
+        ))
+    }
+
+    /// The most replicas that the quota of its namespace leaves to `function`.
+    pub(crate) fn most_replicas(&self, function: &Function) -> u32 {
+        let name = function.spec.name.namespace();
+        let quota = self.namespaces.get(name).map(|namespace| namespace.quota);
+        let Some(quota) = quota.filter(|quota| *quota != Quota::default()) else {
+            return u32::MAX;
+        };
+        let (own, each) = (taken(&function.spec, function.wanted), taken(&function.spec, 1));
+        let all = self.taken(name);
+        let most = limits_of(&quota).into_iter().enumerate().skip(1);
+        let most = most.filter_map(|(kind, limit)| {
+            let others = all[kind].saturating_sub(own[kind]);
+            limit?.saturating_sub(others).checked_div(each[kind])
+        });
+        most.min()
+            .map_or(u32::MAX, |most| u32::try_from(most).unwrap_or(u32::MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,175 @@
+use api::{Cpu, Memory, Quota, Timestamp};
+
+use crate::{
+    LeaderMemory, Outcome, Refusal,
+    access::namespaces::Namespace,
+    state::command::{Action, Expect},
+    testing::{World, bramble, moment, name, spec},
+    views,
+};
+
+const NONE: Quota = Quota {
+    functions: None,
+    replicas: None,
+    memory: None,
+    cpu: None,
+};
+
+fn limited(world: World, quota: Quota) -> World {
+    let namespace = Namespace {
+        quota,
+        ..Namespace::default()
+    };
+    world.namespace("shop", namespace)
+}
+
+/// What a deployment of `function` is refused for, if it is.
+fn refused(world: &mut World, function: &str) -> Option<String> {
+    let (spec, expect) = (spec(function), Expect::Any);
+    match world.apply(Action::PutFunction { spec, expect }) {
+        Outcome::Refused(Refusal::Quota(sentence)) => Some(sentence),
+        Outcome::Applied(_) => None,
+        other => panic!("{other}"),
+    }
+}
+
+#[test]
+fn a_limit_that_is_reached_is_told_with_what_is_wanted_and_who_can_help() {
+    for (quota, words) in [
+        (
+            Quota {
+                functions: Some(1),
+                ..NONE
+            },
+            "1 function, and this makes 2",
+        ),
+        (
+            Quota {
+                replicas: Some(1),
+                ..NONE
+            },
+            "1 replica, and this makes 2",
+        ),
+        (
+            Quota {
+                memory: Some(Memory::from_mib(100)),
+                ..NONE
+            },
+            "100 MiB of memory, and this makes 128 MiB",
+        ),
+        (
+            Quota {
+                cpu: Some(Cpu::from_millis(60)),
+                ..NONE
+            },
+            "0.06 cores of CPU, and this makes 0.1 cores",
+        ),
+    ] {
+        let mut world = limited(bramble(), quota).deployed("one.shop");
+        let told = refused(&mut world, "two.shop").unwrap();
+        assert!(
+            told.starts_with(&format!("the quota of the namespace shop is {words}: ")),
+            "{told}"
+        );
+        assert!(told.ends_with("ask an admin for more"), "{told}");
+        assert_eq!(refused(&mut world, "one.shop"), None, "it is there already");
+        assert_eq!(refused(&mut world, "two"), None, "it is elsewhere");
+    }
+}
+
+#[test]
+fn whoever_requests_nothing_takes_something() {
+    let quota = Quota {
+        memory: Some(Memory::from_mib(32)),
+        cpu: Some(Cpu::from_millis(20)),
+        ..NONE
+    };
+    let nothing = |name: &str| format!(r#"{name}.shop,"requests":{{"memory":"0","cpu":"0"}}"#);
+    let mut world = limited(bramble(), quota)
+        .deployed(&nothing("one"))
+        .deployed(&nothing("two"));
+    let told = refused(&mut world, &nothing("three")).unwrap();
+    assert!(told.contains("32 MiB of memory, and this makes 48 MiB"), "{told}");
+}
+
+#[test]
+fn whoever_may_take_much_memory_requests_it_and_nobody_takes_a_whole_pi() {
+    let quota = Quota {
+        memory: Some(Memory::from_mib(256)),
+        ..NONE
+    };
+    let world = limited(bramble(), quota);
+    let mib = |memory: Memory| memory.bytes() >> 20;
+    for (function, expected) in [
+        ("env.shop", (Some(128), 64)),
+        (r#"env.shop,"requests":{"memory":"16Mi"}"#, (Some(128), 16)),
+        (r#"env.shop,"requests":{"memory":"200Mi"}"#, (Some(200), 200)),
+        (r#"env.shop,"limits":{"memory":"0"}"#, (Some(128), 64)),
+        (r#"env.shop,"limits":{"memory":"64Mi"}"#, (Some(64), 64)),
+        (
+            r#"env.shop,"limits":{"memory":"4Gi"},"requests":{"memory":"16Mi"}"#,
+            (Some(4096), 4096),
+        ),
+        (r#"env.shop,"image":"bramble/python""#, (Some(128), 24)),
+        ("env", (None, 64)),
+    ] {
+        let (spec, expect) = (spec(function), Expect::Any);
+        let Action::PutFunction { spec, .. } = world.state.counted(Action::PutFunction { spec, expect })
+        else {
+            panic!("it is another action");
+        };
+        let limit = spec.memory_limit().map(mib);
+        assert_eq!((limit, mib(spec.memory_request())), expected, "{function}");
+    }
+}
+
+#[test]
+fn what_is_there_when_a_quota_is_lowered_may_stay_and_shrink_and_not_grow() {
+    let replicas = |most| Quota {
+        replicas: Some(most),
+        ..NONE
+    };
+    let world = limited(bramble(), replicas(4))
+        .deployed("env.shop")
+        .scaled("env.shop", 4);
+    let mut world = limited(world, replicas(1))
+        .deployed("env.shop")
+        .scaled("env.shop", 4)
+        .scaled("env.shop", 3);
+    let more = Action::ScaleFunction {
+        name: name("env.shop"),
+        replicas: 4,
+        reason: String::new(),
+    };
+    assert!(matches!(world.apply(more), Outcome::Refused(Refusal::Quota(_))));
+    assert_eq!(world.state.used("shop").replicas, Some(3));
+}
+
+#[test]
+fn a_function_that_sleeps_is_not_woken_beyond_the_quota_and_calls_learn_why() {
+    let quota = Quota {
+        replicas: Some(1),
+        ..NONE
+    };
+    let world = limited(bramble().current_node(1), quota)
+        .deployed("one.shop")
+        .scaled("one.shop", 0)
+        .deployed("two.shop")
+        .settled()
+        .waiting("one.shop", 1);
+    assert_eq!(world.plan().actions, []);
+    let memory = LeaderMemory::new(&world.state, moment(0));
+    let problem = |function| {
+        let time = Timestamp::default();
+        views::problem(&world.state, &memory, &name(function), moment(0), time)
+    };
+    let told = problem("one.shop").unwrap();
+    assert!(
+        told.starts_with("It has no replicas: the quota of the namespace shop is 1 replica"),
+        "{told}"
+    );
+    assert_eq!(problem("two.shop"), None);
+    let plan = world.scaled("two.shop", 0).plan();
+    let wakes = |action: &Action| matches!(action, Action::ScaleFunction { replicas: 1, .. });
+    assert!(plan.actions.iter().any(wakes), "there is room again");
+}

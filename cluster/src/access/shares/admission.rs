@@ -1,0 +1,148 @@
+//! Checks a user's change against the shares of its namespace.
+
+use api::{FunctionName, FunctionSpec, source::Source};
+
+use super::{
+    Exhausted, Resource, Usage, share,
+    usage::{secret_bytes, settings_bytes},
+};
+use crate::{
+    Action, Command, Outcome,
+    functions::source::{self, bytes, kept_beside},
+    state::State,
+};
+
+/// An amount that a change will use once it is applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    resource: Resource,
+    namespace: String,
+    amount: u64,
+}
+
+/// A change that fits its namespace's shares.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Admission {
+    /// The action to propose. It is an [`Action::Admitted`] only if the plain action would give another result.
+    pub action: Action,
+    /// What to count as `pending` until the action is applied.
+    pub claims: Vec<Claim>,
+}
+
+/// Checks `action`, counting the claims of the changes that are still `pending`.
+///
+/// # Errors
+/// [`Exhausted`] if it would grow beyond a share. A change that does not grow is always admitted.
+pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admission, Exhausted> {
+    let mut check = Check {
+        state,
+        pending,
+        claims: Vec::new(),
+    };
+    let mut source_bytes = None;
+    match &action {
+        Action::PutSecret { name, value, .. } => {
+            let before = state.secret(name).map_or(0, |secret| secret_bytes(&secret.value));
+            check.grow(Resource::Secrets, name.namespace(), before, secret_bytes(value))?;
+        }
+        Action::PutFunction { spec, .. } => check.settings(spec)?,
+        Action::DeploySource { spec, source, .. } => {
+            check.settings(spec)?;
+            source_bytes = check.source(&spec.name, source)?;
+        }
+        Action::ChangeSource { name, source, .. } => source_bytes = check.source(name, source)?,
+        _ => {}
+    }
+    let action = match source_bytes.is_some() || is_refused_restore(state, &action) {
+        true => Action::Admitted {
+            action: Box::new(action),
+            source_bytes,
+        },
+        false => action,
+    };
+    let claims = check.claims;
+    Ok(Admission { action, claims })
+}
+
+/// Shares do not apply to a restore, because a backup must open without loss. But a backup may hold more than a plain
+/// [`Action::Restore`] accepts.
+fn is_refused_restore(state: &State, action: &Action) -> bool {
+    let trial = || {
+        state
+            .clone()
+            .apply(Command::by_bramble(Default::default(), action.clone()))
+    };
+    matches!(action, Action::Restore { .. }) && matches!(trial(), Outcome::Refused(_))
+}
+
+struct Check<'a> {
+    state: &'a State,
+    pending: &'a [Claim],
+    claims: Vec<Claim>,
+}
+
+impl<'a> Check<'a> {
+    fn usage(&self, resource: Resource) -> Usage<'a> {
+        let mut usage = Usage::of(self.state, resource);
+        for claim in self.pending.iter().filter(|claim| claim.resource == resource) {
+            usage.add(&claim.namespace, claim.amount);
+        }
+        usage
+    }
+
+    fn claim(&mut self, resource: Resource, namespace: &str, amount: u64) {
+        self.claims.push(Claim {
+            resource,
+            namespace: namespace.to_owned(),
+            amount,
+        });
+    }
+
+    fn grow(&mut self, resource: Resource, namespace: &str, from: u64, to: u64) -> Result<(), Exhausted> {
+        if to > from {
+            self.usage(resource).check(namespace, to - from)?;
+            self.claim(resource, namespace, to - from);
+        }
+        Ok(())
+    }
+
+    fn settings(&mut self, spec: &FunctionSpec) -> Result<(), Exhausted> {
+        let before = self.state.function(&spec.name);
+        let before = before.map_or(0, |function| settings_bytes(&function.spec));
+        self.grow(
+            Resource::Settings,
+            spec.name.namespace(),
+            before,
+            settings_bytes(spec),
+        )
+    }
+
+    /// Earlier versions give way to new code, so only current versions can exhaust the share. Returns the namespace's budget if
+    /// `apply` needs it: to drop earlier versions, or to go beyond its own total.
+    fn source(&mut self, name: &FunctionName, new: &Source) -> Result<Option<u64>, Exhausted> {
+        let namespace = name.namespace();
+        // The source code of all other functions, and of those in this namespace with and without their earlier versions.
+        let (mut all, mut nearby, mut current) = (0, 0, 0);
+        for (other, function) in self.state.functions.iter().filter(|(other, _)| *other != name) {
+            let stored = bytes(function.sources()) as u64;
+            all += stored;
+            if other.namespace() == namespace {
+                nearby += stored;
+                current += bytes(&function.source) as u64;
+            }
+        }
+        let function = self.state.function(name);
+        let used = nearby + function.map_or(0, |function| bytes(function.sources())) as u64;
+        let usage = self.usage(Resource::Source);
+        usage.check(namespace, (current + new.bytes() as u64).saturating_sub(used))?;
+
+        let room = usage.room(namespace);
+        self.claim(Resource::Source, namespace, room.min(new.bytes() as u64));
+        let kept = function.map_or(0, |function| bytes(&kept_beside(new, function)));
+        let own = (kept + new.bytes()) as u64;
+        let fits = nearby + own <= used + room && all + own <= source::MAX_BYTES as u64;
+        // `apply` will see the pending changes too, so the budget includes them.
+        let most = share(self.state, namespace, Resource::Source).max(used);
+        Ok((!fits).then_some(most.min(usage.used(namespace) + room)))
+    }
+}

@@ -1,0 +1,153 @@
+//! Counts how much of a resource each namespace uses, and decides whether it may use more.
+
+use std::collections::BTreeMap;
+
+use api::{FunctionSpec, ids::DEFAULT_NAMESPACE};
+
+use super::{Exhausted, Resource, pool, share};
+use crate::{
+    functions::{secrets::Sealed, source},
+    state::State,
+};
+
+/// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
+const RESERVE: u64 = 1024;
+
+/// The least that a secret or a function counts for, so that their number has a limit too.
+const SMALLEST: u64 = 1024;
+
+/// The bytes that sealing adds to a secret: a nonce and a tag.
+const SEAL: u64 = 28;
+
+/// The approximate memory overhead of one variable, label or annotation.
+const PER_SETTING: usize = 64;
+
+/// The account of all calls that are queued for namespaces that do not exist. Anyone can queue such calls.
+const UNKNOWN: &str = "";
+
+/// How much of one resource each namespace uses.
+#[derive(Clone, Debug)]
+pub struct Usage<'a> {
+    state: &'a State,
+    resource: Resource,
+    used: BTreeMap<&'a str, u64>,
+}
+
+impl<'a> Usage<'a> {
+    /// Counts what is stored in `state`. Callbacks and logs are not stored there, and count as zero.
+    pub fn of(state: &'a State, resource: Resource) -> Self {
+        let used = BTreeMap::new();
+        let mut usage = Self {
+            state,
+            resource,
+            used,
+        };
+        match resource {
+            Resource::QueuedCalls | Resource::QueuedBytes => {
+                for batch in state.queue.batches.values() {
+                    for (namespace, calls, bytes) in batch.namespaces() {
+                        let is_count = resource == Resource::QueuedCalls;
+                        usage.add(namespace, if is_count { calls } else { bytes });
+                    }
+                }
+            }
+            Resource::KeyValue => {
+                for (name, keys) in &state.kv {
+                    usage.add(name.namespace(), keys.bytes() as u64);
+                }
+            }
+            Resource::Secrets => {
+                for (name, secret) in &state.secrets {
+                    usage.add(name.namespace(), secret_bytes(&secret.value));
+                }
+            }
+            Resource::Source => {
+                for (name, function) in &state.functions {
+                    usage.add(name.namespace(), source::bytes(function.sources()) as u64);
+                }
+            }
+            Resource::Settings => {
+                for (name, function) in &state.functions {
+                    usage.add(name.namespace(), settings_bytes(&function.spec));
+                }
+            }
+            Resource::Callbacks | Resource::Logs => {}
+        }
+        usage
+    }
+
+    /// Returns how much `namespace` uses.
+    pub fn used(&self, namespace: &str) -> u64 {
+        let used = self.used.get(self.state.account(namespace));
+        used.copied().unwrap_or_default()
+    }
+
+    /// Counts `amount` more for `namespace`, whether or not it fits.
+    pub fn add(&mut self, namespace: &str, amount: u64) {
+        *self.used.entry(self.state.account(namespace)).or_default() += amount;
+    }
+
+    /// Counts `amount` less for `namespace`.
+    pub fn release(&mut self, namespace: &str, amount: u64) {
+        let used = self.used.entry(self.state.account(namespace)).or_default();
+        *used = used.saturating_sub(amount);
+    }
+
+    /// Returns how much more `namespace` may use.
+    pub fn room(&self, namespace: &str) -> u64 {
+        let own = self.room_in_share(namespace);
+        if namespace == DEFAULT_NAMESPACE {
+            return own;
+        }
+        // Data beyond a share was stored before the share applied. It must not use up the pool for the others.
+        let others = self.used.iter().filter(|(name, _)| **name != DEFAULT_NAMESPACE);
+        let taken = others.map(|(name, used)| share(self.state, name, self.resource).min(*used));
+        let pool = pool(self.resource);
+        let reserve = (pool / RESERVE).saturating_sub(self.used(namespace));
+        own.min(pool.saturating_sub(taken.sum()).max(reserve))
+    }
+
+    /// Checks whether `namespace` may use `amount` more.
+    ///
+    /// # Errors
+    /// [`Exhausted`] with the limit that is in the way.
+    pub fn check(&self, namespace: &str, amount: u64) -> Result<(), Exhausted> {
+        if amount == 0 || amount <= self.room(namespace) {
+            return Ok(());
+        }
+        let resource = self.resource;
+        let is_own = amount > self.room_in_share(namespace);
+        let share = is_own.then(|| (namespace.to_owned(), share(self.state, namespace, resource)));
+        Err(Exhausted { resource, share })
+    }
+
+    fn room_in_share(&self, namespace: &str) -> u64 {
+        share(self.state, namespace, self.resource).saturating_sub(self.used(namespace))
+    }
+}
+
+impl State {
+    /// Returns the name under which the usage of `namespace` is counted. All namespaces that do not exist share one.
+    pub fn account(&self, namespace: &str) -> &str {
+        match self.namespaces.get_key_value(namespace) {
+            Some((name, _)) => name,
+            None if namespace == DEFAULT_NAMESPACE => DEFAULT_NAMESPACE,
+            None => UNKNOWN,
+        }
+    }
+}
+
+/// Returns the size of the value inside a sealed secret, which is stored as base64.
+pub(super) fn secret_bytes(value: &Sealed) -> u64 {
+    (value.0.len() as u64 * 3 / 4).saturating_sub(SEAL).max(SMALLEST)
+}
+
+/// Returns the size of everything in `spec` that a user can make long.
+pub(super) fn settings_bytes(spec: &FunctionSpec) -> u64 {
+    let pairs = [&spec.env, &spec.labels, &spec.annotations].into_iter().flatten();
+    let pairs = pairs.map(|(key, value)| key.len() + value.len());
+    let constraints = spec.constraints.iter().map(|constraint| constraint.text.len());
+    let texts = spec.secrets.iter().chain(&spec.process).chain([&spec.image]);
+    let all = pairs.chain(constraints).chain(texts.map(String::len));
+    (all.map(|bytes| bytes + PER_SETTING).sum::<usize>() as u64).max(SMALLEST)
+}

@@ -1,0 +1,94 @@
+//! When tokens end.
+//!
+//! A Pi has no clock that runs without power: until it is set, it may be wrong by decades. Tokens with an end are refused then, so that
+//! none that has ended counts again. Those without an end need no clock.
+
+use std::{error::Error, fmt, time::Duration};
+
+use api::Timestamp;
+
+use crate::{queue::triggers::CLOCK_IS_SET_FROM, state::Token};
+
+/// How far the clocks of two leaders may differ: a token that one of them has just created counts with the next one, too.
+const DIFFERENCE: Duration = Duration::from_secs(24 * 3600);
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Why a token does not count at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unusable {
+    /// Its end has passed.
+    Ended,
+    /// Whether it has ended is not known: the clock shows a time before the token was created.
+    NoTime,
+}
+
+impl fmt::Display for Unusable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Ended => "this token has ended: create another one",
+            Self::NoTime => {
+                "this token has an end, and the clock of the Pi that leads is not set yet: it needs the Internet for that"
+            }
+        })
+    }
+}
+
+impl Error for Unusable {}
+
+/// Whether `token` counts at `now`.
+///
+/// # Errors
+/// [`Unusable`] if not.
+pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
+    match token.expires {
+        Some(end) if now >= end => Err(Unusable::Ended),
+        Some(_) if now.after(DIFFERENCE) < token.created => Err(Unusable::NoTime),
+        _ => Ok(()),
+    }
+}
+
+/// The end of a token that is created `now` for so many days; `None` while the clock is not set.
+pub fn end(now: Timestamp, days: u32) -> Option<Timestamp> {
+    (now >= CLOCK_IS_SET_FROM).then(|| now.after(DAY * days))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(text: &str) -> Timestamp {
+        Timestamp::from_rfc3339(text).unwrap()
+    }
+
+    fn token(days: Option<u32>) -> Token {
+        let created = at("2026-12-01T12:00:00Z");
+        Token {
+            user: "zoe".to_owned(),
+            name: "ci".to_owned(),
+            created,
+            expires: days.map(|days| end(created, days).unwrap()),
+        }
+    }
+
+    #[test]
+    fn a_token_counts_until_its_end() {
+        let token = token(Some(30));
+        assert_eq!(check(&token, at("2026-12-31T11:59:59Z")), Ok(()));
+        assert_eq!(check(&token, at("2026-12-31T12:00:00Z")), Err(Unusable::Ended));
+        assert_eq!(check(&token, at("2080-01-01T00:00:00Z")), Err(Unusable::Ended));
+    }
+
+    #[test]
+    fn a_clock_that_is_not_set_opens_nothing() {
+        let long_ago = at("1970-01-01T00:01:00Z");
+        assert_eq!(check(&token(Some(30)), long_ago), Err(Unusable::NoTime));
+        assert_eq!(check(&token(None), long_ago), Ok(()));
+        assert_eq!(end(long_ago, 30), None);
+    }
+
+    #[test]
+    fn the_next_leader_may_have_a_clock_that_is_a_little_late() {
+        assert_eq!(check(&token(Some(30)), at("2026-12-01T11:00:00Z")), Ok(()));
+    }
+}

@@ -1,0 +1,150 @@
+//! Backups: what is restored, and what is said of them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{NodeId, Revision};
+
+use crate::state::apply::{Change, too_many};
+use crate::{
+    access::namespaces::MAX_LESSONS,
+    backup::{Item, KeptFunction, SavedBackup, StickBackups, is_there},
+    functions::{
+        secrets::Secret,
+        source::{self, bytes},
+    },
+    kv::{self, Keys},
+    settings::https::HttpsChange,
+    state::{Function, MAX_USERS, User, outcome::Refusal},
+};
+
+impl Change<'_> {
+    /// Adds what is missing of the `backup` with this revision: all of it, or nothing if there is no room for all. Without items, its
+    /// queued calls are there as well.
+    pub(crate) fn restore(&mut self, backup: Revision, items: Vec<Item>) -> Result<(), Refusal> {
+        if items.is_empty() {
+            self.queue().restoring.retain(|_, other| *other != backup);
+            return Ok(());
+        }
+        let before = self.state.clone();
+        let added = items.into_iter().try_for_each(|item| self.add(item, backup));
+        if added.is_err() {
+            *self.state = before;
+        }
+        added
+    }
+
+    fn add(&mut self, item: Item, backup: Revision) -> Result<(), Refusal> {
+        if is_there(self.state, &item) {
+            return Ok(());
+        }
+        match item {
+            Item::Gateway(settings) => self.set_gateway(settings),
+            Item::Lights(settings) => self.set_lights(settings),
+            Item::Sleep(after_s) => self.set_sleep(Some(after_s)),
+            Item::Sticks(sticks) => self.set_stick_backups(Some(sticks)),
+            Item::PortalName(name) => self.set_portal_name(Some(name)),
+            Item::TimeZone(zone) => self.set_time_zone(Some(zone)),
+            Item::Certificate(given) => self.change_https(HttpsChange::Given(Some(given))),
+            Item::Namespace { name, namespace } => {
+                self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
+            }
+            Item::Lesson { code, lesson } => {
+                if self.state.lessons.len() >= MAX_LESSONS {
+                    return Err(too_many("lessons", MAX_LESSONS));
+                }
+                self.state.lessons.insert(code, lesson);
+            }
+            Item::User { name, user } => self.add_user(name, user)?,
+            Item::Secret { name, value } => {
+                self.check_namespace(name.namespace())?;
+                let version = self.revision;
+                let secret = Arc::new(Secret { version, value });
+                self.state.secrets.insert(name.clone(), secret);
+                self.secret_changed(&name);
+            }
+            Item::Function(function) => {
+                let name = function.spec.name.clone();
+                self.add_function(*function)?;
+                self.queue().restoring.insert(name, backup);
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out a pupil whose namespace belongs to no pupil here: the code of a lesson would open it to the whole class.
+    fn add_user(&mut self, name: String, user: User) -> Result<(), Refusal> {
+        if self.state.users.len() >= MAX_USERS {
+            return Err(too_many("users", MAX_USERS));
+        }
+        if !user.is_pupil() || self.is_for_pupils(&user) {
+            self.state.users.insert(name, user);
+        }
+        Ok(())
+    }
+
+    fn add_function(&mut self, kept: KeptFunction) -> Result<(), Refusal> {
+        let name = kept.spec.name.clone();
+        self.check_namespace(name.namespace())?;
+        let others = self.state.functions.values();
+        let code: usize = others.map(|function| bytes(function.sources())).sum();
+        if code + bytes(kept.earlier_sources.iter().chain(&kept.source))
+            > self.limits.total(source::MAX_BYTES)
+        {
+            return Err(Refusal::NoRoomForSource);
+        }
+        let keys = Keys {
+            revision: self.revision,
+            values: kept.keys,
+        };
+        let all: usize = self.state.kv.values().map(|keys| keys.bytes()).sum();
+        let most = self.limits.total(kv::MAX_RESTORED);
+        if all + keys.bytes() > most {
+            return Err(too_many("MB in the key-value store", most >> 20));
+        }
+        if !keys.values.is_empty() {
+            self.state.kv.insert(name.clone(), Arc::new(keys));
+        }
+        let function = Function {
+            spec: kept.spec,
+            version: self.revision,
+            wanted: kept.wanted,
+            scaled_by_load: false,
+            // Counts and schedules begin anew.
+            created: self.at,
+            updated: self.at,
+            image: None,
+            older: BTreeMap::new(),
+            older_images: BTreeMap::new(),
+            older_egress: BTreeMap::new(),
+            source: kept.source,
+            earlier_sources: kept.earlier_sources,
+            older_sources: BTreeMap::new(),
+        };
+        self.state.functions.insert(name, Arc::new(function));
+        self.routes_changed();
+        Ok(())
+    }
+
+    pub(crate) fn set_stick_backups(&mut self, sticks: Option<StickBackups>) {
+        let text = match &sticks {
+            Some(_) => "Backups go to any USB stick that is plugged into a Pi.",
+            None => "Backups no longer go to USB sticks.",
+        };
+        self.state.sticks = sticks;
+        self.record(None, None, text.to_owned());
+    }
+
+    pub(crate) fn note_backup(&mut self, text: String, node: Option<NodeId>, saved: bool) {
+        if let (Some(sticks), Some(node), true) = (&self.state.sticks, node, saved) {
+            let last = SavedBackup {
+                at: self.at,
+                node: self.state.node_name(node),
+            };
+            self.state.sticks = Some(StickBackups {
+                last: Some(last),
+                ..sticks.clone()
+            });
+        }
+        self.record(None, node, text);
+    }
+}

@@ -1,0 +1,224 @@
+//! Deploying, scaling and removing functions.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{FunctionName, FunctionSpec, spec::MAX_REPLICAS};
+
+use crate::state::apply::Change;
+use crate::{
+    functions::secrets::SecretName,
+    state::{
+        Function, State,
+        command::{Expect, FunctionPrecondition},
+        outcome::{Refusal, Stale},
+    },
+};
+
+impl Change<'_> {
+    /// The new spec replaces environment, labels and everything else; the number of replicas only if it sets an
+    /// initial number (docs/openfaas.md, "Deploy and update").
+    pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
+        let name = spec.name.clone();
+        self.check_egress(&spec)?;
+        let secret = |secret: &String| SecretName::new(name.namespace(), secret);
+        if let Some(missing) = spec
+            .secrets
+            .iter()
+            .map(secret)
+            .find(|name| self.state.secret(name).is_none())
+        {
+            return Err(Refusal::NoSuchSecret(missing));
+        }
+        let function = match (self.state.functions.get(&name), expect) {
+            (Some(_), Expect::Absent) => return Err(Refusal::AlreadyExists(name)),
+            (None, Expect::Present) => return Err(Refusal::NoSuchFunction(name)),
+            (None, _) => Function {
+                wanted: clamp(&spec, spec.scale_min().unwrap_or(1)),
+                scaled_by_load: false,
+                version: self.revision,
+                created: self.at,
+                updated: self.at,
+                image: None,
+                older: BTreeMap::new(),
+                older_images: BTreeMap::new(),
+                source: None,
+                earlier_sources: Vec::new(),
+                older_sources: BTreeMap::new(),
+                older_egress: BTreeMap::new(),
+                spec,
+            },
+            (Some(old), _) => {
+                // Runtimes are images: another one does not run the code, which stays among the earlier versions.
+                let (source, earlier_sources) = match old.spec.image == spec.image {
+                    true => (old.source.clone(), old.earlier_sources.clone()),
+                    false => (None, old.sources().cloned().collect()),
+                };
+                let wanted = match spec.scale_min() {
+                    Some(min) => min,
+                    None => old.wanted,
+                };
+                Function {
+                    wanted: clamp(&spec, wanted),
+                    scaled_by_load: old.scaled_by_load && spec.scale_min().is_none(),
+                    updated: self.at,
+                    // The name may refer to a newer image by now.
+                    image: None,
+                    source,
+                    earlier_sources,
+                    spec,
+                    ..self.renewed(old)
+                }
+            }
+        };
+        if let Some(sentence) = self.state.exceeded(&function.spec, function.wanted) {
+            return Err(Refusal::Quota(sentence));
+        }
+        let (image, is_public) = (function.spec.image.clone(), function.spec.is_public());
+        let before = self.state.functions.insert(name.clone(), Arc::new(function));
+        let text = match &before {
+            None => format!("{name} was deployed: {image}."),
+            Some(_) => format!("{name} was deployed again: {image}."),
+        };
+        // Whoever takes a function back from the public need not wait for new replicas. Controllers that know no such port never
+        // see one, and apply this as they always did.
+        let has_port = self.state.gateway.public_port.is_some();
+        if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
+            self.routes_changed();
+        }
+        self.record(Some(name), None, text);
+        Ok(())
+    }
+
+    pub(crate) fn remove_function(&mut self, name: &FunctionName) -> Result<(), Refusal> {
+        if self.state.function(name).is_none() {
+            return Err(Refusal::NoSuchFunction(name.clone()));
+        }
+        self.delete_function(name);
+        self.record(Some(name.clone()), None, format!("{name} was removed."));
+        Ok(())
+    }
+
+    /// Removes a function and all that belongs to it.
+    pub(crate) fn delete_function(&mut self, name: &FunctionName) {
+        self.state.functions.remove(name);
+        self.state.totals.remove(name);
+        self.state.kv.remove(name);
+        let queue = &self.state.queue;
+        if queue.fired.contains_key(name) || queue.restoring.contains_key(name) {
+            let queue = self.queue();
+            queue.fired.remove(name);
+            queue.restoring.remove(name);
+        }
+        let its: Vec<_> = self.state.replicas_of(name).map(|(id, _)| id).collect();
+        for id in its {
+            self.drain(id);
+        }
+        self.routes_changed();
+    }
+
+    pub(crate) fn scale_function(
+        &mut self,
+        name: &FunctionName,
+        replicas: u32,
+        reason: &str,
+    ) -> Result<(), Refusal> {
+        let function = self.state.function(name);
+        let function = function.ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
+        let wanted = match replicas {
+            0 => 0,
+            some => clamp(&function.spec, some.max(function.spec.scale_min().unwrap_or(1))),
+        };
+        if let Some(sentence) = self.state.exceeded(&function.spec, wanted) {
+            return Err(Refusal::Quota(sentence));
+        }
+        let function = self.state.functions.get_mut(name).expect("found above");
+        let function = Arc::make_mut(function);
+        // At the minimum there is nothing left that the load could take away.
+        function.scaled_by_load = !reason.is_empty() && wanted > function.replicas_when_woken();
+        let before = std::mem::replace(&mut function.wanted, wanted);
+        if before != wanted {
+            let reason = match reason {
+                "" => String::new(),
+                reason => format!(": {reason}"),
+            };
+            let text = format!("{name} was scaled from {before} to {wanted}{reason}.");
+            self.record(Some(name.clone()), None, text);
+        }
+        Ok(())
+    }
+
+    /// Every node gets new orders, which say whether its replicas may sleep.
+    pub(crate) fn set_sleep(&mut self, after_s: Option<u32>) {
+        if std::mem::replace(&mut self.state.sleep_after_s, after_s) == after_s {
+            return;
+        }
+        for node in self.state.nodes.values_mut() {
+            Arc::make_mut(node).generation = self.revision;
+        }
+        let text = match after_s {
+            Some(after) => {
+                format!("Functions without a label for it sleep once nobody has called them for {after} s.")
+            }
+            None => "Only functions with a label for it sleep.".to_owned(),
+        };
+        self.record(None, None, text);
+    }
+
+    /// Refuses a decision of the bramble that relied on what somebody has changed since.
+    pub(crate) fn still_is(
+        &self,
+        name: &FunctionName,
+        relied: FunctionPrecondition,
+        scaled_by_load: bool,
+    ) -> Result<(), Refusal> {
+        let holds = |function: &Arc<Function>| {
+            FunctionPrecondition::of(function) == relied && function.scaled_by_load == scaled_by_load
+        };
+        match self.state.functions.get(name).is_some_and(holds) {
+            true => Ok(()),
+            false => Err(Refusal::Stale(Stale::Function(name.clone()))),
+        }
+    }
+
+    /// `function` with a new version: the replicas that it has belong to an older one from then on.
+    pub(crate) fn renewed(&self, function: &Function) -> Function {
+        let (mut renewed, version) = (function.clone(), function.version);
+        renewed.older.insert(version, Arc::clone(&function.spec));
+        let image = function.image.clone();
+        renewed.older_images.extend(image.map(|image| (version, image)));
+        let source = function.source.clone();
+        renewed
+            .older_sources
+            .extend(source.map(|source| (version, source)));
+        renewed.keep_older(|version| has_version(self.state, &function.spec.name, version));
+        renewed.version = self.revision;
+        renewed
+    }
+
+    /// Drops what belongs to older versions that no replica runs any more.
+    pub(crate) fn forget_old_versions(&mut self, name: &FunctionName) {
+        let Some(function) = self.state.functions.get(name) else {
+            return;
+        };
+        let used = |version: u64| has_version(self.state, name, version);
+        if function.older.keys().any(|version| !used(*version)) {
+            let mut function = Arc::clone(function);
+            Arc::make_mut(&mut function).keep_older(used);
+            self.state.functions.insert(name.clone(), function);
+        }
+    }
+}
+
+/// Whether any replica that is not draining runs this version.
+fn has_version(state: &State, name: &FunctionName, version: u64) -> bool {
+    state
+        .replicas_of(name)
+        .any(|(_, replica)| replica.version == version && !replica.is_draining())
+}
+
+/// Ignores a label that allows no replica at all: the function could never be woken.
+fn clamp(spec: &FunctionSpec, replicas: u32) -> u32 {
+    replicas
+        .min(spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS))
+        .min(MAX_REPLICAS)
+}

@@ -1,0 +1,71 @@
+//! Image facts: what a function's image name resolved to, pushed images, and images removed to free space.
+
+use std::sync::Arc;
+
+use api::{
+    FunctionName, NodeId,
+    images::{Cleaned, ImageFacts},
+};
+
+use crate::state::apply::Change;
+use crate::state::outcome::{Refusal, Stale};
+
+impl Change<'_> {
+    /// Applies only to the version that was looked up. The result stays until the next deployment; facts may only be
+    /// added to it.
+    pub(crate) fn pin_image(
+        &mut self,
+        name: &FunctionName,
+        version: u64,
+        facts: Arc<ImageFacts>,
+    ) -> Result<(), Refusal> {
+        let function = self.state.functions.get_mut(name);
+        let function = function.filter(|function| function.version == version);
+        let Some(function) = function else {
+            return Err(Refusal::Stale(Stale::Function(name.clone())));
+        };
+        let before = function.image.as_ref();
+        if before.is_some_and(|before| before.problem.is_none() && before.digest != facts.digest) {
+            return Err(Refusal::Stale(Stale::Function(name.clone())));
+        }
+        let had_a_problem = before.is_some_and(|before| before.problem.is_some());
+        let problem = facts.problem.clone();
+        let image = function.spec.image.clone();
+        Arc::make_mut(function).image = Some(facts);
+        match problem {
+            Some(problem) => self.record(Some(name.clone()), None, format!("{name} waits: {problem}.")),
+            None if had_a_problem => {
+                self.record(
+                    Some(name.clone()),
+                    None,
+                    format!("The image of {name} was found: {image}."),
+                );
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    pub(crate) fn put_image(&mut self, name: String, facts: Arc<ImageFacts>) {
+        self.record(None, None, format!("Image {name} was sent to the bramble."));
+        self.state.pushed.insert(name, facts);
+    }
+
+    pub(crate) fn remove_image(&mut self, name: &str) -> Result<(), Refusal> {
+        if self.state.pushed.remove(name).is_none() {
+            return Err(Refusal::NoSuchImage(name.to_owned()));
+        }
+        self.record(None, None, format!("Image {name} was removed."));
+        Ok(())
+    }
+
+    pub(crate) fn note_cleaned(&mut self, node: NodeId, cleaned: &Cleaned) {
+        let text = format!(
+            "{} removed {} that nothing used, to make room: {} MB.",
+            self.state.node_name(node),
+            cleaned.images.join(", "),
+            cleaned.freed_bytes / 1_000_000
+        );
+        self.record(None, Some(node), text);
+    }
+}

@@ -1,0 +1,233 @@
+//! Where images are built: on one node of each platform, so that no processor has to imitate another.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use api::{
+    Memory, NodeId, Platform, Timestamp,
+    images::{HeldImage, ImageFacts, ImageSource, space_to_load},
+};
+
+use super::{variant, with_docker};
+use crate::{
+    leader::memory::LeaderMemory,
+    state::{
+        State,
+        versions::{SOURCE, is_before},
+    },
+};
+
+/// What is known of a build before it begins.
+#[derive(Clone, Copy, Debug)]
+pub struct PlannedBuild<'a> {
+    /// The platforms to build for; none means all of the bramble.
+    pub platforms: &'a BTreeSet<Platform>,
+    /// Names of the image itself, and of the images that it is made from.
+    pub names: &'a BTreeSet<String>,
+    /// Size of the build context, in bytes.
+    pub context_bytes: u64,
+}
+
+/// The node that builds for each platform. Platforms that no node has are left out.
+///
+/// Among the nodes with room on their disks: one whose version can build, then one that is not short of memory, then one
+/// that holds most of the named images, since it need not fetch them and may have parts of an earlier build, then the one
+/// with the most free memory.
+///
+/// # Errors
+/// The reason if there is no such node, as a sentence with the remedy.
+pub fn builders(
+    state: &State,
+    memory: &LeaderMemory,
+    build: PlannedBuild<'_>,
+) -> Result<BTreeMap<Platform, NodeId>, String> {
+    let short = memory.short_of_memory();
+    let needed = space_to_load(build.context_bytes);
+    let mut best = BTreeMap::new();
+    let mut full = BTreeSet::new();
+    let mut there_are = BTreeSet::new();
+    for (id, node) in with_docker(state)? {
+        let Some(platform) = node.facts.platforms.first() else {
+            continue;
+        };
+        there_are.insert(platform.to_string());
+        if !build.platforms.is_empty() && !build.platforms.contains(platform) {
+            continue;
+        }
+        let vitals = memory.vitals(id);
+        if vitals.is_some_and(|vitals| vitals.disk_free_bytes < needed) {
+            full.insert(platform);
+            continue;
+        }
+        let held = memory.held(id).unwrap_or_default();
+        let has = |name: &&String| held.iter().any(|image| image.names.contains(*name));
+        let rank = (
+            !is_before(&node.facts.version, SOURCE),
+            !short.contains(&id),
+            build.names.iter().filter(has).count(),
+            vitals.map_or(Memory::ZERO, |vitals| vitals.memory_available),
+            Reverse(id),
+        );
+        let known = best.entry(platform.clone()).or_insert(rank);
+        *known = (*known).max(rank);
+    }
+    if let Some(platform) = full.into_iter().find(|platform| !best.contains_key(*platform)) {
+        return Err(format!(
+            "no node with {platform} has room to build: {} MB are needed; remove images with `bramble image remove`, or \
+             use a larger card",
+            needed / 1_000_000
+        ));
+    }
+    if best.is_empty() {
+        let there_are: Vec<_> = there_are.into_iter().collect();
+        return Err(format!(
+            "no node can build for these platforms; the bramble has {}",
+            there_are.join(" and ")
+        ));
+    }
+    let builders = best.into_iter();
+    Ok(builders
+        .map(|(platform, (.., Reverse(id)))| (platform, id))
+        .collect())
+}
+
+/// The facts of an image that these nodes have built. Nothing stays of what its name referred to before: that has other
+/// code.
+pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp) -> ImageFacts {
+    let nodes: Vec<_> = images.keys().map(|id| state.node_name(*id)).collect();
+    let digest = images.values().next().map(|image| image.id.clone());
+    ImageFacts {
+        digest: digest.unwrap_or_default(),
+        source: ImageSource::Pushed(nodes.join(" and ")),
+        variants: images
+            .values()
+            .map(|image| (image.platform.clone(), variant(image)))
+            .collect(),
+        resolved_at: now,
+        problem: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        leader::sync::receive,
+        testing::{World, bramble, held, moment, pi, report},
+    };
+
+    /// The leader's memory when each of these Pis has so much free memory, so much free space, and these images.
+    fn heard(world: &World, nodes: &[(u128, u32, u64, &[&str])]) -> LeaderMemory {
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        for (number, mib, disk, images) in nodes {
+            let mut request = report(&world.state, *number);
+            request.vitals.memory_available = Memory::from_mib(*mib);
+            request.vitals.disk_free_bytes = *disk;
+            request.holdings.images = Some(vec![held(1, 0, images)]);
+            receive(&world.state, &mut memory, pi(*number), &request, moment(1)).unwrap();
+        }
+        memory
+    }
+
+    const ROOM: u64 = 8_000_000_000;
+
+    fn names<T: std::str::FromStr<Err: std::fmt::Debug> + Ord>(names: &[&str]) -> BTreeSet<T> {
+        names.iter().map(|name| name.parse().unwrap()).collect()
+    }
+
+    fn chosen(
+        world: &World,
+        memory: &LeaderMemory,
+        platforms: &[&str],
+        images: &[&str],
+    ) -> Result<Vec<(String, NodeId)>, String> {
+        let build = PlannedBuild {
+            platforms: &names(platforms),
+            names: &names(images),
+            context_bytes: 1_000_000,
+        };
+        let builders = builders(&world.state, memory, build)?;
+        Ok(builders
+            .into_iter()
+            .map(|(platform, node)| (platform.to_string(), node))
+            .collect())
+    }
+
+    fn two_kinds() -> World {
+        let older = |facts: &mut api::NodeFacts| facts.platforms = vec!["linux/arm/v7".parse().unwrap()];
+        bramble().nodes(2).node_with(3, 900, older)
+    }
+
+    #[test]
+    fn each_platform_is_built_for_where_it_is_at_home() {
+        let world = two_kinds();
+        let memory = heard(
+            &world,
+            &[(1, 100, ROOM, &[]), (2, 200, ROOM, &[]), (3, 50, ROOM, &[])],
+        );
+        let all = [
+            ("linux/arm/v7".to_owned(), pi(3)),
+            ("linux/arm64".to_owned(), pi(2)),
+        ];
+        assert_eq!(chosen(&world, &memory, &[], &[]).unwrap(), all);
+        assert_eq!(
+            chosen(&world, &memory, &["linux/arm64", "linux/amd64"], &[]).unwrap(),
+            all[1..]
+        );
+        let words = chosen(&world, &memory, &["linux/amd64"], &[]).unwrap_err();
+        assert!(
+            words.contains("the bramble has linux/arm/v7 and linux/arm64"),
+            "{words}"
+        );
+    }
+
+    #[test]
+    fn a_node_that_holds_the_base_goes_before_one_with_more_memory() {
+        let world = bramble().nodes(3);
+        let base: &[&str] = &["python:3"];
+        let memory = heard(
+            &world,
+            &[(1, 900, ROOM, &[]), (2, 100, ROOM, base), (3, 800, 0, base)],
+        );
+        let chosen = chosen(&world, &memory, &[], &["python:3", "hello:latest"]);
+        assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
+    }
+
+    #[test]
+    fn a_node_of_an_earlier_version_builds_only_where_there_is_no_other() {
+        let new = |facts: &mut api::NodeFacts| "0.4.0".clone_into(&mut facts.version);
+        let world = bramble().nodes(1).node_with(2, 900, new);
+        let memory = heard(&world, &[(1, 900, ROOM, &[]), (2, 100, ROOM, &[])]);
+        let chosen = chosen(&world, &memory, &[], &[]);
+        assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
+    }
+
+    #[test]
+    fn where_nobody_can_build_the_cure_is_named() {
+        let world = two_kinds();
+        let full = heard(&world, &[(1, 100, ROOM, &[]), (3, 100, 0, &[])]);
+        let words = chosen(&world, &full, &[], &[]).unwrap_err();
+        assert!(
+            words.contains("linux/arm/v7") && words.contains("bramble image remove"),
+            "{words}"
+        );
+        let world = bramble().nodes(1).cordoned(1);
+        let words = chosen(&world, &heard(&world, &[]), &[], &[]).unwrap_err();
+        assert!(words.contains("uncordon"), "{words}");
+    }
+
+    #[test]
+    fn a_build_replaces_what_the_name_stood_for_on_every_platform() {
+        let world = two_kinds();
+        let facts = built(
+            &world.state,
+            &[(pi(1), held(1, 0, &[]))].into(),
+            Timestamp::default(),
+        );
+        assert_eq!(facts.digest, "sha256:1");
+        assert_eq!(facts.variants.len(), 1);
+        assert_eq!(facts.source, ImageSource::Pushed("pi-3b-plus-0001".to_owned()));
+    }
+}

@@ -1,0 +1,102 @@
+//! Source code in place of images: its versions, which nodes may have it, and what changed from one version to another.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use api::{
+    FunctionName, FunctionSpec, NodeId, Timestamp,
+    source::{Runtime, Source},
+};
+use serde::{Deserialize, Serialize};
+use similar::TextDiff;
+
+use crate::state::{Function, State, command::Actor};
+
+/// How many versions of a function's source code are kept. Like the other limits here, part of what `apply` does: another
+/// number needs another action.
+pub(crate) const MAX_VERSIONS: usize = 20;
+
+/// Most bytes of these versions together. The current one is shorter, and always kept.
+pub(crate) const MAX_VERSIONS_BYTES: usize = 1 << 20;
+
+/// Most bytes of all versions of all functions together, unless the leader has admitted more ([`crate::access::shares`]).
+pub(crate) const MAX_BYTES: usize = 16 << 20;
+
+/// One version of a function's source code.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceVersion {
+    /// Revision at which it was saved.
+    pub version: u64,
+    /// The source code.
+    pub source: Arc<Source>,
+    /// When it was saved.
+    pub at: Timestamp,
+    /// Who saved it.
+    pub by: Actor,
+}
+
+/// The versions of `function` that are kept beside a new one, the oldest first.
+pub(crate) fn kept_beside(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
+    let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
+    let newest = function.sources().rev().take(MAX_VERSIONS - 1);
+    let fitting = newest.take_while(|version| {
+        let rest = room.checked_sub(version.source.bytes());
+        room = rest.unwrap_or_default();
+        rest.is_some()
+    });
+    let mut kept: Vec<_> = fitting.cloned().collect();
+    kept.reverse();
+    kept
+}
+
+/// Bytes of these versions.
+pub(crate) fn bytes<'a>(versions: impl IntoIterator<Item = &'a Arc<SourceVersion>>) -> usize {
+    versions.into_iter().map(|version| version.source.bytes()).sum()
+}
+
+/// Whether the image of `spec` runs source code, and a deployment without any would have none: a function keeps its source code
+/// as long as its image is the same.
+pub fn is_missing(state: &State, spec: &FunctionSpec) -> bool {
+    let keeps = |function: &Function| function.source.is_some() && function.spec.image == spec.image;
+    Runtime::of_image(&spec.image).is_some() && !state.function(&spec.name).is_some_and(keeps)
+}
+
+/// The refusal of a deployment of `image` whose source code [`is_missing`].
+pub fn needed_by(image: &str) -> String {
+    format!("{image} runs source code: write it in the portal, or send it as `source` without an image")
+}
+
+/// The source code for the replicas of `function` on `node`: the newest version that one of them should run.
+pub fn granted<'a>(
+    state: &'a State,
+    node: NodeId,
+    function: &FunctionName,
+) -> Option<&'a Arc<SourceVersion>> {
+    let found = state.function(function)?;
+    let its = state.replicas_of(function);
+    let here = its.filter(|(_, replica)| replica.node == node && !replica.is_draining());
+    here.filter_map(|(_, replica)| found.source_of(replica.version))
+        .max_by_key(|version| version.version)
+}
+
+/// The changes from `before` to `after` as a unified diff, file by file; from nothing if there is no version before.
+pub fn changes(before: Option<&Source>, after: &Source) -> String {
+    let sources = before.into_iter().chain([after]);
+    let names: BTreeSet<&String> = sources.flat_map(|source| source.files.keys()).collect();
+    let of_file = |name: &String| {
+        let old = before.and_then(|source| source.files.get(name));
+        let new = after.files.get(name);
+        let side = |letter: char, text: Option<&String>| match text {
+            Some(_) => format!("{letter}/{name}"),
+            None => "/dev/null".to_owned(),
+        };
+        let diff = TextDiff::from_lines(old.map_or("", String::as_str), new.map_or("", String::as_str));
+        diff.unified_diff()
+            .header(&side('a', old), &side('b', new))
+            .to_string()
+    };
+    names.into_iter().map(of_file).collect()
+}
+
+pub(crate) mod apply;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,295 @@
+use std::collections::BTreeMap;
+
+use api::ReplicaId;
+
+use super::*;
+use crate::{
+    Action, Command, LeaderMemory, Outcome, Refusal,
+    leader::sync::desired,
+    state::command::Expect,
+    testing::{World, bramble, moment, name, pi, spec},
+    views,
+};
+
+fn source(files: &[(&str, &str)]) -> Source {
+    let file = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
+    Source {
+        runtime: Runtime::Python,
+        files: files.iter().map(file).collect(),
+    }
+}
+
+fn code(text: &str) -> Arc<Source> {
+    Arc::new(source(&[("handler.py", text)]))
+}
+
+/// A deployment of `hello` in Python; `rest` are further members of its JSON.
+fn deploy(rest: &str, text: &str) -> Action {
+    Action::DeploySource {
+        spec: spec(&format!(r#"hello,"image":"bramble/python"{rest}"#)),
+        source: code(text),
+        expect: Expect::Any,
+    }
+}
+
+fn change(text: &str, based_on: Option<u64>) -> Action {
+    Action::ChangeSource {
+        name: name("hello"),
+        source: code(text),
+        based_on,
+    }
+}
+
+/// Two nodes that know source code, and `hello` with a replica on each.
+fn running() -> World {
+    let version = |facts: &mut api::NodeFacts| env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
+    bramble()
+        .node_with(1, 924, version)
+        .node_with(2, 924, version)
+        .does(deploy("", "one"))
+        .scaled("hello", 2)
+        .settled()
+}
+
+fn function(world: &World) -> &Function {
+    world.state.function(&name("hello")).unwrap()
+}
+
+fn current(world: &World) -> &SourceVersion {
+    function(world).source.as_ref().unwrap()
+}
+
+fn replicas(world: &World) -> Vec<ReplicaId> {
+    world.state.replicas().keys().copied().collect()
+}
+
+/// The text that a node is given for `hello`.
+fn given(state: &State) -> Option<&str> {
+    let granted = |node| granted(state, pi(node), &name("hello"));
+    let source = &granted(1).or_else(|| granted(2))?.source;
+    Some(&source.files["handler.py"])
+}
+
+#[test]
+fn replicas_stay_when_only_the_code_changes_and_their_nodes_are_told() {
+    let mut world = running();
+    let (before, version, first) = (
+        replicas(&world),
+        function(&world).version,
+        current(&world).version,
+    );
+    for action in [deploy("", "two"), change("three", None)] {
+        let told = world.state.generation(pi(1));
+        world = world.does(action);
+        assert!(world.state.generation(pi(1)) > told);
+        let sources = desired(&world.state, pi(1));
+        let newest = current(&world).version;
+        assert!(sources.values().all(|replica| replica.source == Some(newest)));
+        assert!(newest > first);
+    }
+    world = world.settled();
+    assert_eq!((replicas(&world), function(&world).version), (before, version));
+    assert_eq!(given(&world.state), Some("three"));
+
+    let told = world.state.generation(pi(1));
+    world = world.does(deploy("", "three")).does(change("three", None));
+    assert_eq!(world.state.generation(pi(1)), told, "it is what they have");
+    assert_eq!(function(&world).sources().count(), 3);
+}
+
+#[test]
+fn with_another_spec_old_replicas_keep_their_code_until_new_ones_replace_them() {
+    let mut world = running();
+    let before = replicas(&world);
+    world = world.does(deploy(r#","envVars":{"A":"1"}"#, "two"));
+    assert_eq!(given(&world.state), Some("one"));
+    world = world.settled();
+    assert_eq!(given(&world.state), Some("two"));
+    assert!(replicas(&world).iter().all(|replica| !before.contains(replica)));
+    assert!(function(&world).older_sources.is_empty());
+    // Whoever changes the environment need not send the code again.
+    world = world.deployed(r#"hello,"image":"bramble/python""#).settled();
+    assert_eq!(given(&world.state), Some("two"));
+}
+
+#[test]
+fn from_code_to_an_image_and_back_replicas_are_replaced_and_versions_are_kept() {
+    let mut world = running();
+    world = world.deployed("hello");
+    assert_eq!(given(&world.state), Some("one"), "until the image runs");
+    world = world.settled();
+    assert_eq!((given(&world.state), &function(&world).source), (None, &None));
+    assert_eq!(views::source(&world.state, &name("hello")), None);
+    let refused = world.apply(change("two", None));
+    assert_eq!(refused, Outcome::Refused(Refusal::NoSource(name("hello"))));
+    world = world.does(deploy("", "two")).settled();
+    assert_eq!(given(&world.state), Some("two"));
+    assert_eq!(function(&world).sources().count(), 2);
+    world = world.does(Action::RemoveFunction { name: name("hello") });
+    assert_eq!(given(&world.state), None);
+}
+
+#[test]
+fn of_two_who_write_at_once_the_second_is_told_and_nothing_is_lost() {
+    let mut world = running();
+    let seen = Some(current(&world).version);
+    let mut save = |who: &str, text: &str, based_on| {
+        let at = Timestamp::from_rfc3339("2026-11-21T10:20:30Z").unwrap();
+        world
+            .state
+            .apply(Command::by_user(who, at, change(text, based_on)))
+    };
+    let revision = save("ada", "ada's", seen).into_result().unwrap().0;
+    let refusal = save("bob", "bob's", seen).into_result().unwrap_err();
+    assert_eq!(
+        refusal.to_string(),
+        "ada changed this function at 2026-11-21T10:20:30Z"
+    );
+    assert!(matches!(refusal, Refusal::SourceChanged { version, .. } if version == revision));
+    // An answer was lost, and the same is sent again.
+    assert!(save("ada", "ada's", seen).into_result().is_ok());
+    assert!(save("bob", "both's", Some(revision)).into_result().is_ok());
+    let events = views::events(&world.state);
+    let told = events
+        .iter()
+        .filter(|event| event.text.contains("The code of hello"));
+    let told: Vec<_> = told.map(|event| event.actor.as_str()).collect();
+    assert_eq!(told, ["bob", "ada"]);
+}
+
+#[test]
+fn the_newest_versions_are_kept_as_far_as_they_fit() {
+    let mut world = running();
+    for number in 0..30 {
+        world = world.does(change(&number.to_string(), None));
+    }
+    assert_eq!(function(&world).sources().count(), MAX_VERSIONS);
+    assert_eq!(given(&world.state), Some("29"));
+    let long = "x".repeat(200_000);
+    for number in 0..9 {
+        world = world.does(change(&format!("{number}{long}"), None));
+    }
+    assert_eq!(function(&world).sources().count(), 5);
+    assert!(bytes(function(&world).sources()) <= MAX_VERSIONS_BYTES);
+}
+
+#[test]
+fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() {
+    let mut world = bramble();
+    let long = "x".repeat(200_000);
+    let write = |function: usize, number: usize| Action::DeploySource {
+        spec: spec(&format!(r#"f{function},"image":"bramble/python""#)),
+        source: code(&format!("{number}{long}")),
+        expect: Expect::Any,
+    };
+    let all = (0..20).flat_map(|function| (0..5).map(move |number| (function, number)));
+    let refused = all
+        .map(|(function, number)| world.apply(write(function, number)))
+        .find(|outcome| matches!(outcome, Outcome::Refused(_)));
+    let refusal = refused.unwrap().into_result().unwrap_err();
+    assert_eq!(refusal, Refusal::NoRoomForSource);
+    assert!(
+        refusal.to_string().contains("16 MB together: remove functions"),
+        "{refusal}"
+    );
+    let last = world.state.functions().len() - 1;
+    assert_eq!(last, 16, "the one that is refused is a new one");
+    for function in [0, last] {
+        assert!(world.apply(write(function, 5)).into_result().is_ok());
+    }
+    let functions = world.state.functions().values();
+    assert!(functions.map(|function| bytes(function.sources())).sum::<usize>() <= MAX_BYTES);
+}
+
+#[test]
+fn a_runtime_without_code_is_recognised() {
+    let world = running();
+    let is_missing = |text: &str| is_missing(&world.state, &spec(text));
+    assert!(
+        !is_missing(r#"hello,"image":"bramble/python""#),
+        "it keeps its code"
+    );
+    assert!(is_missing(r#"hello,"image":"bramble/javascript""#));
+    assert!(is_missing(r#"other,"image":"bramble/python""#));
+    assert!(!is_missing("other"));
+}
+
+#[test]
+fn a_node_with_an_older_program_runs_no_source_code_and_says_so() {
+    let world = bramble().nodes(1).does(deploy("", "one")).planned();
+    assert!(world.state.replicas().is_empty());
+    let memory = LeaderMemory::new(&world.state, moment(0));
+    let sentences = views::sentences(&world.state, &memory, &name("hello")).join(" ");
+    assert!(sentences.contains("runs Bramble 0.1.0"), "{sentences}");
+}
+
+#[test]
+fn versions_are_listed_with_what_changed() {
+    let mut world = running();
+    world = world
+        .does(change("two\n", None))
+        .does(change("two\nthree\n", None));
+    let (state, hello) = (&world.state, name("hello"));
+    let shown = views::source(state, &hello).unwrap();
+    let versions: Vec<u64> = shown.versions.iter().map(|version| version.version).collect();
+    let [third, second, first] = versions[..] else {
+        panic!("{versions:?}")
+    };
+    assert_eq!(
+        (shown.version, shown.files["handler.py"].as_str()),
+        (third, "two\nthree\n")
+    );
+    let saved = views::source_version(state, &hello, first).unwrap();
+    assert_eq!(
+        saved.files,
+        BTreeMap::from([("handler.py".to_owned(), "one".to_owned())])
+    );
+    let changes = |version, since| views::source_changes(state, &hello, version, since);
+    let header = "--- a/handler.py\n+++ b/handler.py\n";
+    assert_eq!(
+        changes(third, None),
+        Some(format!("{header}@@ -1 +1,2 @@\n two\n+three\n"))
+    );
+    assert_eq!(
+        changes(second, Some(third)),
+        Some(format!("{header}@@ -1,2 +1 @@\n two\n-three\n"))
+    );
+    assert!(
+        changes(first, None)
+            .unwrap()
+            .starts_with("--- /dev/null\n+++ b/handler.py\n")
+    );
+    assert_eq!((changes(third + 1, None), changes(third, Some(0))), (None, None));
+}
+
+#[test]
+fn changes_are_told_file_by_file() {
+    let before = source(&[
+        ("gone.txt", "bye\n"),
+        ("handler.py", "a\nb\n"),
+        ("same.py", "x\n"),
+    ]);
+    let after = source(&[
+        ("handler.py", "a\nc\n"),
+        ("lib/new.py", "y\n"),
+        ("same.py", "x\n"),
+    ]);
+    let expected = "\
+--- a/gone.txt
++++ /dev/null
+@@ -1 +0,0 @@
+-bye
+--- a/handler.py
++++ b/handler.py
+@@ -1,2 +1,2 @@
+ a
+-b
++c
+--- /dev/null
++++ b/lib/new.py
+@@ -0,0 +1 @@
++y
+";
+    assert_eq!(changes(Some(&before), &after), expected);
+    assert_eq!(changes(Some(&after), &after), "");
+}

@@ -1,0 +1,61 @@
+//! The key-value store of functions.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::FunctionName;
+
+use crate::state::apply::Change;
+use crate::{
+    kv::{KeyChanges, Value},
+    state::outcome::{Refusal, Stale},
+};
+
+impl Change<'_> {
+    pub(crate) fn write_keys(
+        &mut self,
+        functions: BTreeMap<FunctionName, KeyChanges>,
+    ) -> Result<(), Refusal> {
+        for (name, changes) in &functions {
+            let changed = self.state.keys(name).map_or(0, |keys| keys.revision);
+            if changed != changes.relies_on || self.state.function(name).is_none() {
+                return Err(Refusal::Stale(Stale::Function(name.clone())));
+            }
+        }
+        for (name, changes) in functions {
+            self.change_keys(name, |values| {
+                for (key, value) in changes.values {
+                    match value {
+                        Some(value) => values.insert(key, value),
+                        None => values.remove(&key),
+                    };
+                }
+            });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn delete_keys(&mut self, name: FunctionName, key: Option<&str>) -> Result<(), Refusal> {
+        if self.state.function(&name).is_none() {
+            return Err(Refusal::NoSuchFunction(name));
+        }
+        let text = match key {
+            Some(key) => format!("`{key}` was deleted from what {name} keeps."),
+            None => format!("All that {name} keeps was deleted."),
+        };
+        self.change_keys(name.clone(), |values| match key {
+            Some(key) => _ = values.remove(key),
+            None => values.clear(),
+        });
+        self.record(Some(name), None, text);
+        Ok(())
+    }
+
+    fn change_keys(&mut self, name: FunctionName, change: impl FnOnce(&mut BTreeMap<String, Value>)) {
+        let keys = Arc::make_mut(self.state.kv.entry(name.clone()).or_default());
+        keys.revision = self.revision;
+        change(&mut keys.values);
+        if keys.values.is_empty() {
+            self.state.kv.remove(&name);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The key-value store of functions: what each function keeps for all its replicas.
+//!
+//! ```text
+//! writes of many functions ─► plan ─┬─► one command, with the values as they are afterwards
+//!                                   └─► an answer to each write
+//! ```
+//!
+//! The log gets values, not writes: a counter that was called a hundred times in a moment is written once.
+//!
+//! Not here: gathering the writes, and HTTP (`controller::kv`).
+
+mod allowance;
+pub(crate) mod apply;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    hash::{DefaultHasher, Hasher},
+    sync::Arc,
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub use allowance::Allowances;
+pub use plan::{Change, Condition, Plan, Refused, Write, plan};
+
+/// Most characters of a key.
+pub const MAX_KEY: usize = 200;
+
+/// Most bytes of a value.
+pub const MAX_VALUE: usize = 64 << 10;
+
+/// Most bytes that one function keeps, keys included.
+pub const MAX_OF_FUNCTION: usize = 1 << 20;
+
+/// Most bytes in the store after a plain [`crate::Action::Restore`]. Writes are limited by [`crate::access::shares`].
+pub(crate) const MAX_RESTORED: usize = 8 << 20;
+
+/// What an entry takes besides its key and value, so that a million empty values have a size, too.
+const PER_ENTRY: usize = 64;
+
+/// What one function keeps.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Keys {
+    /// Revision at which it changed last.
+    pub(crate) revision: u64,
+    pub(crate) values: BTreeMap<String, Value>,
+}
+
+impl Keys {
+    /// All keys with their values, in order.
+    pub fn values(&self) -> &BTreeMap<String, Value> {
+        &self.values
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.values.iter().map(|(key, value)| size(key, value)).sum()
+    }
+}
+
+/// What an entry counts for.
+fn size(key: &str, value: &Value) -> usize {
+    key.len() + value.0.len() + PER_ENTRY
+}
+
+/// What changes of what one function keeps.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct KeyChanges {
+    /// Revision at which it had changed last when the new values were found; 0 if it kept nothing.
+    pub relies_on: u64,
+    /// The new values; `None` deletes a key.
+    pub values: BTreeMap<String, Option<Value>>,
+}
+
+impl KeyChanges {
+    /// Bytes that they take in the log.
+    fn bytes(&self) -> usize {
+        let deleted = |key: &str| key.len() + PER_ENTRY;
+        let values = self.values.iter();
+        let bytes = values.map(|(key, value)| value.as_ref().map_or(deleted(key), |value| size(key, value)));
+        bytes.sum()
+    }
+}
+
+/// The bytes that are kept under a key. In JSON they are base64.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Value(Arc<[u8]>);
+
+impl Value {
+    /// The bytes.
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Differs for other bytes: the `ETag`. A leader of another version may give another one; then a function that relies on
+    /// it has to read again.
+    pub fn tag(&self) -> String {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&self.0);
+        format!("\"{:016x}\"", hasher.finish())
+    }
+
+    /// The whole number that it is, if it is one.
+    fn number(&self) -> Option<i64> {
+        std::str::from_utf8(&self.0).ok()?.trim().parse().ok()
+    }
+}
+
+impl From<&[u8]> for Value {
+    fn from(bytes: &[u8]) -> Self {
+        Self(bytes.into())
+    }
+}
+
+impl fmt::Debug for Value {
+    /// Omits the bytes: they are the function's alone.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({} bytes)", self.0.len())
+    }
+}
+
+impl Serialize for Value {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Value {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let bytes = STANDARD.decode(text).map_err(serde::de::Error::custom)?;
+        Ok(Self(bytes.into()))
+    }
+}

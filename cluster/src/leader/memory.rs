@@ -1,0 +1,531 @@
+//! The leader's unreplicated knowledge: lost with the leader, and rebuilt from the next reports.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    FunctionName, NodeId, NodeVitals, ReplicaId,
+    images::{HeldImage, Holdings},
+    light::Light,
+    node::Shortage,
+    sensors::{CARD_READ_ONLY, Sensors},
+    sync::{CodeError, FunctionCounters, Orders, ReplicaReport, SyncRequest},
+    updates::{UpdateReport, Version},
+};
+
+use crate::{
+    Action, Observed,
+    access::sessions::Uses,
+    functions::images,
+    leader::{
+        history::History,
+        rates::Rates,
+        totals::LiveTotals,
+        usage::{self, UsageTotals},
+    },
+    nodes::{
+        autopilot::Membership,
+        lights,
+        liveness::{Liveness, Moment},
+        power::{Departures, RETURN, left_over},
+    },
+    placement::{
+        autoscale::{Autoscaler, Load},
+        occupancy::{OccupancyRecord, occupancy},
+        plan::{Rebalancer, plan},
+        schedule::{Draft, Reason},
+        sleep::{Calls, Idle},
+    },
+    state::{
+        Function, NodePhase, State,
+        command::FunctionPrecondition,
+        versions::{RESCALE, controllers_before},
+    },
+};
+
+/// How long a node still counts as strained after it was undervolted or too hot: it may be so again.
+const STRAINED: Duration = Duration::from_secs(600);
+
+/// A leader whose machine has run for less than this, in seconds, may have been switched on together with all others.
+const JUST_ON_S: u64 = 120;
+
+/// The leader's memory.
+#[derive(Clone, Debug)]
+pub struct LeaderMemory {
+    /// Since when this leader leads.
+    began: Moment,
+    /// When each node was last heard.
+    pub liveness: Liveness,
+    /// Running invocation totals.
+    pub totals: LiveTotals,
+    /// How often functions are invoked at present.
+    pub rates: Rates,
+    /// What functions have used of their nodes.
+    pub usage: UsageTotals,
+    /// The last hour of functions and nodes.
+    pub history: History,
+    /// How often the leader changed a function's number of replicas, by the word of [`decision`](crate::placement::autoscale::decision).
+    pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
+    autoscaler: Autoscaler,
+    idle: Idle,
+    rebalancer: Rebalancer,
+    departures: Departures,
+    /// When each session of the portal was last used.
+    pub sessions: Uses,
+    heard: BTreeMap<NodeId, NodeReport>,
+    lights: BTreeMap<NodeId, Light>,
+    holdings_heard: u64,
+    /// When a node was last undervolted or too hot.
+    strained: BTreeMap<NodeId, Moment>,
+    /// The controllers that have a vote.
+    voters: BTreeSet<NodeId>,
+    /// The nodes whose controllers are not catching up.
+    pub stuck: BTreeSet<NodeId>,
+    /// Whether nobody can lead at present ([`crate::nodes::standstill`]).
+    pub standstill: bool,
+}
+
+/// The last report of one node.
+#[derive(Clone, Debug)]
+struct NodeReport {
+    incarnation: u64,
+    /// When the program with this incarnation reported first.
+    since: Moment,
+    vitals: NodeVitals,
+    occupancy: OccupancyRecord,
+    counters: Vec<FunctionCounters>,
+    replicas: BTreeMap<ReplicaId, ReplicaReport>,
+    /// Its images, and the version of that list.
+    holdings: Option<(u64, Arc<[HeldImage]>)>,
+    update: Option<UpdateReport>,
+    /// The newest version on its USB sticks.
+    update_on_stick: Option<Version>,
+}
+
+impl LeaderMemory {
+    /// The memory of a leader that begins at `now`.
+    pub fn new(state: &State, now: Moment) -> Self {
+        Self {
+            began: now,
+            liveness: Liveness::new(now),
+            totals: LiveTotals::new(state, now),
+            rates: Rates::default(),
+            usage: UsageTotals::default(),
+            history: History::default(),
+            decisions: BTreeMap::new(),
+            autoscaler: Autoscaler::default(),
+            idle: Idle::default(),
+            rebalancer: Rebalancer::default(),
+            departures: Departures::default(),
+            sessions: Uses::new(now),
+            heard: BTreeMap::new(),
+            lights: BTreeMap::new(),
+            holdings_heard: 0,
+            strained: BTreeMap::new(),
+            voters: BTreeSet::new(),
+            stuck: BTreeSet::new(),
+            standstill: false,
+        }
+    }
+
+    /// Starts anew after an election: a new leader has heard from no node. Counts and history are kept.
+    pub fn renew(&mut self, state: &State, now: Moment) {
+        let totals = self.totals.news(state);
+        self.history.interrupt();
+        *self = Self {
+            rates: std::mem::take(&mut self.rates),
+            history: std::mem::take(&mut self.history),
+            ..Self::new(state, now)
+        };
+        self.totals.merge(state, &totals);
+    }
+
+    /// Stores the report of `from`.
+    pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
+        let known = self.heard.get(&from);
+        let same_start = known.filter(|heard| heard.incarnation == request.incarnation);
+        let since = same_start.map_or(now, |heard| heard.since);
+        let occupancy = same_start
+            .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
+            .after(request, now);
+        let known = known.and_then(|heard| heard.holdings.clone());
+        let holdings = match &request.holdings.images {
+            Some(images) => {
+                self.holdings_heard += 1;
+                Some((request.holdings.version, images.as_slice().into()))
+            }
+            None => known,
+        };
+        let heard = NodeReport {
+            incarnation: request.incarnation,
+            since,
+            occupancy,
+            holdings,
+            vitals: request.vitals.clone(),
+            counters: request.counters.clone(),
+            replicas: request.replicas.clone().unwrap_or_default(),
+            update: request.update.clone(),
+            update_on_stick: request
+                .update_on_stick
+                .as_ref()
+                .and_then(|version| version.parse().ok()),
+        };
+        self.heard.insert(from, heard);
+        if is_strained(&request.vitals.sensors) {
+            self.strained.insert(from, now);
+        }
+        self.liveness.record_contact(from, now);
+        self.totals.merge(state, &request.totals);
+        self.totals
+            .observe(state, from, request.incarnation, &request.counters);
+        self.rates
+            .record(from, request.incarnation, &request.counters, now);
+        if let Some(replicas) = &request.replicas {
+            self.usage.record(state, from, replicas, now);
+        }
+    }
+
+    /// Stores the images that `node` listed when it was asked for them.
+    pub fn record_images(&mut self, node: NodeId, holdings: Holdings) {
+        if let (Some(heard), Some(images)) = (self.heard.get_mut(&node), holdings.images) {
+            heard.holdings = Some((holdings.version, images.into()));
+            self.holdings_heard += 1;
+        }
+    }
+
+    /// One pass of the leader `leader` over the whole state: the actions to propose now. They are independent of each
+    /// other: if one is refused because the state has changed, the next pass decides again.
+    pub fn pass(&mut self, state: &State, leader: NodeId, now: Moment) -> Vec<Action> {
+        if !state.is_founded() {
+            return Vec::new();
+        }
+        let vitals = |node: NodeId| self.heard.get(&node).map(|heard| &heard.vitals);
+        self.history.look(state, &self.rates, vitals, now);
+        let mut actions = self.liveness.losses(state, now);
+        actions.extend(self.totals.due(state, now));
+        self.forget_served(state);
+        let records = self.heard.iter().map(|(id, heard)| (*id, &heard.occupancy));
+        let observed = Observed {
+            leader,
+            waiting: self.waiting(state),
+            short_of_memory: self.short_of_memory(),
+            failed_cards: self.failed_cards(),
+            moving: self.rebalancer.moving().cloned(),
+            occupancy: occupancy(state, &records.collect()),
+            all_start: self.all_start(now),
+        };
+        let plan = plan(state, &observed);
+        let liveness = &self.liveness;
+        actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
+        if self.autoscaler.is_due(state, now) {
+            let loads = self.loads(state);
+            let draft = self.draft(state);
+            actions.extend(self.autoscaler.decide(draft, &loads, now));
+            let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
+            let is_crowded = reasons.any(Reason::is_for_now);
+            actions.extend(self.idle.decide(state, &self.calls(state), is_crowded, now));
+        }
+        if actions.is_empty() && plan.actions.is_empty() {
+            let take_none = &self.short_of_memory() | &self.failed_cards();
+            actions.extend(self.rebalancer.decide(state, take_none, now));
+        }
+        actions.extend(plan.actions);
+        let actions = actions.into_iter();
+        actions.map(|action| with_preconditions(state, action)).collect()
+    }
+
+    /// Whether this leader has just begun: other nodes may be about to start as well.
+    fn all_start(&self, now: Moment) -> bool {
+        now.since(self.began) < RETURN
+    }
+
+    /// Whether `node` may be about to start, as after a power cut of all: `leader`, whose memory this is, was switched on a moment
+    /// ago, too, and has not heard from it yet.
+    pub(crate) fn may_start(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
+        // Zero is said by machines that do not know.
+        let is_just_on = |vitals: &NodeVitals| (1..JUST_ON_S).contains(&vitals.uptime_s);
+        self.all_start(now) && self.vitals(node).is_none() && self.vitals(leader).is_some_and(is_just_on)
+    }
+
+    /// Adds to the orders for the node `to` what only the leader knows: invocation totals, holders of images, the signal for its
+    /// light, and that its machine has to go off though that cannot be decided any more.
+    pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
+        orders.totals = self.totals.news(state);
+        images::add_image_holders(orders, state, self, to);
+        lights::add_light(orders, state, self, to, now);
+        if self.standstill && orders.power.is_none() {
+            orders.power = left_over(state, to, self.incarnation(to));
+        }
+    }
+
+    /// Forgets nodes that are no longer in the bramble.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        self.heard.retain(|id, _| state.node(*id).is_some());
+        self.lights.retain(|id, _| state.node(*id).is_some());
+        self.strained.retain(|id, _| state.node(*id).is_some());
+        self.decisions
+            .retain(|(name, _), _| state.function(name).is_some());
+        self.rates.forget_removed(state);
+        self.usage.forget_removed(state);
+        self.totals.forget_removed(state);
+    }
+
+    /// Stores which controllers have a vote. While a change of the voters is not finished, the new ones do not count
+    /// yet.
+    pub fn note_voters(&mut self, membership: &Membership) {
+        self.voters.clone_from(&membership.voters);
+        if let Some(before) = &membership.voters_before {
+            self.voters.retain(|id| before.contains(id));
+        }
+    }
+
+    /// Whether `node` is a controller with a vote; `None` until the membership is known.
+    pub fn has_vote(&self, node: NodeId) -> Option<bool> {
+        (!self.voters.is_empty()).then(|| self.voters.contains(&node))
+    }
+
+    /// Whether nothing could be changed any more without `node`, because too few of the voters would be left. Of the only node
+    /// that there is, this goes without saying.
+    pub fn is_needed(&self, state: &State, node: NodeId) -> bool {
+        let is_up = |id: &&NodeId| state.node(**id).is_some_and(|node| node.phase == NodePhase::Up);
+        let up = self.voters.iter().filter(is_up).count();
+        let votes = self.voters.get(&node).filter(is_up).is_some();
+        votes && state.nodes().len() > 1 && (up - 1) * 2 <= self.voters.len()
+    }
+
+    /// Stores the last signal sent to the light of `node`.
+    pub(crate) fn told_light(&mut self, node: NodeId, light: Light) {
+        self.lights.insert(node, light);
+    }
+
+    /// The last signal sent to the light of `node`.
+    pub fn light(&self, node: NodeId) -> Option<&Light> {
+        self.lights.get(&node)
+    }
+
+    /// The start of the program of `node` that last reported: [`SyncRequest::incarnation`].
+    pub fn incarnation(&self, node: NodeId) -> Option<u64> {
+        self.heard.get(&node).map(|heard| heard.incarnation)
+    }
+
+    /// Since when the program of `node` reports that does so now; if none has yet, since this leader leads.
+    pub(crate) fn reports_since(&self, node: NodeId) -> Moment {
+        self.heard.get(&node).map_or(self.began, |heard| heard.since)
+    }
+
+    /// The vitals from the last report of `node`.
+    pub fn vitals(&self, node: NodeId) -> Option<&NodeVitals> {
+        self.heard.get(&node).map(|heard| &heard.vitals)
+    }
+
+    /// What `node` last reported on an update.
+    pub(crate) fn update_report(&self, node: NodeId) -> Option<&UpdateReport> {
+        self.heard.get(&node)?.update.as_ref()
+    }
+
+    /// The newest version in an update file on the USB sticks in `node`.
+    pub(crate) fn update_on_stick(&self, node: NodeId) -> Option<Version> {
+        self.heard.get(&node)?.update_on_stick
+    }
+
+    /// `state` as the scheduler sees it, with the nodes that take no new replicas.
+    pub fn draft<'a>(&self, state: &'a State) -> Draft<'a> {
+        Draft::new(state)
+            .with_short_of_memory(self.short_of_memory())
+            .with_failed_cards(self.failed_cards())
+    }
+
+    /// The nodes that take no new replicas because they are short of memory.
+    pub fn short_of_memory(&self) -> BTreeSet<NodeId> {
+        let heard = self.heard.iter();
+        heard
+            .filter(|(_, heard)| heard.vitals.shortage == Shortage::Lasting)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// The nodes that report that nothing can be written to their cards any more.
+    pub fn failed_cards(&self) -> BTreeSet<NodeId> {
+        let has_failed = |heard: &NodeReport| {
+            let mut problems = heard.vitals.problems.iter();
+            problems.any(|problem| problem.code == CARD_READ_ONLY)
+        };
+        let heard = self.heard.iter();
+        heard
+            .filter(|(_, heard)| has_failed(heard))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Whether `node` is undervolted or too hot, or was so shortly before `now`.
+    pub fn was_strained(&self, node: NodeId, now: Moment) -> bool {
+        let strained = self.strained.get(&node);
+        strained.is_some_and(|strained| now.since(*strained) < STRAINED)
+    }
+
+    /// Version of the image list of `node`, as far as this leader knows.
+    pub fn holdings_version(&self, node: NodeId) -> Option<u64> {
+        Some(self.heard.get(&node)?.holdings.as_ref()?.0)
+    }
+
+    /// How often nodes reported a changed image list.
+    pub fn holdings_heard(&self) -> u64 {
+        self.holdings_heard
+    }
+
+    /// The images on `node`; `None` until it has reported them.
+    pub fn held(&self, node: NodeId) -> Option<&[HeldImage]> {
+        Some(&self.heard.get(&node)?.holdings.as_ref()?.1)
+    }
+
+    /// The last report of `node` on `replica`.
+    pub fn report(&self, node: NodeId, replica: ReplicaId) -> Option<&ReplicaReport> {
+        self.heard.get(&node)?.replicas.get(&replica)
+    }
+
+    /// Stops counting invocations as waiting once their function has a replica that serves: they are sent there, as
+    /// the node will report shortly. Otherwise they would wake a function that was scaled to zero in between.
+    pub fn forget_served(&mut self, state: &State) {
+        let serving: BTreeSet<&FunctionName> = state
+            .replicas()
+            .values()
+            .filter(|replica| state.is_serving(replica))
+            .map(|replica| &replica.function)
+            .collect();
+        for counters in self.heard.values_mut().flat_map(|heard| &mut heard.counters) {
+            if counters.waiting > 0 && serving.contains(&counters.function) {
+                counters.waiting = 0;
+            }
+        }
+    }
+
+    /// Whether functions that nobody calls are about to make room for others.
+    pub fn has_idle(&self, now: Moment) -> bool {
+        self.idle.makes_room(now)
+    }
+
+    /// The present load of every function that has any, from the reports of nodes that are up.
+    fn loads(&self, state: &State) -> BTreeMap<FunctionName, Load> {
+        let mut loads: BTreeMap<FunctionName, Load> = BTreeMap::new();
+        for (id, heard) in &self.heard {
+            if state.node(*id).is_none_or(|node| node.phase == NodePhase::Down) {
+                continue;
+            }
+            for counters in &heard.counters {
+                let load = loads.entry(counters.function.clone()).or_default();
+                let under_way = counters.in_flight.saturating_add(counters.waiting);
+                load.in_flight = load.in_flight.saturating_add(under_way);
+            }
+        }
+        for (name, load) in &mut loads {
+            load.per_second = self.rates.lasting_rate(name);
+        }
+        for (name, used) in usage::of_functions(state, self) {
+            loads.entry(name).or_default().cpu = used.cpu;
+        }
+        let mut queued: BTreeMap<&FunctionName, u32> = BTreeMap::new();
+        for (_, call, _) in state.queue().calls().filter(|(_, call, _)| call.failed.is_none()) {
+            *queued.entry(&call.function).or_default() += 1;
+        }
+        for (name, calls) in queued {
+            loads.entry(name.clone()).or_default().queued = calls;
+        }
+        loads
+    }
+
+    /// The calls of every function, on all nodes together.
+    fn calls(&self, state: &State) -> BTreeMap<FunctionName, Calls> {
+        let mut calls: BTreeMap<FunctionName, Calls> = BTreeMap::new();
+        for (id, heard) in &self.heard {
+            let is_up = state.node(*id).is_some_and(|node| node.phase == NodePhase::Up);
+            for counters in &heard.counters {
+                let sum = calls.entry(counters.function.clone()).or_default();
+                sum.started = sum.started.saturating_add(counters.started);
+                let under_way = counters.in_flight.saturating_add(counters.waiting);
+                // The last word of a node that is down says nothing of now.
+                sum.under_way = sum.under_way.saturating_add(if is_up { under_way } else { 0 });
+            }
+        }
+        calls
+    }
+
+    /// Invocations now waiting for a replica, by function, on nodes that are up.
+    pub fn waiting(&self, state: &State) -> BTreeMap<FunctionName, u32> {
+        let mut waiting: BTreeMap<FunctionName, u32> = BTreeMap::new();
+        for (id, heard) in &self.heard {
+            if state.node(*id).is_none_or(|node| node.phase == NodePhase::Down) {
+                continue;
+            }
+            for counters in heard.counters.iter().filter(|counters| counters.waiting > 0) {
+                let sum = waiting.entry(counters.function.clone()).or_default();
+                *sum = sum.saturating_add(counters.waiting);
+            }
+        }
+        waiting
+    }
+
+    /// What the source code of functions last failed with, on any node, as far as they have not worked since.
+    pub(crate) fn code_errors(&self, state: &State) -> BTreeMap<&FunctionName, &CodeError> {
+        let mut latest = BTreeMap::<&FunctionName, &CodeError>::new();
+        for counters in self.heard.values().flat_map(|heard| &heard.counters) {
+            let name = &counters.function;
+            let function = state.function(name);
+            if let Some(error) = &counters.error
+                && function.is_some_and(|function| counters.is_since(function.created))
+                && latest.get(name).is_none_or(|other| other.at < error.at)
+            {
+                latest.insert(name, error);
+            }
+        }
+        latest
+    }
+
+    /// Finished invocations of the function `name`, by HTTP status, as counted by the running processes of all nodes.
+    pub fn ended_by_code(&self, name: &FunctionName, function: &Function) -> BTreeMap<u16, u64> {
+        let mut by_code: BTreeMap<u16, u64> = BTreeMap::new();
+        let counters = self.heard.values().flat_map(|heard| &heard.counters);
+        let its =
+            |counters: &&FunctionCounters| counters.function == *name && counters.is_since(function.created);
+        for counters in counters.filter(its) {
+            for (code, ended) in &counters.finished {
+                let sum = by_code.entry(*code).or_default();
+                *sum = sum.saturating_add(*ended);
+            }
+        }
+        by_code
+    }
+}
+
+/// Makes a change of a number of replicas depend on what it was decided by: a user may just have set another one.
+fn with_preconditions(state: &State, action: Action) -> Action {
+    let Action::ScaleFunction {
+        name,
+        replicas,
+        reason,
+    } = action
+    else {
+        return action;
+    };
+    match state.function(&name) {
+        Some(function) if controllers_before(state, RESCALE).is_empty() => Action::Rescale {
+            relies_on: FunctionPrecondition::of(function),
+            scaled_by_load: function.scaled_by_load,
+            name,
+            replicas,
+            reason,
+        },
+        _ => Action::ScaleFunction {
+            name,
+            replicas,
+            reason,
+        },
+    }
+}
+
+/// Whether a machine is undervolted or too hot at this moment.
+fn is_strained(sensors: &Sensors) -> bool {
+    sensors.throttled == Some(true) || sensors.under_voltage == Some(true)
+}

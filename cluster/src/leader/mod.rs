@@ -1,0 +1,8 @@
+//! The leader's unreplicated memory, and its side of the sync protocol.
+
+pub mod history;
+pub mod memory;
+pub mod rates;
+pub mod sync;
+pub mod totals;
+pub mod usage;

@@ -1,0 +1,245 @@
+//! Counts the invocations of each function that end while this leader listens, and measures their present rate. Kept in the leader's
+//! memory.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use api::{FunctionName, NodeId, Timestamp, sync::FunctionCounters, text::metrics::BUCKETS};
+
+use crate::{nodes::liveness::Moment, state::State};
+
+/// Period over which a rate is averaged: long enough not to flicker with the nodes' reports, which come once a
+/// second.
+const WINDOW: Duration = Duration::from_secs(5);
+
+/// Time between two samples.
+const LOOK_EVERY: Duration = Duration::from_millis(900);
+
+/// Invocations of a function that ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Ended {
+    /// All of them.
+    pub(crate) all: u64,
+    /// Those that failed.
+    pub(crate) failed: u64,
+    /// Their numbers by duration, as in [`FunctionCounters::durations`].
+    pub(crate) durations: [u64; BUCKETS.len() + 1],
+}
+
+impl Ended {
+    fn of(counters: &FunctionCounters) -> Self {
+        let mut ended = Self {
+            all: counters.ended(),
+            failed: counters.failed(),
+            ..Self::default()
+        };
+        let each = ended.durations.iter_mut().zip(&counters.durations);
+        each.for_each(|(own, counted)| *own = *counted);
+        ended
+    }
+
+    /// Combines each number with the one of `other`.
+    fn with(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
+        Self {
+            all: combine(self.all, other.all),
+            failed: combine(self.failed, other.failed),
+            durations: std::array::from_fn(|at| combine(self.durations[at], other.durations[at])),
+        }
+    }
+
+    /// Those that are not among the earlier ones.
+    pub(crate) fn since(&self, earlier: &Self) -> Self {
+        self.with(earlier, u64::saturating_sub)
+    }
+}
+
+/// The invocations of functions that were deployed first at that time.
+type Counted = BTreeMap<(FunctionName, Option<Timestamp>), Ended>;
+
+/// Invocations that ended in the last seconds.
+#[derive(Clone, Debug, Default)]
+pub struct Rates {
+    /// The last report of each node: its time, the process that counted, and the counts.
+    heard: BTreeMap<NodeId, (Moment, u64, Counted)>,
+    /// Invocations that ended while this leader listened. A node's counts from before its first report are excluded:
+    /// those may be old.
+    ended: BTreeMap<FunctionName, Ended>,
+    looks: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
+}
+
+impl Rates {
+    /// Takes the counts of the process `incarnation` of `node`.
+    pub(crate) fn record(
+        &mut self,
+        node: NodeId,
+        incarnation: u64,
+        counters: &[FunctionCounters],
+        now: Moment,
+    ) {
+        // What was counted in a long silence did not happen in the last seconds.
+        let last = self.heard.remove(&node);
+        let last = last.filter(|(at, process, _)| *process == incarnation && now.since(*at) < WINDOW);
+        let is_known = last.is_some();
+        let before = last.map_or_else(Counted::new, |(_, _, counted)| counted);
+        let mut counted = Counted::new();
+        for counters in counters {
+            let function = (counters.function.clone(), counters.created);
+            // A node that was updated just now did not say before when the function was created.
+            let last = before.get(&function);
+            let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
+            let last = last.copied().unwrap_or_default();
+            // A report that was overtaken by a later one takes nothing back.
+            let now = Some(Ended::of(counters)).filter(|now| now.all >= last.all);
+            let now = now.unwrap_or(last);
+            if is_known {
+                let ended = self.ended.entry(counters.function.clone()).or_default();
+                *ended = ended.with(&now.since(&last), u64::saturating_add);
+            }
+            counted.insert(function, now);
+        }
+        self.heard.insert(node, (now, incarnation, counted));
+        self.look(now);
+    }
+
+    /// Takes a sample if one is due.
+    fn look(&mut self, now: Moment) {
+        if let Some((last, _)) = self.looks.back()
+            && now.since(*last) < LOOK_EVERY
+        {
+            return;
+        }
+        let ended = self.ended.iter().map(|(name, ended)| (name.clone(), ended.all));
+        self.looks.push_back((now, ended.collect()));
+        // A sample as old as the window is kept for comparison.
+        while self.looks.get(1).is_some_and(|(at, _)| now.since(*at) >= WINDOW) {
+            self.looks.pop_front();
+        }
+    }
+
+    /// Forgets nodes and functions that are no longer in the bramble.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        self.heard.retain(|node, _| state.node(*node).is_some());
+        self.ended
+            .retain(|function, _| state.function(function).is_some());
+    }
+
+    /// The invocations of `function` that ended while this leader listened.
+    pub(crate) fn ended(&self, function: &FunctionName) -> Ended {
+        self.ended.get(function).copied().unwrap_or_default()
+    }
+
+    /// Invocations of `function` that ended per second, lately. Zero until there is a sample to compare with.
+    pub fn rate(&self, function: &FunctionName) -> f64 {
+        let (Some((first, before)), Some((last, after))) = (self.looks.front(), self.looks.back()) else {
+            return 0.0;
+        };
+        let seconds = last.since(*first).as_secs_f64();
+        if seconds <= 0.0 {
+            return 0.0;
+        }
+        let ended = |look: &BTreeMap<_, _>| look.get(function).copied().unwrap_or_default();
+        ended(after).saturating_sub(ended(before)) as f64 / seconds
+    }
+}
+
+impl Rates {
+    /// The same over the whole window: a few invocations in the last moment do not make a high rate.
+    pub(crate) fn lasting_rate(&self, function: &FunctionName) -> f64 {
+        let (Some((first, _)), Some((last, _))) = (self.looks.front(), self.looks.back()) else {
+            return 0.0;
+        };
+        let seconds = last.since(*first).as_secs_f64();
+        self.rate(function) * (seconds / WINDOW.as_secs_f64()).min(1.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn env() -> FunctionName {
+        FunctionName::new("env", "").unwrap()
+    }
+
+    fn node(number: u128) -> NodeId {
+        NodeId::from_number(number)
+    }
+
+    fn at(ms: u64) -> Moment {
+        Moment::new(Duration::from_millis(ms))
+    }
+
+    fn counted(ended: u64) -> Vec<FunctionCounters> {
+        vec![FunctionCounters {
+            function: env(),
+            created: None,
+            started: ended,
+            finished: [(200, ended)].into(),
+            durations: Vec::new(),
+            in_flight: 0,
+            waiting: 0,
+            replicas: BTreeMap::new(),
+            error: None,
+        }]
+    }
+
+    #[test]
+    fn a_steady_stream_has_its_rate_and_silence_has_none() {
+        let mut rates = Rates::default();
+        assert!(rates.rate(&env()) == 0.0);
+        for second in 0..20 {
+            rates.record(node(1), 1, &counted(1 + second * 10), at(second * 1000));
+        }
+        assert!((rates.rate(&env()) - 10.0).abs() < 0.01, "{}", rates.rate(&env()));
+        for second in 20..27 {
+            rates.record(node(1), 1, &counted(191), at(second * 1000));
+        }
+        assert!(rates.rate(&env()) == 0.0);
+    }
+
+    #[test]
+    fn failed_invocations_are_load_as_well() {
+        let mut rates = Rates::default();
+        for second in 0..10 {
+            let mut counters = counted(0);
+            counters[0].finished = [(200, 4 * second), (500, 3 * second), (504, 3 * second)].into();
+            rates.record(node(1), 1, &counters, at(second * 1000));
+        }
+        assert!((rates.rate(&env()) - 10.0).abs() < 0.01, "{}", rates.rate(&env()));
+    }
+
+    #[test]
+    fn the_first_invocations_ever_have_their_rate_too() {
+        let mut rates = Rates::default();
+        rates.record(node(1), 1, &[], at(0));
+        // Counted between two samples, and completely by the next.
+        rates.record(node(1), 1, &counted(20), at(500));
+        rates.record(node(1), 1, &counted(40), at(1000));
+        assert!((rates.rate(&env()) - 40.0).abs() < 0.01, "{}", rates.rate(&env()));
+    }
+
+    #[test]
+    fn what_was_counted_before_anybody_listened_is_no_rate() {
+        let mut rates = Rates::default();
+        rates.record(node(1), 1, &counted(1_000_000), at(0));
+        rates.record(node(2), 1, &counted(5_000), at(1000));
+        // The process was restarted, and its first report was lost.
+        rates.record(node(1), 2, &counted(700), at(2000));
+        rates.record(node(1), 2, &counted(700), at(3000));
+        assert!(rates.rate(&env()) == 0.0, "{}", rates.rate(&env()));
+        rates.record(node(1), 2, &counted(708), at(4000));
+        assert!((rates.rate(&env()) - 2.0).abs() < 0.01, "{}", rates.rate(&env()));
+    }
+
+    #[test]
+    fn looking_often_keeps_little() {
+        let mut rates = Rates::default();
+        (0..100_000).for_each(|ms| rates.record(node(1), 1, &[], at(ms)));
+        assert!(rates.looks.len() <= 8, "{}", rates.looks.len());
+        rates.record(node(1), 1, &counted(7), at(100_000));
+        rates.forget_removed(&State::default());
+        assert!(rates.heard.is_empty() && rates.ended.is_empty());
+    }
+}

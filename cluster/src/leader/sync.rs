@@ -1,0 +1,212 @@
+//! The leader's side of the sync protocol with agents (`api::sync`), as pure functions.
+//!
+//! The caller takes a request, proposes the actions that [`receive`] returns, then holds the request until [`answer`]
+//! has news or `api::sync::MAX_WAIT` is over, when [`orders_now`] answers all the same: that is the heartbeat back.
+//!
+//! Phase transitions go into the log, heartbeats never do: an idle bramble proposes nothing here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    NodeId, ReplicaId,
+    light::Light,
+    power::PowerAction,
+    shares::LOG_SHARE_LABEL,
+    sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
+    totals::Totals,
+};
+
+use crate::{
+    access::shares::{Resource, share},
+    functions::secrets::versions,
+    leader::memory::LeaderMemory,
+    nodes::liveness::Moment,
+    placement::routes::routes,
+    state::{
+        Node, NodePhase, Replica, State,
+        command::{Action, PhaseChange},
+    },
+    updates,
+};
+
+/// The sender was removed from the bramble: it has to be told so, and its report is ignored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotAdmitted;
+
+/// Takes the report of the agent on `from` and returns the actions to propose. The sender has shown a certificate of
+/// this bramble, so an unknown node is admitted.
+///
+/// # Errors
+/// [`NotAdmitted`] if the node was removed.
+pub fn receive(
+    state: &State,
+    memory: &mut LeaderMemory,
+    from: NodeId,
+    request: &SyncRequest,
+    now: Moment,
+) -> Result<Vec<Action>, NotAdmitted> {
+    if state.is_removed(from) {
+        return Err(NotAdmitted);
+    }
+    memory.forget_removed(state);
+    // A new leader does not tell again what people know.
+    let was_heard = memory.incarnation(from).is_some();
+    let on_stick = memory.update_on_stick(from);
+    memory.record_report(state, from, request, now);
+    let mut facts = Box::new(request.facts.clone());
+    let Some(node) = state.node(from) else {
+        facts.name = state.name_for(from, &facts.name);
+        return Ok(vec![Action::AdmitNode {
+            id: from,
+            facts,
+            controller: false,
+            awaited: false,
+        }]);
+    };
+    let order = order(node, request);
+    if order.is_some() && node.phase == NodePhase::Down {
+        // Its turn has come, and the answer says so.
+        return Ok(Vec::new());
+    }
+    // A name given by a user takes precedence over the one in the report.
+    facts.name = match &node.given_name {
+        Some(name) => name.clone(),
+        None => state.name_for(from, &facts.name),
+    };
+    let mut actions = Vec::new();
+    if *facts != node.facts {
+        actions.push(Action::UpdateFacts { id: from, facts });
+    }
+    if node.phase == NodePhase::Down || (node.power.is_some() && order.is_none()) {
+        actions.push(Action::MarkNode {
+            id: from,
+            phase: NodePhase::Up,
+        });
+    }
+    actions.extend(phases(state, from, node, request));
+    if was_heard && memory.update_on_stick(from) != on_stick {
+        actions.extend(updates::note_stick(state, memory, from));
+    }
+    Ok(actions)
+}
+
+/// What the machine of `node` was told to do, if that counts for the program that sent `request`.
+fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
+    let order = node
+        .power
+        .filter(|order| order.incarnation == request.incarnation);
+    order.map(|order| order.action)
+}
+
+/// The differences between the replicas of `from` and the state. Replicas that the state does not know are ignored:
+/// they are not desired, so their agent stops them as strays.
+fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Option<Action> {
+    let reports = request.replicas.as_ref()?;
+    let number = |generation: api::Generation| (generation.epoch, generation.number);
+    let up_to_date = request
+        .generation
+        .is_some_and(|seen| number(seen) >= (state.epoch(), node.generation));
+    let mut changes = BTreeMap::new();
+    let mut gone = BTreeSet::new();
+    for (id, replica) in state.replicas_on(from) {
+        if !replica.is_draining() {
+            changes.extend(change(replica, reports.get(&id)).map(|change| (id, change)));
+        } else if up_to_date && !reports.contains_key(&id) {
+            gone.insert(id);
+        }
+    }
+    (!changes.is_empty() || !gone.is_empty()).then_some(Action::ReplicaPhases {
+        node: from,
+        changes,
+        gone,
+    })
+}
+
+/// The part of a report that goes into the log: another phase, another restart. Progress texts change all the time
+/// ("41 % of the image fetched") and stay in the leader's memory. A replica that does not exist yet, or no longer
+/// (its node has just booted), counts as starting.
+fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
+    let (phase, reason, restarts) = match report {
+        Some(report) if report.phase == Phase::Draining => return None,
+        Some(report) => (report.phase, report.reason.clone(), report.restarts),
+        None => (Phase::Starting, String::new(), replica.restarts),
+    };
+    ((phase, restarts) != (replica.phase, replica.restarts)).then_some(PhaseChange {
+        phase,
+        reason,
+        restarts,
+    })
+}
+
+/// The desired set of `node`.
+pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplica> {
+    let allowed = state.node(node).map(|node| &node.devices_allowed);
+    let its = state
+        .replicas_on(node)
+        .filter(|(_, replica)| !replica.is_draining());
+    its.filter_map(|(id, replica)| {
+        let function = state.function(&replica.function)?;
+        let mut spec = function.spec_of(replica.version)?.as_ref().clone();
+        if state.sleep_after_s().is_some() {
+            spec.let_sleep();
+        }
+        spec.raise_memory_limit();
+        match share(state, spec.name.namespace(), Resource::Logs) {
+            u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
+            share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),
+        };
+        let desired = DesiredReplica {
+            version: replica.version,
+            image: function.image_of(replica.version).cloned(),
+            secrets: versions(state, function, replica.version),
+            devices: allowed
+                .map(|allowed| spec.devices().both(allowed))
+                .unwrap_or_default(),
+            source: function.source_of(replica.version).map(|source| source.version),
+            egress: state.egress_of(function, replica.version),
+            spec,
+        };
+        Some((id, desired))
+    })
+    .collect()
+}
+
+/// The answer to `request` if there is news for `from`; `None` while there is none, or while the node is not admitted
+/// yet: then the request is held.
+pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
+    let orders = orders_now(state, from, request)?;
+    let news = orders.desired.is_some()
+        || orders.routes.is_some()
+        || orders.dissolved.is_some()
+        || orders.power.is_some();
+    news.then_some(orders)
+}
+
+/// The answer to `request` whether there is news or not; `None` while the node is not admitted yet. Leaves out what
+/// the agent already has, or has in a newer version. [`LeaderMemory::complete`] adds what only the leader knows.
+pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
+    let generation = state.generation(from)?;
+    let news = request.generation.is_none_or(|seen| seen < generation);
+    let rerouted = request.routes.is_none_or(|seen| seen < state.routes_revision());
+    Some(Orders {
+        generation,
+        desired: news.then(|| desired(state, from)),
+        routes: rerouted.then(|| routes(state)),
+        light: Light::default(),
+        holdings: None,
+        holders: BTreeMap::new(),
+        totals: Totals::default(),
+        first_visit_code: state.first_visit_code().map(str::to_owned),
+        work: state.is_modified_by_user(),
+        dissolved: state.dissolved(),
+        power: state
+            .node(from)
+            .filter(|node| node.phase == NodePhase::Down)
+            .and_then(|node| order(node, request)),
+        name: state.node(from).map(|node| node.facts.name.clone()),
+        update: updates::order(state, from),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,136 @@
+//! Counts all invocations of functions since they were first deployed.
+//!
+//! Each gateway reports its count since the start of its process; `api::totals` combines these so that neither a lost
+//! message nor a restart loses or duplicates anything.
+//!
+//! The live totals are in the leader's memory; the state holds a checkpoint of them, updated at most every
+//! [`CHECKPOINT_EVERY`]. Newer counts are sent to every node: a new leader gets them back from there, also after a
+//! planned stop of all nodes. They are lost only if all nodes lose power at once.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use api::{
+    FunctionName, NodeId,
+    sync::FunctionCounters,
+    totals::{FunctionTotals, Totals},
+};
+
+use crate::{
+    nodes::liveness::Moment,
+    state::{Function, State, command::Action},
+};
+
+/// Time between two checkpoints while there are invocations: a commit costs an SD card some 8 KB, so that even a
+/// bramble that is never idle writes about one megabyte a day for this.
+pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
+
+/// The leader's running totals.
+#[derive(Clone, Debug, Default)]
+pub struct LiveTotals {
+    functions: BTreeMap<FunctionName, FunctionTotals>,
+    checkpointed: Moment,
+}
+
+impl LiveTotals {
+    /// Continues from the checkpoint in `state`.
+    pub fn new(state: &State, now: Moment) -> Self {
+        let mut live = Self {
+            functions: BTreeMap::new(),
+            checkpointed: now,
+        };
+        for (name, totals) in state.totals() {
+            live.join(state, name, totals);
+        }
+        live
+    }
+
+    /// Merges the totals that another node has received.
+    pub fn merge(&mut self, state: &State, heard: &Totals) {
+        for (name, totals) in &heard.0 {
+            self.join(state, name, totals);
+        }
+    }
+
+    fn join(&mut self, state: &State, name: &FunctionName, heard: &FunctionTotals) {
+        if let Some(function) = state.function(name)
+            && heard.is_since(function.created)
+        {
+            self.of(name, function).join(heard);
+        }
+    }
+
+    /// Merges the count of the process `incarnation` of `node`.
+    pub fn observe(&mut self, state: &State, node: NodeId, incarnation: u64, counters: &[FunctionCounters]) {
+        for counted in counters {
+            if let Some(function) = state.function(&counted.function)
+                && counted.is_since(function.created)
+                && counted.ended() > 0
+            {
+                self.of(&counted.function, function)
+                    .observe(node, incarnation, counted.ended());
+            }
+        }
+    }
+
+    /// The totals of `function`: empty if its name belonged to another function before.
+    fn of(&mut self, name: &FunctionName, function: &Function) -> &mut FunctionTotals {
+        let created = Some(function.created);
+        let totals = self.functions.entry(name.clone()).or_default();
+        if totals.created != created {
+            *totals = FunctionTotals {
+                created,
+                ..FunctionTotals::default()
+            };
+        }
+        totals
+    }
+
+    /// All invocations ever counted of the function `name`. A controller that does not lead knows the checkpoint
+    /// only.
+    pub fn total(&self, state: &State, name: &FunctionName) -> u64 {
+        let Some(function) = state.function(name) else {
+            return 0;
+        };
+        let checkpoint = state.totals().get(name).map(Arc::as_ref);
+        let known = self.functions.get(name).into_iter().chain(checkpoint);
+        let its = known.filter(|totals| totals.is_since(function.created));
+        its.map(FunctionTotals::total).max().unwrap_or(0)
+    }
+
+    /// The checkpoint that is due at `now`, if any: only after [`CHECKPOINT_EVERY`], and only if something changed.
+    pub fn due(&mut self, state: &State, now: Moment) -> Option<Action> {
+        if now.since(self.checkpointed) < CHECKPOINT_EVERY {
+            return None;
+        }
+        self.checkpointed = now;
+        self.checkpoint(state)
+    }
+
+    /// The changes since the checkpoint in `state`; for a planned stop.
+    pub fn checkpoint(&self, state: &State) -> Option<Action> {
+        let Totals(totals) = self.news(state);
+        (!totals.is_empty()).then_some(Action::CheckpointTotals { totals })
+    }
+
+    /// The totals of functions that have changed since the checkpoint in `state`.
+    pub fn news(&self, state: &State) -> Totals {
+        let is_new = |name: &FunctionName, totals: &FunctionTotals| {
+            let function = state.function(name);
+            function.is_some_and(|function| totals.is_since(function.created))
+                && state.totals().get(name).map(Arc::as_ref) != Some(totals)
+        };
+        let news = self
+            .functions
+            .iter()
+            .filter(|(name, totals)| is_new(name, totals));
+        Totals(
+            news.map(|(name, totals)| (name.clone(), totals.clone()))
+                .collect(),
+        )
+    }
+
+    /// Forgets functions that were removed.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        self.functions.retain(|name, _| state.function(name).is_some());
+    }
+}

@@ -1,0 +1,158 @@
+//! What functions use of their nodes' processors and memory, as agents measure it. Kept in the leader's memory.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    FunctionName, NodeId, ReplicaId,
+    sync::{ReplicaReport, ReplicaUsage, SILENCE},
+};
+
+use crate::{
+    leader::memory::LeaderMemory,
+    nodes::liveness::Moment,
+    placement::capacity::Amounts,
+    state::{NodePhase, Replica, State},
+};
+
+/// What every replica uses at present, as far as nodes that are reachable have measured it.
+pub fn of_replicas<'a>(
+    state: &'a State,
+    memory: &'a LeaderMemory,
+) -> impl Iterator<Item = (ReplicaId, &'a Replica, ReplicaUsage)> {
+    state.replicas().iter().filter_map(|(id, replica)| {
+        let node = state.node(replica.node)?;
+        let usage = memory.report(replica.node, *id)?.usage?;
+        (node.phase == NodePhase::Up).then_some((*id, replica.as_ref(), usage))
+    })
+}
+
+/// The same for every function of which a replica was measured.
+pub fn of_functions(state: &State, memory: &LeaderMemory) -> BTreeMap<FunctionName, Amounts> {
+    let mut functions: BTreeMap<FunctionName, Amounts> = BTreeMap::new();
+    for (_, replica, ReplicaUsage { cpu, memory, .. }) in of_replicas(state, memory) {
+        let sum = functions.entry(replica.function.clone()).or_default();
+        *sum = sum.plus(Amounts { memory, cpu });
+    }
+    functions
+}
+
+/// What a function has used.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Used {
+    /// Processor time.
+    pub cpu_time: Duration,
+    /// Memory times the seconds for which it was used, in gigabytes (10⁹ bytes).
+    pub gigabyte_seconds: f64,
+}
+
+/// What functions have used since this leader began.
+#[derive(Clone, Debug, Default)]
+pub struct UsageTotals {
+    functions: BTreeMap<FunctionName, Used>,
+    /// The processor time of each replica, as it was last reported. `None` is that of one which ran before its node was
+    /// first heard, until it is known.
+    replicas: BTreeMap<ReplicaId, Option<Duration>>,
+    heard: BTreeMap<NodeId, Moment>,
+}
+
+impl UsageTotals {
+    /// What `function` has used.
+    pub fn of(&self, function: &FunctionName) -> Used {
+        self.functions.get(function).copied().unwrap_or_default()
+    }
+
+    /// Takes the reports of `node` on all its replicas.
+    pub(crate) fn record(
+        &mut self,
+        state: &State,
+        node: NodeId,
+        reports: &BTreeMap<ReplicaId, ReplicaReport>,
+        now: Moment,
+    ) {
+        let last = self.heard.insert(node, now);
+        // Nobody knows whether its replicas ran during a longer silence.
+        let seconds = last.map_or(Duration::ZERO, |last| now.since(last).min(SILENCE));
+        for (id, report) in reports {
+            let Some(replica) = state.replica(*id) else {
+                continue;
+            };
+            // One that was not there at the first report has begun since.
+            let known = self.replicas.entry(*id).or_insert(last.map(|_| Duration::ZERO));
+            let Some(usage) = report.usage else { continue };
+            let cpu_time = Duration::from_millis(usage.cpu_time_ms);
+            let before = known.replace(cpu_time).unwrap_or(cpu_time);
+            let used = self.functions.entry(replica.function.clone()).or_default();
+            // Less than before is that of a program which was started again.
+            used.cpu_time += cpu_time.checked_sub(before).unwrap_or(cpu_time);
+            used.gigabyte_seconds += usage.memory.bytes() as f64 / 1e9 * seconds.as_secs_f64();
+        }
+    }
+
+    /// Forgets what is no longer in the bramble.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        self.functions.retain(|name, _| state.function(name).is_some());
+        self.replicas.retain(|id, _| state.replica(*id).is_some());
+        self.heard.retain(|node, _| state.node(*node).is_some());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{Cpu, Memory};
+
+    use super::*;
+    use crate::{
+        leader::sync::receive,
+        testing::{World, bramble, moment, name, pi, report},
+    };
+
+    /// Pi 1 reports that each of its replicas has used the processor for so long, or has not measured it yet.
+    fn hear(world: &World, memory: &mut LeaderMemory, second: u64, cpu_time_ms: Option<u64>) {
+        let mut request = report(&world.state, 1);
+        for replica in request.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
+            replica.usage = cpu_time_ms.map(|cpu_time_ms| ReplicaUsage {
+                cpu_time_ms,
+                cpu: Cpu::from_millis(200),
+                memory: Memory::from_bytes(50_000_000),
+            });
+        }
+        receive(&world.state, memory, pi(1), &request, moment(second * 1000)).unwrap();
+    }
+
+    fn used_ms(memory: &LeaderMemory) -> u128 {
+        memory.usage.of(&name("env")).cpu_time.as_millis()
+    }
+
+    #[test]
+    fn a_function_has_used_what_its_replicas_have_since_the_leader_began() {
+        let world = bramble().nodes(1).deployed("env").settled();
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        hear(&world, &mut memory, 0, None);
+        hear(&world, &mut memory, 1, Some(90_000));
+        assert_eq!(used_ms(&memory), 0, "that was before");
+        hear(&world, &mut memory, 2, Some(90_500));
+        hear(&world, &mut memory, 3, Some(90_500));
+        assert_eq!(used_ms(&memory), 500);
+        hear(&world, &mut memory, 4, Some(40));
+        assert_eq!(used_ms(&memory), 540, "it was started again");
+        let world = world.scaled("env", 2).settled();
+        hear(&world, &mut memory, 5, Some(40));
+        assert_eq!(used_ms(&memory), 580, "the start of a new one counts");
+        let gigabyte_seconds = memory.usage.of(&name("env")).gigabyte_seconds;
+        assert!((gigabyte_seconds - 0.3).abs() < 1e-9, "{gigabyte_seconds}");
+    }
+
+    #[test]
+    fn replicas_of_a_node_that_is_out_of_reach_use_nothing_that_is_known() {
+        let world = bramble().nodes(1).deployed("env").scaled("env", 2).settled();
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        hear(&world, &mut memory, 0, Some(0));
+        let both = Amounts {
+            memory: Memory::from_bytes(100_000_000),
+            cpu: Cpu::from_millis(400),
+        };
+        assert_eq!(of_functions(&world.state, &memory), [(name("env"), both)].into());
+        let world = world.down(1);
+        assert_eq!(of_functions(&world.state, &memory), BTreeMap::new());
+    }
+}

@@ -1,0 +1,118 @@
+//! Lessons.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use crate::state::apply::{Change, too_many};
+use crate::{
+    access::{
+        namespaces::{Lesson, MAX_LESSONS, MAX_PUPILS, Namespace, Pupil},
+        permissions::Role,
+    },
+    state::{MAX_USERS, User, outcome::Refusal},
+};
+
+impl Change<'_> {
+    pub(crate) fn start_lesson(&mut self, code: String, lesson: Lesson) -> Result<(), Refusal> {
+        if self.state.lessons.contains_key(&code) {
+            return Err(Refusal::LessonExists);
+        }
+        if self.state.lessons.len() >= MAX_LESSONS {
+            return Err(too_many("lessons", MAX_LESSONS));
+        }
+        self.record(None, None, format!("The lesson {} began.", lesson.title));
+        self.state.lessons.insert(code, Arc::new(lesson));
+        Ok(())
+    }
+
+    /// A pupil whose user was removed can join again, and finds everything as it was.
+    pub(crate) fn join_lesson(
+        &mut self,
+        code: String,
+        namespace: String,
+        pupil: Pupil,
+    ) -> Result<(), Refusal> {
+        let lesson = self.state.lessons.get(&code).cloned();
+        let lesson = lesson.ok_or(Refusal::NoSuchLesson)?;
+        let same = self
+            .state
+            .pupils(&code)
+            .find(|(_, other)| other.name == pupil.name)
+            .map(|(its, _)| its.to_owned());
+        let returns = match same {
+            Some(its) if its != namespace || self.state.users.contains_key(&its) => {
+                return Err(Refusal::AlreadyJoined(pupil.name));
+            }
+            same => same.is_some(),
+        };
+        if self.state.users.contains_key(&namespace) {
+            return Err(Refusal::UserExists(namespace));
+        }
+        if self.state.users.len() >= MAX_USERS {
+            return Err(too_many("users", MAX_USERS));
+        }
+        let text = format!("{} joined the lesson {}.", pupil.name, lesson.title);
+        if !returns {
+            if self.state.namespace(&namespace).is_some() {
+                return Err(Refusal::NamespaceExists(namespace));
+            }
+            if self.state.pupils(&code).count() >= MAX_PUPILS {
+                return Err(too_many("pupils in one lesson", MAX_PUPILS));
+            }
+            let made = Namespace {
+                created: self.at,
+                quota: lesson.quota,
+                pupil: Some(Pupil {
+                    lesson: code,
+                    ..pupil
+                }),
+                ..Namespace::default()
+            };
+            self.store_namespace(namespace.clone(), made)?;
+        }
+        let user = User {
+            password_hash: String::new(),
+            role: Role::Deployer,
+            namespaces: Some(BTreeSet::from([namespace.clone()])),
+        };
+        self.state.users.insert(namespace, user);
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    pub(crate) fn pause_lesson(&mut self, code: &str, paused: bool) -> Result<(), Refusal> {
+        let lesson = self.state.lessons.get_mut(code).ok_or(Refusal::NoSuchLesson)?;
+        if lesson.is_paused == paused {
+            return Ok(());
+        }
+        let lesson = Arc::make_mut(lesson);
+        lesson.is_paused = paused;
+        let text = match paused {
+            true => format!("The lesson {} is paused.", lesson.title),
+            false => format!("The lesson {} goes on.", lesson.title),
+        };
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    pub(crate) fn end_lesson(&mut self, code: &str, keep: bool) -> Result<(), Refusal> {
+        let pupils = self.state.pupils(code).map(|(name, _)| name.to_owned());
+        let pupils: Vec<String> = pupils.collect();
+        let lesson = self.state.lessons.remove(code).ok_or(Refusal::NoSuchLesson)?;
+        for name in pupils {
+            if !keep {
+                self.delete_namespace(&name);
+                continue;
+            }
+            self.delete_pupil(&name);
+            if let Some(namespace) = self.state.namespaces.get_mut(&name) {
+                Arc::make_mut(namespace).pupil = None;
+            }
+        }
+        let text = match keep {
+            true => format!("The lesson {} ended, and its work stays.", lesson.title),
+            false => format!("The lesson {} ended, and its work was removed.", lesson.title),
+        };
+        self.record(None, None, text);
+        Ok(())
+    }
+}

@@ -1,0 +1,3 @@
+//! Lessons: a class joins with a code, and each pupil gets a namespace.
+
+pub(crate) mod apply;

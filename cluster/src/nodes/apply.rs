@@ -1,0 +1,289 @@
+//! Admitting, updating, replacing and removing nodes.
+
+pub(crate) mod devices;
+pub(crate) mod dissolving;
+pub(crate) mod lights;
+pub(crate) mod power;
+pub(crate) mod recovering;
+
+use std::sync::Arc;
+
+use api::{Devices, NodeFacts, NodeId, power::PowerAction, sync::Phase};
+
+use crate::state::apply::Change;
+use crate::{
+    nodes::autopilot::ControllerPreference,
+    state::{Node, NodePhase, outcome::Refusal},
+};
+
+/// Maximum number of refused nodes that are remembered.
+const MAX_REFUSED: usize = 256;
+
+impl Change<'_> {
+    /// Admitting a node that is already a member only updates its facts. Nothing is placed on a node that has not
+    /// reported yet: it may have been switched off again.
+    pub(crate) fn admit_node(&mut self, id: NodeId, facts: NodeFacts, controller: bool, awaited: bool) {
+        self.state.removed.remove(&id);
+        self.state.refused.remove(&id);
+        if let Some(node) = self.state.nodes.get_mut(&id) {
+            if node.controller != controller {
+                Arc::make_mut(node).controller = controller;
+            }
+            self.set_facts(id, facts);
+            self.routes_changed();
+            return;
+        }
+        self.record(None, Some(id), format!("{} joined.", facts.name));
+        let node = Node {
+            facts,
+            phase: if awaited { NodePhase::Down } else { NodePhase::Up },
+            awaited,
+            cordoned: false,
+            drained: false,
+            power: None,
+            controller,
+            given_name: None,
+            wish: ControllerPreference::None,
+            devices_allowed: Devices::default(),
+            joined: self.at,
+            generation: self.revision,
+            epoch: self.revision,
+        };
+        self.state.nodes.insert(id, Arc::new(node));
+        self.routes_changed();
+    }
+
+    pub(crate) fn refuse_node(&mut self, id: NodeId, name: &str) {
+        let refused = &mut self.state.refused;
+        // Each refusal is a click by a user, so this is hardly ever reached; a node dropped from the list only waits
+        // for admission again.
+        if refused.len() >= MAX_REFUSED {
+            refused.pop_first();
+        }
+        if refused.insert(id) {
+            self.record(None, Some(id), format!("{name} was refused."));
+        }
+    }
+
+    pub(crate) fn set_controller(&mut self, id: NodeId, controller: bool) -> Result<(), Refusal> {
+        let node = self.node(id)?;
+        if node.controller == controller {
+            return Ok(());
+        }
+        node.controller = controller;
+        let name = node.facts.name.clone();
+        if !controller {
+            self.forget_key_of(id);
+        }
+        let text = match controller {
+            true => format!("{name} becomes a controller."),
+            false => format!("{name} is no longer a controller."),
+        };
+        self.record(None, Some(id), text);
+        self.routes_changed();
+        Ok(())
+    }
+
+    pub(crate) fn set_controller_preference(
+        &mut self,
+        id: NodeId,
+        wish: ControllerPreference,
+    ) -> Result<(), Refusal> {
+        self.node(id)?.wish = wish;
+        Ok(())
+    }
+
+    /// Deletes the key copy of a node that is no controller any more, unless it is the last one: all secrets would be
+    /// lost.
+    fn forget_key_of(&mut self, id: NodeId) {
+        let keys = &mut self.state.keyring.keys;
+        if keys.len() > 1 {
+            keys.remove(&id);
+        }
+    }
+
+    pub(crate) fn name_node(&mut self, id: NodeId, name: String) -> Result<(), Refusal> {
+        let taken = |(other, node): (&NodeId, &Arc<Node>)| *other != id && node.facts.name == name;
+        if self.state.nodes.iter().any(taken) {
+            return Err(Refusal::NameTaken(name));
+        }
+        let node = self.node(id)?;
+        let before = std::mem::replace(&mut node.facts.name, name.clone());
+        node.given_name = Some(name.clone());
+        if before != name {
+            self.record(None, Some(id), format!("{before} is called {name} now."));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn update_facts(&mut self, id: NodeId, facts: NodeFacts) -> Result<(), Refusal> {
+        self.node(id)?;
+        self.set_facts(id, facts);
+        Ok(())
+    }
+
+    fn set_facts(&mut self, id: NodeId, facts: NodeFacts) {
+        let Some(node) = self.state.nodes.get_mut(&id) else {
+            return;
+        };
+        let node = Arc::make_mut(node);
+        let mut facts = facts;
+        if let Some(name) = &node.given_name {
+            facts.name.clone_from(name);
+        }
+        let placing = |f: &NodeFacts| {
+            (
+                f.memory,
+                f.cpu,
+                f.platforms.clone(),
+                f.engine,
+                f.name.clone(),
+                f.devices.clone(),
+            )
+        };
+        if placing(&node.facts) != placing(&facts) {
+            node.epoch = self.revision;
+        }
+        let moved = node.facts.address != facts.address;
+        node.facts = facts;
+        if moved {
+            self.routes_changed();
+        }
+    }
+
+    /// Discards the last reported phases of a lost node, and does not wait for its draining replicas: when it comes
+    /// back it stops whatever it should not run.
+    pub(crate) fn mark_node(&mut self, id: NodeId, phase: NodePhase) -> Result<(), Refusal> {
+        let revision = self.revision;
+        let node = self.node(id)?;
+        let order = node.power.map(|order| order.action);
+        if node.phase == phase && (phase == NodePhase::Down || order.is_none()) {
+            return Ok(());
+        }
+        let name = node.facts.name.clone();
+        node.phase = phase;
+        if phase == NodePhase::Up {
+            node.power = None;
+        }
+        node.epoch = revision;
+        let awaited = std::mem::take(&mut node.awaited);
+        match phase {
+            // Its joining was recorded when it was admitted.
+            NodePhase::Up if awaited => {}
+            NodePhase::Up => self.record(None, Some(id), format!("{name} is back.")),
+            NodePhase::Down => {
+                let text = match order {
+                    None => format!("{name} is unplugged or out of reach."),
+                    Some(PowerAction::Shutdown) => format!("{name} shuts down."),
+                    Some(PowerAction::Reboot) => format!("{name} reboots."),
+                };
+                self.record(None, Some(id), text);
+                self.forget_phases(id);
+            }
+        }
+        self.routes_changed();
+        Ok(())
+    }
+
+    fn forget_phases(&mut self, id: NodeId) {
+        self.state
+            .replicas
+            .retain(|_, replica| replica.node != id || !replica.is_draining());
+        for replica in self
+            .state
+            .replicas
+            .values_mut()
+            .filter(|replica| replica.node == id)
+        {
+            let replica = Arc::make_mut(replica);
+            if replica.phase != Phase::Starting {
+                replica.phase = Phase::Starting;
+                replica.since = self.at;
+            }
+            replica.reason = String::new();
+        }
+    }
+
+    /// Uncordoning also takes back what would empty the node.
+    pub(crate) fn cordon(&mut self, id: NodeId, cordoned: bool) -> Result<(), Refusal> {
+        let revision = self.revision;
+        let node = self.node(id)?;
+        if node.cordoned == cordoned && (cordoned || !node.is_emptied()) {
+            return Ok(());
+        }
+        let name = node.facts.name.clone();
+        node.cordoned = cordoned;
+        if !cordoned {
+            (node.drained, node.power) = (false, None);
+        }
+        node.epoch = revision;
+        let text = match cordoned {
+            true => format!("{name} takes no more replicas."),
+            false => format!("{name} takes replicas again."),
+        };
+        self.record(None, Some(id), text);
+        Ok(())
+    }
+
+    /// Carries over what users set for the old node: its name, its preference as a controller, whether it is
+    /// cordoned, which of its devices functions may use.
+    pub(crate) fn replace_node(&mut self, id: NodeId, old: NodeId) -> Result<(), Refusal> {
+        self.node(id)?;
+        let was = self.node(old)?.clone();
+        if id == old || was.phase == NodePhase::Up {
+            return Err(Refusal::StillThere(was.facts.name));
+        }
+        self.delete_node(old);
+        let revision = self.revision;
+        let node = self.node(id)?;
+        node.facts.name.clone_from(&was.facts.name);
+        node.given_name = Some(was.facts.name.clone());
+        node.wish = was.wish;
+        node.cordoned |= was.cordoned;
+        node.devices_allowed = was.devices_allowed;
+        node.epoch = revision;
+        self.record(
+            None,
+            Some(id),
+            format!("{} goes on with a new card.", was.facts.name),
+        );
+        Ok(())
+    }
+
+    pub(crate) fn remove_node(&mut self, id: NodeId) -> Result<(), Refusal> {
+        let name = self.node(id)?.facts.name.clone();
+        self.delete_node(id);
+        self.record(None, Some(id), format!("{name} was removed."));
+        Ok(())
+    }
+
+    fn delete_node(&mut self, id: NodeId) {
+        self.state.nodes.remove(&id);
+        self.state.removed.insert(id);
+        self.forget_key_of(id);
+        self.state.identify.remove(&id);
+        if self.state.leader == Some(id) {
+            self.state.leader = None;
+        }
+        let its: Vec<_> = self.state.replicas_on(id).map(|(id, _)| id).collect();
+        for id in its {
+            self.forget_replica(id);
+        }
+        self.routes_changed();
+    }
+
+    pub(crate) fn lead(&mut self, id: NodeId) -> Result<(), Refusal> {
+        let name = self.node(id)?.facts.name.clone();
+        if self.state.leader != Some(id) {
+            self.state.leader = Some(id);
+            self.routes_changed();
+            self.record(None, Some(id), format!("{name} leads the bramble."));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn node(&mut self, id: NodeId) -> Result<&mut Node, Refusal> {
+        let node = self.state.nodes.get_mut(&id);
+        node.map(Arc::make_mut).ok_or(Refusal::NoSuchNode(id))
+    }
+}

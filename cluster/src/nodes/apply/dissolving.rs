@@ -1,0 +1,34 @@
+//! Dissolves a bramble: its nodes move to another one (`bootstrap::meet`).
+
+use std::sync::Arc;
+
+use api::join::BrambleId;
+
+use crate::state::apply::Change;
+use crate::state::outcome::Refusal;
+
+impl Change<'_> {
+    /// Nodes leave as soon as they are told, so the desired set is emptied first and all replicas stop.
+    pub(crate) fn dissolve(&mut self, into: BrambleId, give_up: bool) -> Result<(), Refusal> {
+        if let Some(into) = self.state.dissolved {
+            return Err(Refusal::Dissolved(into));
+        }
+        if self.state.is_modified_by_user() && !give_up {
+            return Err(Refusal::HasWork);
+        }
+        self.state.dissolved = Some(into);
+        self.state.functions.clear();
+        self.state.replicas.clear();
+        let revision = self.revision;
+        for node in self.state.nodes.values_mut() {
+            Arc::make_mut(node).generation = revision;
+        }
+        self.routes_changed();
+        self.record(
+            None,
+            None,
+            format!("This bramble ended: its nodes go over to the bramble {into}."),
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! A bramble that goes on from one controller's copy, after too many of the others were lost for good.
+
+use std::sync::Arc;
+
+use api::{NodeId, Revision, Timestamp};
+
+use crate::state::apply::Change;
+use crate::state::{State, command::Actor};
+
+/// How many revisions are left out: more than the copy can lack. What the lost controllers decided may still run, and its
+/// versions must not be given to anything else.
+const SKIPPED: u64 = 1 << 32;
+
+/// A recovery, as a user asked for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Recovery {
+    /// The node whose copy is the beginning, and which is the only controller at first.
+    pub on: NodeId,
+    /// The user.
+    pub by: String,
+    /// When, by that node's clock.
+    pub at: Timestamp,
+    /// The latest epoch that any node knows, where that is later than the copy's.
+    pub after: u64,
+    /// Tells it from another one at the same moment: the one with the larger number goes on.
+    pub luck: u8,
+}
+
+impl State {
+    /// Makes this copy the beginning of a new epoch, which all members follow. Never goes through the log, and so concerns no
+    /// other controller. Returns the epoch.
+    pub fn recover(&mut self, recovery: &Recovery) -> u64 {
+        self.epoch = self.epoch.max(recovery.after) + 1 + u64::from(recovery.luck);
+        let revision = self.revision.0 + SKIPPED;
+        let actor = Actor::User(recovery.by.clone());
+        let mut change = Change {
+            limits: crate::state::apply::Limits::Released,
+            state: self,
+            at: recovery.at,
+            actor: &actor,
+            revision,
+        };
+        change.recovered(recovery.on);
+        self.revision = Revision(revision);
+        self.worked = true;
+        self.epoch
+    }
+}
+
+impl Change<'_> {
+    /// The lost controllers stay members. If they return, they are told to stop what they know, and may become controllers
+    /// again.
+    fn recovered(&mut self, on: NodeId) {
+        for (id, node) in &mut self.state.nodes {
+            if node.controller != (*id == on) {
+                Arc::make_mut(node).controller = *id == on;
+            }
+        }
+        // Without the key, this controller needs one of the others for all secrets.
+        if self.state.keyring.serves(on) {
+            self.state.keyring.keys.retain(|id, _| *id == on);
+        }
+        let name = self.state.node_name(on);
+        self.routes_changed();
+        self.record(
+            None,
+            Some(on),
+            format!("The bramble was recovered from the copy on {name}."),
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Action,
+        functions::secrets::Sealed,
+        state::NodePhase,
+        testing::{World, bramble, pi},
+    };
+
+    fn recovered(mut world: World, on: u128, luck: u8) -> World {
+        let recovery = Recovery {
+            on: pi(on),
+            by: "ada".to_owned(),
+            at: Timestamp::from_millis(9_000_000),
+            after: 0,
+            luck,
+        };
+        assert_eq!(world.state.recover(&recovery), world.state.epoch());
+        world
+    }
+
+    fn key_of(number: u128) -> Action {
+        Action::PutKey {
+            node: pi(number),
+            id: "key".to_owned(),
+            key: Sealed(String::new()),
+        }
+    }
+
+    #[test]
+    fn all_stay_members_with_their_replicas_and_follow_the_new_epoch() {
+        let before = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
+        let (nodes, replicas) = (before.state.nodes().len(), before.state.replicas().clone());
+        let older = before.state.clone();
+        let world = recovered(before, 2, 0);
+        assert_eq!(
+            (world.state.nodes().len(), world.state.replicas()),
+            (nodes, &replicas)
+        );
+        for number in [1, 2, 3] {
+            assert!(world.state.generation(pi(number)) > older.generation(pi(number)));
+            let node = world.state.node(pi(number)).unwrap();
+            assert_eq!((node.controller, node.phase), (number == 2, NodePhase::Up));
+        }
+        assert!(world.state.routes_revision() > older.routes_revision());
+        let told = world.state.activity().last().unwrap();
+        assert_eq!(
+            told.text,
+            "The bramble was recovered from the copy on pi-3b-plus-0002."
+        );
+    }
+
+    #[test]
+    fn a_version_that_the_lost_ones_gave_is_given_to_nothing_else() {
+        let copy = bramble().nodes(1).deployed("env");
+        let mut lost = bramble();
+        lost.state = copy.state.clone();
+        let lost = lost.deployed("other");
+        let world = recovered(copy, 1, 0).deployed("third");
+        let version = |world: &World, name: &str| {
+            let name = crate::testing::name(name);
+            world.state.function(&name).unwrap().version
+        };
+        assert!(version(&world, "third") > version(&lost, "other") + 1_000_000);
+    }
+
+    #[test]
+    fn of_two_copies_that_are_recovered_at_once_one_goes_on() {
+        let epoch = |luck| recovered(bramble().nodes(2), 1, luck).state.epoch();
+        assert!(epoch(7) > epoch(3) && epoch(0) > 1);
+    }
+
+    #[test]
+    fn the_key_of_all_secrets_stays_with_whoever_has_it() {
+        let keys = |world: &World| world.state.keyring().keys.keys().copied().collect::<Vec<_>>();
+        let world = || bramble().nodes(3).does(key_of(1)).does(key_of(2));
+        assert_eq!(keys(&recovered(world(), 2, 0)), [pi(2)]);
+        assert_eq!(keys(&recovered(world(), 3, 0)), [pi(1), pi(2)], "it has none yet");
+    }
+}

@@ -1,0 +1,244 @@
+//! Collects the facts by which controllers are chosen.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    NodeId,
+    sensors::{CONTROLLER_STOPPED, Card, Link, Sensors},
+};
+
+use super::{ControllerCandidate, ControllerPreference, Membership, Patience};
+use crate::{
+    leader::memory::LeaderMemory,
+    nodes::{
+        liveness::Moment,
+        power::{RETURN, has_heir},
+    },
+    state::{
+        Node, NodePhase, State,
+        versions::{SOURCE, is_before},
+    },
+    updates,
+};
+
+/// All nodes as candidates, from the state and the leader's memory; updates `patience`. One that is to go off gives up its
+/// controller, if there is another one for it.
+pub fn candidates(
+    state: &State,
+    memory: &LeaderMemory,
+    membership: &Membership,
+    patience: &mut Patience,
+    now: Moment,
+) -> Vec<ControllerCandidate> {
+    let has_heir = has_heir(state);
+    let silent_for = |id: NodeId| absence(id, state, memory, membership.leader, now);
+    // Whoever has just been admitted was not gone.
+    let nodes = state.nodes().iter().filter(|(_, node)| !node.awaited);
+    let silence: BTreeMap<NodeId, Option<Duration>> = nodes
+        .map(|(id, node)| {
+            let is_down = node.phase == NodePhase::Down;
+            (*id, is_down.then(|| silent_for(*id)))
+        })
+        .collect();
+    patience.look(membership, &silence, now);
+    let nodes = state.nodes().iter();
+    nodes
+        .map(|(id, node)| {
+            let candidate = candidate(*id, node, memory, patience, silent_for(*id), now);
+            match has_heir && node.is_leaving() {
+                true => ControllerCandidate {
+                    wish: ControllerPreference::Excluded,
+                    ..candidate
+                },
+                false => candidate,
+            }
+        })
+        .collect()
+}
+
+/// How long a node has been silent. One that starts is about to be heard, and not gone: after a power cut of all, or because it is its
+/// turn in an update.
+fn absence(id: NodeId, state: &State, memory: &LeaderMemory, leader: NodeId, now: Moment) -> Duration {
+    let silence = memory.liveness.silence(id, now);
+    let is_updated = silence < RETURN && updates::order(state, id).is_some();
+    match is_updated || memory.may_start(id, leader, now) {
+        true => Duration::ZERO,
+        false => silence,
+    }
+}
+
+fn candidate(
+    id: NodeId,
+    node: &Node,
+    memory: &LeaderMemory,
+    patience: &Patience,
+    silent_for: Duration,
+    now: Moment,
+) -> ControllerCandidate {
+    let vitals = memory.vitals(id);
+    let sensors = vitals.map(|vitals| &vitals.sensors);
+    let card = sensors.and_then(|sensors| sensors.card.as_ref());
+    let fsync = |us: fn(&Card) -> Option<u64>| card.and_then(us).map(Duration::from_micros);
+    ControllerCandidate {
+        id,
+        memory: node.facts.memory,
+        up: node.phase == NodePhase::Up,
+        up_for: vitals.map_or(Duration::ZERO, |vitals| Duration::from_secs(vitals.uptime_s)),
+        silent_for,
+        wired: sensors.and_then(wired),
+        throttled: memory.was_strained(id, now),
+        fsync_p50: fsync(|card| card.write_p50_us),
+        fsync_p99: fsync(|card| card.write_p99_us),
+        wish: node.wish,
+        // An old version that could not read the log cannot do so later either.
+        set_aside: patience.is_set_aside(id, now)
+            || patience.has_failed(id) && is_before(&node.facts.version, SOURCE),
+        returned: patience.has_just_returned(id, now) || vitals.is_none(),
+        fails: vitals.is_some_and(|vitals| vitals.problems.iter().any(|it| it.code == CONTROLLER_STOPPED)),
+    }
+}
+
+/// Whether a cable is plugged in; `None` where the machine reports no network interfaces.
+fn wired(sensors: &Sensors) -> Option<bool> {
+    let cable = |link: &Link| link.up && !link.wireless;
+    (!sensors.links.is_empty()).then(|| sensors.links.iter().any(cable))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Action,
+        leader::sync::receive,
+        testing::{World, bramble, moment, pi, report},
+        updates::UpdateChange,
+    };
+
+    /// All nodes as candidates; the first one leads.
+    fn all(world: &World, memory: &LeaderMemory, now: u64) -> Vec<ControllerCandidate> {
+        let membership = Membership {
+            voters: [pi(1)].into(),
+            voters_before: None,
+            learners: [].into(),
+            caught_up: [].into(),
+            leader: pi(1),
+        };
+        let mut patience = Patience::default();
+        candidates(&world.state, memory, &membership, &mut patience, moment(now))
+    }
+
+    /// The first node as a candidate.
+    fn as_candidate(world: &World, memory: &LeaderMemory, now: u64) -> ControllerCandidate {
+        all(world, memory, now).remove(0)
+    }
+
+    /// The only node as a candidate, `later` milliseconds after it last reported these sensors.
+    fn heard(sensors: Sensors, later: u64) -> ControllerCandidate {
+        let world = bramble().nodes(1);
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        let mut request = report(&world.state, 1);
+        request.vitals.sensors = sensors;
+        receive(&world.state, &mut memory, pi(1), &request, moment(0)).unwrap();
+        request.vitals.sensors = Sensors::default();
+        receive(&world.state, &mut memory, pi(1), &request, moment(later)).unwrap();
+        as_candidate(&world, &memory, later)
+    }
+
+    fn link(name: &str, up: bool, wireless: bool) -> Link {
+        Link {
+            name: name.to_owned(),
+            up,
+            wireless,
+            ..Link::default()
+        }
+    }
+
+    #[test]
+    fn a_node_that_starts_is_not_gone_and_one_that_was_not_heard_yet_becomes_no_controller() {
+        // What the first node thinks of the second one so many seconds after it began to lead, when its machine had run for `up_for`.
+        let silent_for = |world: &World, up_for: u64, seconds: u64| {
+            let mut memory = LeaderMemory::new(&world.state, moment(0));
+            let mut request = report(&world.state, 1);
+            request.vitals.uptime_s = up_for;
+            receive(&world.state, &mut memory, pi(1), &request, moment(0)).unwrap();
+            let candidates = all(world, &memory, seconds * 1000);
+            assert!(candidates[0].is_eligible() && !candidates[1].is_eligible());
+            candidates[1].silent_for.as_secs()
+        };
+        let world = bramble().nodes(2);
+        assert_eq!(silent_for(&world, 90_000, 20), 20, "its plug was pulled");
+        assert_eq!(silent_for(&world, 30, 20), 0, "both were switched on");
+        assert_eq!(silent_for(&world, 30, 70), 70);
+
+        let update = |change| Action::ChangeUpdate { change };
+        let world = world.does(update(UpdateChange::Start {
+            version: "9.0.0".parse().unwrap(),
+            source: pi(1),
+        }));
+        let number = world.state.updates().latest.as_ref().unwrap().number;
+        let node = pi(2);
+        let world = world.does(update(UpdateChange::Turn { number, node }));
+        assert_eq!(silent_for(&world, 90_000, 20), 0, "another version starts");
+        assert_eq!(silent_for(&world, 90_000, 70), 70);
+    }
+
+    #[test]
+    fn a_node_is_wired_where_a_cable_is_in_and_nobody_knows_where_it_tells_of_none() {
+        let with = |links: &[Link]| {
+            wired(&Sensors {
+                links: links.to_vec(),
+                ..Sensors::default()
+            })
+        };
+        assert_eq!(with(&[]), None);
+        assert_eq!(
+            with(&[link("wlan0", true, true), link("eth0", true, false)]),
+            Some(true)
+        );
+        assert_eq!(
+            with(&[link("wlan0", true, true), link("eth0", false, false)]),
+            Some(false)
+        );
+    }
+
+    #[test]
+    fn a_node_that_was_throttled_for_a_moment_counts_as_such_for_ten_minutes() {
+        let throttled = Sensors {
+            throttled: Some(true),
+            ..Sensors::default()
+        };
+        let weak = Sensors {
+            under_voltage: Some(true),
+            ..Sensors::default()
+        };
+        let well = Sensors {
+            throttled: Some(false),
+            under_voltage: Some(false),
+            ..Sensors::default()
+        };
+        let minutes = |minutes: u64| minutes * 60_000;
+        for sensors in [&throttled, &weak] {
+            assert!(heard(sensors.clone(), 0).throttled);
+            assert!(heard(sensors.clone(), minutes(9)).throttled);
+            assert!(!heard(sensors.clone(), minutes(11)).throttled);
+        }
+        assert!(!heard(well, 0).throttled);
+    }
+
+    #[test]
+    fn the_speed_of_a_card_is_what_was_measured() {
+        let world = bramble().nodes(1);
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        let mut request = report(&world.state, 1);
+        request.vitals.sensors.card = Some(Card {
+            write_p50_us: Some(4_000),
+            write_p99_us: Some(900_000),
+            ..Card::default()
+        });
+        receive(&world.state, &mut memory, pi(1), &request, moment(0)).unwrap();
+        let candidate = as_candidate(&world, &memory, 0);
+        assert_eq!(candidate.fsync_p50, Some(Duration::from_millis(4)));
+        assert_eq!(candidate.fsync_p99, Some(Duration::from_millis(900)));
+        assert!(candidate.has_slow_card());
+    }
+}

@@ -1,0 +1,212 @@
+//! Simulates plugs that are pulled half a minute apart, in any order, and put in again: whether somebody can lead each time.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::{
+    tests::{alone, carry_out, id, nodes},
+    *,
+};
+use crate::nodes::liveness::Moment;
+
+/// Time between two looks of the leader's autopilot, in milliseconds.
+const LOOK: u64 = 250;
+
+/// Pis with plugs, and whoever leads them. All times are in milliseconds.
+struct Table {
+    nodes: Vec<ControllerCandidate>,
+    /// The nodes without power, and since when.
+    off: BTreeMap<NodeId, u64>,
+    membership: Membership,
+    patience: Patience,
+    now: u64,
+    /// When the present leader began, or will be elected; `None` while nobody can lead.
+    led: Option<u64>,
+    /// How long an election takes, and a learner until it has caught up.
+    election: u64,
+    learning: u64,
+    /// Since when the learners learn.
+    learners: BTreeMap<NodeId, u64>,
+    steps: usize,
+}
+
+impl Table {
+    /// So many Pis, whose controllers have had a minute, and time to learn.
+    fn set(count: u8, election: u64, learning: u64) -> Self {
+        let mut table = Self {
+            nodes: nodes(count),
+            off: BTreeMap::new(),
+            membership: alone(),
+            patience: Patience::default(),
+            now: 0,
+            led: Some(0),
+            election,
+            learning,
+            learners: BTreeMap::new(),
+            steps: 0,
+        };
+        table.pass(60_000 + learning);
+        table.steps = 0;
+        table
+    }
+
+    fn has_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let off = voters.iter().filter(|id| self.off.contains_key(id)).count();
+        (voters.len() - off) * 2 > voters.len()
+    }
+
+    fn can_decide(&self) -> bool {
+        let Membership {
+            voters,
+            voters_before,
+            ..
+        } = &self.membership;
+        self.has_majority(voters)
+            && voters_before
+                .as_ref()
+                .is_none_or(|before| self.has_majority(before))
+    }
+
+    /// Whether changes are accepted.
+    fn is_led(&self) -> bool {
+        self.led.is_some_and(|led| led <= self.now)
+    }
+
+    fn pull(&mut self, node: NodeId) {
+        self.off.insert(node, self.now);
+    }
+
+    fn pass(&mut self, time: u64) {
+        let until = self.now + time;
+        while self.now < until {
+            self.now += LOOK;
+            self.elect();
+            if let Some(led) = self.led.filter(|led| *led <= self.now) {
+                self.look(led);
+            }
+        }
+    }
+
+    /// Loses the leader where it has no power or no majority, and elects the next one.
+    fn elect(&mut self) {
+        let on = |id: &&NodeId| !self.off.contains_key(id);
+        if !self.can_decide() {
+            self.led = None;
+        } else if self.led.is_none() || !on(&&self.membership.leader) {
+            let heir = *self.membership.voters.iter().find(on).expect("a majority is on");
+            self.membership.leader = heir;
+            self.led = Some(self.now + self.election);
+            self.patience = Patience::default();
+        }
+    }
+
+    /// What the leader sees, which has heard nobody before `led`, and the step that follows.
+    fn look(&mut self, led: u64) {
+        let now = Moment::new(Duration::from_millis(self.now));
+        for node in &mut self.nodes {
+            let silent = self.off.get(&node.id).map(|off| self.now - led.max(*off));
+            node.silent_for = Duration::from_millis(silent.unwrap_or(0));
+            // That it is down is decided, and so known to the next leader.
+            node.up = silent.is_none() || node.up && node.silent_for <= api::sync::SILENCE;
+            let learned = self.learners.get(&node.id);
+            if learned.is_some_and(|since| self.now - since >= self.learning) {
+                self.membership.caught_up.insert(node.id);
+            }
+        }
+        let nodes = self.nodes.iter();
+        let silence = nodes.map(|node| (node.id, (!node.up).then_some(node.silent_for)));
+        self.patience.look(&self.membership, &silence.collect(), now);
+        for node in &mut self.nodes {
+            node.set_aside = self.patience.is_set_aside(node.id, now);
+            node.returned = self.patience.has_just_returned(node.id, now);
+        }
+        let next = step(&self.nodes, &self.membership, None);
+        let before = self.membership.voters.clone();
+        if next != MembershipStep::Nothing {
+            carry_out(&mut self.membership, &next);
+            self.steps += 1;
+        }
+        match &next {
+            MembershipStep::AddLearner(id) => {
+                self.membership.caught_up.remove(id);
+                self.learners.insert(*id, self.now);
+            }
+            // Interrupted half-way: both majorities are needed from now on.
+            MembershipStep::SetVoters(voters)
+                if !self.has_majority(&before) || !self.has_majority(voters) =>
+            {
+                self.membership.voters_before = Some(before);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Some Pis, in the order in which their plugs are pulled.
+fn order() -> impl Strategy<Value = Vec<NodeId>> {
+    (4_u8..=12).prop_flat_map(|count| Just((1..=count).map(id).collect::<Vec<_>>()).prop_shuffle())
+}
+
+fn count(order: &[NodeId]) -> u8 {
+    u8::try_from(order.len()).unwrap()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+
+    #[test]
+    fn plugs_may_be_pulled_every_half_minute_in_any_order_until_one_pi_is_left(
+        order in order(),
+        election in 500_u64..3_000,
+        learning in 250_u64..6_000,
+    ) {
+        let mut table = Table::set(count(&order), election, learning);
+        let (first, last) = order.split_last_chunk::<2>().unwrap();
+        for node in first {
+            table.pull(*node);
+            table.pass(5_000);
+            prop_assert!(table.is_led(), "{node} was one too many: {:?}", table.membership);
+            table.pass(25_000);
+        }
+        // Of two, one decides alone.
+        let decides = table.membership.leader;
+        prop_assert_eq!(&table.membership.voters, &BTreeSet::from([decides]));
+        let other = *last.iter().find(|node| **node != decides).unwrap();
+        table.pull(other);
+        table.pass(5_000);
+        prop_assert!(table.is_led());
+
+        // All come back, and then nothing happens any more.
+        table.off.clear();
+        table.pass(60_000);
+        prop_assert_eq!(table.membership.voters.len(), fitting(order.len()));
+        table.steps = 0;
+        table.pass(600_000);
+        prop_assert_eq!(table.steps, 0);
+
+        // Without the one that decides, nobody leads.
+        let mut table = Table::set(2, election, learning);
+        table.pull(table.membership.leader);
+        table.pass(60_000);
+        prop_assert!(!table.is_led());
+    }
+
+    #[test]
+    fn with_cards_that_take_long_only_the_one_that_decides_alone_is_missed(
+        order in order(),
+        learning in 250_u64..90_000,
+    ) {
+        let mut table = Table::set(count(&order), 3_000, learning);
+        for node in &order[..order.len() - 1] {
+            let decided_alone = table.membership.voters == BTreeSet::from([*node]);
+            table.pull(*node);
+            table.pass(5_000);
+            prop_assert_eq!(table.is_led(), !decided_alone, "{:?}", table.membership);
+            if decided_alone {
+                break;
+            }
+            table.pass(25_000);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Notices controllers that lack entries and get no further.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{
+    NodeId,
+    sensors::{Severity, Warning},
+};
+
+use crate::nodes::liveness::Moment;
+
+/// A controller that makes no progress for this long is reported. A card that is merely slow stalls for some seconds.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// How far a controller has come; any change is progress.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The index of the last entry that it is known to have.
+    pub entry: Option<u64>,
+    /// How many new pieces of snapshots and large entries it has taken.
+    pub pieces: u64,
+}
+
+/// The leader's record of the controllers that lack entries: the position of each, and since when it has been there.
+#[derive(Clone, Debug, Default)]
+pub struct Progress(BTreeMap<NodeId, (Position, Moment)>);
+
+impl Progress {
+    /// Takes in the controllers that are up and lack entries; returns those that have made progress since the last call.
+    pub fn look(&mut self, lagging: &BTreeMap<NodeId, Position>, now: Moment) -> BTreeSet<NodeId> {
+        self.0.retain(|id, _| lagging.contains_key(id));
+        let mut advanced = BTreeSet::new();
+        for (id, position) in lagging {
+            let known = self.0.entry(*id).or_insert((*position, now));
+            if known.0 != *position {
+                *known = (*position, now);
+                advanced.insert(*id);
+            }
+        }
+        advanced
+    }
+
+    /// Whether `node` lacks entries and has made no progress for too long.
+    pub fn is_stuck(&self, node: NodeId, now: Moment) -> bool {
+        let known = self.0.get(&node);
+        known.is_some_and(|(_, since)| now.since(*since) >= STUCK_AFTER)
+    }
+
+    /// The warning for a node whose controller is stuck.
+    pub(crate) fn warning() -> Warning {
+        Warning {
+            code: "controller-behind".to_owned(),
+            severity: Severity::Serious,
+            sentence: "The controller on this Pi is not catching up with the others, so it cannot stand in for them."
+                .to_owned(),
+            cure: "Check its network connection and its card, and update it if it runs an older version.".to_owned(),
+            light: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{moment, pi};
+
+    #[test]
+    fn a_controller_is_stuck_while_it_lacks_entries_and_takes_neither_entries_nor_pieces() {
+        let mut progress = Progress::default();
+        let mut is_stuck = |second: u64, at: Option<(u64, u64)>| {
+            let position = |(entry, pieces)| {
+                let entry = Some(entry);
+                (pi(1), Position { entry, pieces })
+            };
+            let now = moment(second * 1000);
+            progress.look(&at.map(position).into_iter().collect(), now);
+            progress.is_stuck(pi(1), now)
+        };
+        assert!(!is_stuck(0, Some((5, 0))));
+        assert!(!is_stuck(29, Some((5, 0))));
+        assert!(is_stuck(30, Some((5, 0))));
+        assert!(!is_stuck(31, Some((5, 1))));
+        assert!(!is_stuck(70, Some((6, 1))));
+        assert!(!is_stuck(500, None), "it has everything, or is off");
+        assert!(!is_stuck(501, Some((6, 1))));
+    }
+}

@@ -1,0 +1,313 @@
+//! Simulates hours of a bramble, second by second: controllers change for lasting conditions, and not for temporary
+//! ones.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::{
+    tests::{alone, carry_out, id, ids, node, nodes},
+    *,
+};
+use crate::nodes::liveness::Moment;
+
+/// A leader that runs the autopilot once a second.
+struct Hours {
+    nodes: BTreeMap<u8, ControllerCandidate>,
+    membership: Membership,
+    patience: Patience,
+    second: u64,
+    /// Learners that never catch up.
+    broken: Vec<u8>,
+    steps: Vec<(u64, MembershipStep)>,
+}
+
+impl Hours {
+    fn of(count: u8) -> Self {
+        Self {
+            nodes: nodes(count)
+                .into_iter()
+                .zip(1..)
+                .map(|(it, number)| (number, it))
+                .collect(),
+            membership: alone(),
+            patience: Patience::default(),
+            second: 0,
+            broken: Vec::new(),
+            steps: Vec::new(),
+        }
+    }
+
+    /// With the right number of controllers, after a minute.
+    fn settled(count: u8) -> Self {
+        let mut hours = Self::of(count);
+        hours.pass(60);
+        assert_eq!(hours.membership.voters.len(), fitting(usize::from(count)));
+        hours.steps.clear();
+        hours
+    }
+
+    fn without_broken(mut self, broken: &[u8]) -> Self {
+        self.broken = broken.to_vec();
+        self
+    }
+
+    fn at(&mut self, number: u8) -> &mut ControllerCandidate {
+        self.nodes.get_mut(&number).unwrap()
+    }
+
+    fn unplug(&mut self, number: u8) {
+        self.at(number).up = false;
+    }
+
+    fn plug_in(&mut self, number: u8) {
+        let node = self.at(number);
+        (node.up, node.silent_for, node.up_for) = (true, Duration::ZERO, Duration::ZERO);
+    }
+
+    /// The leader was asleep itself, or is new, and has heard from no node.
+    fn forget_silence(&mut self) {
+        self.nodes
+            .values_mut()
+            .for_each(|node| node.silent_for = Duration::ZERO);
+    }
+
+    fn second(&mut self) {
+        self.second += 1;
+        let now = Moment::new(Duration::from_secs(self.second));
+        for node in self.nodes.values_mut() {
+            let second = Duration::from_secs(1);
+            match node.up {
+                true => node.up_for += second,
+                false => node.silent_for += second,
+            }
+        }
+        for number in &self.broken {
+            self.membership.caught_up.remove(&id(*number));
+        }
+        let nodes = self.nodes.values();
+        let silence = nodes.map(|node| (node.id, (!node.up).then_some(node.silent_for)));
+        self.patience.look(&self.membership, &silence.collect(), now);
+        for node in self.nodes.values_mut() {
+            node.set_aside = self.patience.is_set_aside(node.id, now);
+            node.returned = self.patience.has_just_returned(node.id, now);
+        }
+        let candidates: Vec<ControllerCandidate> = self.nodes.values().cloned().collect();
+        let next = step(&candidates, &self.membership, None);
+        if next != MembershipStep::Nothing {
+            carry_out(&mut self.membership, &next);
+            self.steps.push((self.second, next));
+        }
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        (0..seconds).for_each(|_| self.second());
+    }
+
+    fn is_asked(&self, number: u8) -> usize {
+        let asked = |(_, step): &&(u64, MembershipStep)| *step == MembershipStep::AddLearner(id(number));
+        self.steps.iter().filter(asked).count()
+    }
+}
+
+#[test]
+fn of_three_nodes_of_which_one_went_one_is_left_to_decide_and_nothing_more_happens_for_hours() {
+    let mut hours = Hours::settled(3);
+    hours.unplug(3);
+    hours.pass(GONE.as_secs() - 1);
+    assert_eq!(hours.steps, [], "it may come back");
+    // Now and then the leader is asleep itself, and begins to count anew.
+    for _ in 0..30 {
+        hours.pass(240);
+        hours.forget_silence();
+    }
+    assert_eq!(hours.membership.voters, ids(&[1]));
+    assert_eq!(
+        hours.steps.len(),
+        2,
+        "one votes, and one keeps a copy: {:?}",
+        hours.steps
+    );
+    hours.steps.clear();
+    hours.plug_in(3);
+    hours.pass(600);
+    assert_eq!(hours.membership.voters, ids(&[1, 2, 3]));
+    assert_eq!(
+        hours.steps.len(),
+        2,
+        "one learns, and all vote: {:?}",
+        hours.steps
+    );
+}
+
+#[test]
+fn a_node_more_or_less_at_the_border_does_not_make_controllers_come_and_go() {
+    let mut hours = Hours::settled(9);
+    let come_and_go = |hours: &mut Hours, away: u64, times: u64| {
+        for _ in 0..times {
+            hours.unplug(9);
+            hours.pass(away);
+            hours.plug_in(9);
+            hours.pass(20);
+        }
+    };
+    come_and_go(&mut hours, GONE.as_secs() - 1, 60);
+    assert_eq!(hours.steps, [], "it never was away for long");
+    // Each time it has to stay for longer until it counts.
+    come_and_go(&mut hours, 100, 60);
+    let ends = hours.steps.last().unwrap().0;
+    let began = hours.second - 60 * 120;
+    assert!(ends - began < 300, "{:?}", hours.steps);
+    assert!(hours.steps.len() < 8, "{:?}", hours.steps);
+    hours.unplug(9);
+    hours.pass(600);
+    assert_eq!(hours.membership.voters.len(), 3);
+    hours.steps.clear();
+    for _ in 0..30 {
+        hours.forget_silence();
+        hours.pass(240);
+    }
+    assert_eq!(hours.steps, [], "nobody came");
+}
+
+#[test]
+fn one_that_never_learns_everything_makes_way_for_another_and_is_tried_again_more_and_more_seldom() {
+    let mut hours = Hours::of(4).without_broken(&[2]);
+    hours.pass(LEARNING.as_secs() + 10);
+    assert_eq!(hours.membership.voters, ids(&[1, 3, 4]));
+    hours.steps.clear();
+    hours.pass(3600);
+    assert_eq!(hours.steps, [], "who is not needed is not tried again");
+
+    // Without a node to take its place.
+    let mut hours = Hours::of(3).without_broken(&[2]);
+    hours.pass(24 * 3600);
+    assert_eq!(hours.membership.voters, ids(&[1]));
+    let tries = hours.is_asked(2);
+    assert!((6..=32).contains(&tries), "{tries} times in a day");
+    hours.broken.clear();
+    hours.pass(2 * 3600);
+    assert_eq!(hours.membership.voters, ids(&[1, 2, 3]), "in the end it works");
+}
+
+#[test]
+fn a_slow_learner_keeps_its_turn_while_it_makes_progress_but_not_for_ever() {
+    let mut hours = Hours::of(4).without_broken(&[2]);
+    let learn = |hours: &mut Hours, minutes: u64| {
+        for _ in 0..minutes {
+            hours.pass(60);
+            let now = Moment::new(Duration::from_secs(hours.second));
+            hours.patience.note_progress(id(2), now);
+        }
+    };
+    learn(&mut hours, 30);
+    assert!(hours.membership.learners.contains(&id(2)));
+    assert_eq!(hours.is_asked(2), 1);
+    learn(&mut hours, 35);
+    assert_eq!(hours.membership.voters, ids(&[1, 3, 4]));
+}
+
+#[test]
+fn three_vote_within_seconds_after_one_partition_and_later_after_each_further_one() {
+    let mut hours = Hours::settled(4);
+    let mut waits = Vec::new();
+    for _ in 0..4 {
+        let apart = [3, 4];
+        apart.into_iter().for_each(|number| hours.unplug(number));
+        hours.pass(GONE.as_secs() + 5);
+        assert_eq!(hours.membership.voters.len(), 1);
+        apart.into_iter().for_each(|number| hours.plug_in(number));
+        let healed = hours.second;
+        while hours.membership.voters.len() < 3 {
+            hours.second();
+        }
+        waits.push(hours.second - healed);
+        hours.pass(10);
+    }
+    assert!(waits[0] <= 5, "{waits:?}");
+    assert!(waits[1] > 30 && waits[2] > 60 && waits[3] > 120, "{waits:?}");
+}
+
+#[test]
+fn one_that_never_learns_does_not_keep_others_from_being_replaced() {
+    let mut hours = Hours::settled(5).without_broken(&[4]);
+    hours.unplug(2);
+    hours.pass(GONE.as_secs() + LEARNING.as_secs() + 10);
+    assert_eq!(hours.membership.voters, ids(&[1, 3, 5]));
+    assert!(hours.membership.learners.is_empty());
+}
+
+#[test]
+fn an_even_number_that_may_vote_is_told_apart_by_who_learns_already_and_not_by_the_weather() {
+    let mut all: Vec<ControllerCandidate> = (1..=4).map(node).collect();
+    let mut membership = alone();
+    for _ in 0..40 {
+        // Each second a different one is too hot.
+        all.rotate_left(1);
+        all[0].throttled = !all[0].throttled;
+        let next = step(&all, &membership, Some(5));
+        assert!(!matches!(next, MembershipStep::Remove(_)), "{next:?}");
+        carry_out(&mut membership, &next);
+    }
+    assert_eq!(membership.voters.len(), 3);
+}
+
+/// Temporary conditions: a supply that is weak for a moment, a cable that is out, a card that stalls, a node that is
+/// silent for a while, a leader that was asleep.
+#[derive(Clone, Copy, Debug)]
+enum TransientFault {
+    Throttled,
+    Wired,
+    Card,
+    Restarted,
+    Silent,
+    LeaderAsleep,
+}
+
+fn passing() -> impl Strategy<Value = TransientFault> {
+    use TransientFault::*;
+    prop::sample::select(vec![Throttled, Wired, Card, Restarted, Silent, LeaderAsleep])
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+
+    /// As long as no node comes or goes for good, no change is proposed.
+    #[test]
+    fn what_passes_moves_no_controller(
+        count in 1_u8..12,
+        gone in prop::collection::vec(2_u8..12, 0..3),
+        weather in prop::collection::vec((1_u8..12, passing(), 1_u64..GONE.as_secs()), 1..40),
+    ) {
+        let mut hours = Hours::settled(count);
+        let gone: Vec<u8> = gone.into_iter().filter(|number| *number <= count).collect();
+        // Never so many that the majority is lost.
+        let voting = gone.iter().filter(|number| hours.membership.voters.contains(&id(**number))).count();
+        prop_assume!(voting <= 1);
+        gone.iter().for_each(|number| hours.unplug(*number));
+        hours.pass(GONE.as_secs() + 600);
+        hours.steps.clear();
+        let leader = hours.membership.leader;
+        for (number, passing, seconds) in weather {
+            if number > count || gone.contains(&number) {
+                continue;
+            }
+            let leads = id(number) == leader;
+            match passing {
+                TransientFault::Throttled => hours.at(number).throttled ^= true,
+                TransientFault::Wired => hours.at(number).wired = Some(hours.nodes[&number].wired == Some(false)),
+                TransientFault::Card => hours.at(number).fsync_p99 = Some(Duration::from_millis(seconds * 10)),
+                TransientFault::Restarted => hours.at(number).up_for = Duration::ZERO,
+                TransientFault::Silent if !leads => hours.unplug(number),
+                TransientFault::LeaderAsleep => hours.forget_silence(),
+                TransientFault::Silent => {}
+            }
+            hours.pass(seconds);
+            if !hours.nodes[&number].up {
+                hours.plug_in(number);
+            }
+            hours.pass(5);
+            prop_assert_eq!(&hours.steps, &[], "{:?} of {}", passing, number);
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Chooses the signal of each node's light from what the leader knows; the agent adds what only it knows.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{
+    FunctionName, NodeId, Timestamp,
+    light::{Glow, Light, LightSignal, REPLICA_PIXELS, ReplicaLight},
+    sync::{Orders, Phase},
+};
+
+use crate::{
+    leader::memory::LeaderMemory,
+    state::{Replica, State},
+};
+
+/// Longest time that a board identifies itself on one request.
+pub const LONGEST_IDENTIFY: Duration = Duration::from_secs(3600);
+
+/// Fewer calls per second than this count as idle: the last one is some seconds ago.
+const CALLS: f64 = 0.1;
+
+/// The leader's local time.
+#[derive(Clone, Copy, Debug)]
+pub struct Now {
+    /// By the leader's clock.
+    pub wall: Timestamp,
+    /// Minute of the day, local time.
+    pub minute_of_day: u16,
+}
+
+/// Adds the signal of its light to `orders` for `node`, and remembers it.
+pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, node: NodeId, now: Now) {
+    orders.light = light(state, memory, node, now);
+    memory.told_light(node, orders.light.clone());
+}
+
+/// The light of `node`.
+pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Light {
+    let mut its: Vec<&Replica> = state
+        .replicas_on(node)
+        .map(|(_, replica)| replica)
+        .filter(|replica| !replica.is_draining())
+        .collect();
+    // Sorted by function, so that the strips of all nodes look alike.
+    its.sort_by(|a, b| a.function.cmp(&b.function));
+    let calls_per_second = calls_per_second(state, memory, &its);
+    let says = light_signal(state, memory, node, &its, calls_per_second, now.wall);
+    Light {
+        // A leader that nobody follows is cut off itself.
+        says: match memory.standstill {
+            true => says.max(LightSignal::CutOff),
+            false => says,
+        },
+        calls_per_second,
+        brightness: state.lights().brightness_at(now.minute_of_day),
+        replicas: its
+            .iter()
+            .filter_map(|replica| {
+                Some(ReplicaLight {
+                    function: replica.function.clone(),
+                    glow: glow(replica.phase)?,
+                })
+            })
+            .take(REPLICA_PIXELS)
+            .collect(),
+    }
+}
+
+fn glow(phase: Phase) -> Option<Glow> {
+    match phase {
+        Phase::Ready => Some(Glow::Ready),
+        Phase::Starting => Some(Glow::Starting),
+        Phase::Frozen | Phase::Stopped => Some(Glow::Asleep),
+        Phase::Failing | Phase::Draining => None,
+    }
+}
+
+/// The most important signal.
+fn light_signal(
+    state: &State,
+    memory: &LeaderMemory,
+    node: NodeId,
+    its: &[&Replica],
+    calls_per_second: f64,
+    wall: Timestamp,
+) -> LightSignal {
+    if identifies(state, node, wall) {
+        return LightSignal::Identify;
+    }
+    if state.node(node).is_some_and(|node| node.power.is_some()) {
+        return LightSignal::ShuttingDown;
+    }
+    let problems = memory
+        .vitals(node)
+        .map_or(&[][..], |vitals| vitals.problems.as_slice());
+    if let Some(warning) = problems.iter().filter_map(|problem| problem.light).max() {
+        return warning;
+    }
+    if its.iter().any(|replica| replica.phase == Phase::Starting) {
+        return LightSignal::Starting;
+    }
+    match (state.leader() == Some(node), calls_per_second >= CALLS) {
+        (true, true) => LightSignal::LeaderWorking,
+        (true, false) => LightSignal::Leader,
+        (false, true) => LightSignal::Working,
+        (false, false) => LightSignal::Joined,
+    }
+}
+
+/// Whether a user asked `node` to identify itself. Limited even if the clock was set in between.
+fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
+    let until = state.identify_until(node);
+    until.is_some_and(|until| wall < until && until.since(wall) <= LONGEST_IDENTIFY)
+}
+
+/// Invocations per second of these replicas: each ready replica of a function is assumed to take an equal share.
+fn calls_per_second(state: &State, memory: &LeaderMemory, its: &[&Replica]) -> f64 {
+    let functions: BTreeSet<&FunctionName> = its.iter().map(|replica| &replica.function).collect();
+    let busy: BTreeMap<&FunctionName, f64> = functions
+        .into_iter()
+        .map(|function| (function, memory.rates.rate(function)))
+        .filter(|(_, rate)| *rate > 0.0)
+        .collect();
+    if busy.is_empty() {
+        return 0.0;
+    }
+    let mut serving: BTreeMap<&FunctionName, u32> = BTreeMap::new();
+    for replica in state
+        .replicas()
+        .values()
+        .filter(|replica| state.is_serving(replica))
+    {
+        if busy.contains_key(&replica.function) {
+            *serving.entry(&replica.function).or_default() += 1;
+        }
+    }
+    its.iter()
+        .filter(|replica| state.is_serving(replica))
+        .filter_map(|replica| {
+            let all = serving.get(&replica.function)?;
+            Some(busy.get(&replica.function)? / f64::from(*all))
+        })
+        .sum()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,220 @@
+//! Detects silent nodes. Pure: the caller passes the time in.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{NodeId, sync::SILENCE};
+
+use crate::state::{NodePhase, State, command::Action};
+
+/// A point on the caller's monotonic clock: the time since an arbitrary start, which never goes back. Moments compare
+/// only within one process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Moment(Duration);
+
+impl Moment {
+    /// `elapsed` after the arbitrary start.
+    pub const fn new(elapsed: Duration) -> Self {
+        Self(elapsed)
+    }
+
+    /// Time from `earlier` to this moment; zero if `earlier` is later.
+    pub const fn since(self, earlier: Self) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// The moment that is `wait` after this one.
+    pub const fn after(self, wait: Duration) -> Self {
+        Self(self.0.saturating_add(wait))
+    }
+}
+
+/// Maximum time between two checks for silent nodes, or reports of any. After a longer gap the leader was itself asleep (a
+/// paused process) and cannot tell which nodes reported meanwhile.
+pub const LOOK_EVERY: Duration = Duration::from_millis(1500);
+
+/// When the leader last heard from each node; not replicated.
+#[derive(Clone, Debug)]
+pub struct Liveness {
+    heard: BTreeMap<NodeId, Moment>,
+    /// No node counts as silent before this.
+    listening_since: Moment,
+    /// When the leader was last seen to be awake.
+    awake: Moment,
+}
+
+impl Liveness {
+    /// A new leader has heard from no node, so each gets a full timeout before it is marked down.
+    pub fn new(now: Moment) -> Self {
+        Self {
+            heard: BTreeMap::new(),
+            listening_since: now,
+            awake: now,
+        }
+    }
+
+    /// Notes that `node` reported.
+    pub fn record_contact(&mut self, node: NodeId, now: Moment) {
+        self.note_awake(now);
+        self.heard.insert(node, now);
+    }
+
+    /// Reports count as well as checks: those wait for the leader's card, which may stall while reports come in.
+    fn note_awake(&mut self, now: Moment) {
+        if now.since(self.awake) > LOOK_EVERY {
+            self.listening_since = now;
+        }
+        self.awake = now;
+    }
+
+    /// How long `node` has been silent, as far as this leader can tell.
+    pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
+        let heard = self.heard.get(&node).copied().unwrap_or_default();
+        now.since(heard.max(self.listening_since))
+    }
+
+    /// Nodes that have been silent for too long and are not marked down yet. Call this every [`LOOK_EVERY`].
+    pub fn overdue(&mut self, state: &State, now: Moment) -> Vec<NodeId> {
+        self.note_awake(now);
+        self.heard.retain(|id, _| state.node(*id).is_some());
+        let up = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Up);
+        up.map(|(id, _)| *id)
+            .filter(|id| self.silence(*id, now) > SILENCE)
+            .collect()
+    }
+
+    /// The commands that mark [`overdue`](Self::overdue) nodes as down.
+    pub fn losses(&mut self, state: &State, now: Moment) -> Vec<Action> {
+        let lost = self.overdue(state, now).into_iter();
+        lost.map(|id| Action::MarkNode {
+            id,
+            phase: NodePhase::Down,
+        })
+        .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        LeaderMemory,
+        leader::sync,
+        testing::{World, bramble, pi, report},
+    };
+
+    fn at(ms: u64) -> Moment {
+        Moment::new(Duration::from_millis(ms))
+    }
+
+    /// Checks twice a second until `until`, while each of `speaking` reports, and returns the overdue nodes.
+    fn look(
+        liveness: &mut Liveness,
+        state: &State,
+        from: u64,
+        until: u64,
+        speaking: &[NodeId],
+    ) -> Vec<NodeId> {
+        let mut overdue = Vec::new();
+        for ms in (from..=until).step_by(500) {
+            speaking
+                .iter()
+                .for_each(|node| liveness.record_contact(*node, at(ms)));
+            overdue = liveness.overdue(state, at(ms));
+        }
+        overdue
+    }
+
+    #[test]
+    fn a_new_leader_gives_everyone_a_full_timeout() {
+        let state = bramble().nodes(2).build();
+        let mut liveness = Liveness::new(at(60_000));
+        assert_eq!(look(&mut liveness, &state, 60_000, 64_500, &[]), []);
+        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[]), [pi(1), pi(2)]);
+    }
+
+    #[test]
+    fn only_the_silent_node_is_overdue() {
+        let state = bramble().nodes(2).build();
+        let mut liveness = Liveness::new(at(0));
+        assert_eq!(look(&mut liveness, &state, 0, 9_000, &[pi(2)]), [pi(1)]);
+    }
+
+    #[test]
+    fn a_short_blip_moves_nothing() {
+        let state = bramble().nodes(1).build();
+        let mut liveness = Liveness::new(at(0));
+        look(&mut liveness, &state, 0, 10_000, &[pi(1)]);
+        assert_eq!(look(&mut liveness, &state, 10_500, 14_500, &[]), []);
+        assert_eq!(look(&mut liveness, &state, 15_000, 30_000, &[pi(1)]), []);
+    }
+
+    /// All that the leader, Pi 1, writes within half a minute in which Pi 2 is silent for so long.
+    fn written_in_a_blip(mut world: World, silence_ms: u64) -> Vec<Action> {
+        let mut memory = LeaderMemory::new(&world.state, at(0));
+        let mut written = Vec::new();
+        for ms in (0..30_000).step_by(500) {
+            let is_silent = (1..silence_ms).contains(&ms);
+            let mut actions = Vec::new();
+            for number in if is_silent { 1..=1 } else { 1..=2 } {
+                let report = report(&world.state, number);
+                actions
+                    .extend(sync::receive(&world.state, &mut memory, pi(number), &report, at(ms)).unwrap());
+            }
+            actions.extend(memory.pass(&world.state, pi(1), at(ms)));
+            world = actions.iter().cloned().fold(world, World::does);
+            written.extend(actions);
+        }
+        written
+    }
+
+    #[test]
+    fn a_blip_of_ten_seconds_writes_that_the_node_went_and_came_and_where_its_replicas_go() {
+        let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
+        assert_eq!(written_in_a_blip(busy(), 4500), []);
+
+        let [down, up] = [NodePhase::Down, NodePhase::Up].map(|phase| Action::MarkNode { id: pi(2), phase });
+        let idle = bramble().nodes(2).deployed("env").settled();
+        assert_eq!(written_in_a_blip(idle, 10_000), [down.clone(), up.clone()]);
+
+        let written = written_in_a_blip(busy(), 10_000);
+        assert!(
+            matches!(&written[..], [first, Action::Assign { .. }, last] if (first, last) == (&down, &up)),
+            "{written:?}"
+        );
+    }
+
+    #[test]
+    fn a_node_that_is_marked_down_is_not_reported_again() {
+        let state = bramble().nodes(1).down(1).build();
+        let mut liveness = Liveness::new(at(0));
+        assert_eq!(look(&mut liveness, &state, 0, 20_000, &[]), []);
+    }
+
+    #[test]
+    fn a_leader_that_was_asleep_itself_accuses_nobody() {
+        let state = bramble().nodes(1).build();
+        let mut liveness = Liveness::new(at(0));
+        look(&mut liveness, &state, 0, 1_000, &[pi(1)]);
+        assert_eq!(liveness.overdue(&state, at(60_000)), []);
+        assert_eq!(look(&mut liveness, &state, 60_500, 64_500, &[]), []);
+        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[]), [pi(1)]);
+    }
+
+    #[test]
+    fn a_leader_whose_card_stalls_goes_on_counting_the_silence_of_others() {
+        let state = bramble().nodes(2).build();
+        let mut liveness = Liveness::new(at(0));
+        liveness.record_contact(pi(2), at(0));
+        // Its own node reports once a second, and between two checks pass three.
+        for ms in (1_000..=15_000).step_by(1_000) {
+            liveness.record_contact(pi(1), at(ms));
+            if ms % 3_000 == 0 {
+                liveness.overdue(&state, at(ms));
+            }
+        }
+        assert_eq!(liveness.silence(pi(2), at(15_000)), Duration::from_secs(15));
+    }
+}

@@ -1,0 +1,11 @@
+//! Membership: founding and joining a bramble, choosing controllers, and detecting lost nodes.
+
+pub(crate) mod apply;
+pub mod autopilot;
+pub mod bootstrap;
+pub mod lights;
+pub mod liveness;
+pub(crate) mod naming;
+pub mod power;
+pub(crate) mod replacing;
+pub mod standstill;

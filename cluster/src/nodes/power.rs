@@ -1,0 +1,187 @@
+//! Shutting machines down, and rebooting them: who may be told so, and whose turn it is. Pure.
+//!
+//! A node that is to go off first hands over its work, as far as others can take it: its replicas ([`mod@crate::placement::plan`]) and its
+//! controller ([`crate::nodes::autopilot`]). Then it is marked as down. From then on gateways pass it over, and the answer to its next sync
+//! request tells it to go ([`crate::leader::sync`]).
+//!
+//! If all are to go off, nobody takes anything over, so nothing moves. Nodes without a controller go first; the controllers follow
+//! once these are silent, all at a time, because each of these changes needs a majority of them. How long each of them stays after
+//! that is up to the nodes: the leader longest.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    FunctionName, NodeId,
+    power::PowerAction,
+    sync::{Phase, SILENCE},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Action, LeaderMemory, Moment, Plan, State,
+    nodes::{autopilot::ControllerPreference, liveness::Liveness},
+    state::{
+        Node, NodePhase, Replica,
+        versions::{POWER, is_before},
+    },
+};
+
+/// How long a node may take to hand over its work: large images are slow on Wi-Fi. Then it goes off all the same.
+pub const PATIENCE: Duration = Duration::from_secs(300);
+
+/// How long nodes may take to start: not all Pis are equally fast. So long, a new leader leaves nodes that were shut down their
+/// replicas (those that could run elsewhere do so already, unless all were shut down together), and nodes that start their controllers.
+pub(crate) const RETURN: Duration = Duration::from_secs(60);
+
+/// An order to the machine of a node. It counts for one start of the node's program, so that a Pi which was switched on again
+/// stays on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PowerOrder {
+    /// What the machine is to do.
+    pub action: PowerAction,
+    /// That start: [`api::sync::SyncRequest::incarnation`].
+    pub incarnation: u64,
+}
+
+/// Why the machine of a node cannot be told to go off.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CannotOrder {
+    /// Its program is too old.
+    Outdated(String),
+    /// It does not report.
+    Silent(String),
+}
+
+impl fmt::Display for CannotOrder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Outdated(name) => write!(
+                f,
+                "{name} runs an earlier version of Bramble, which cannot be told to shut down or reboot: update it first"
+            ),
+            Self::Silent(name) => write!(f, "{name} does not answer: it is off, or cut off from the others"),
+        }
+    }
+}
+
+impl std::error::Error for CannotOrder {}
+
+/// The command that has the machine of `node` do `action`; without one, the machines of all nodes that are up.
+///
+/// # Errors
+/// [`CannotOrder`], if one of them cannot be told.
+pub fn order(
+    state: &State,
+    memory: &LeaderMemory,
+    node: Option<NodeId>,
+    action: PowerAction,
+) -> Result<Action, CannotOrder> {
+    let is_meant = |(id, its): &(&NodeId, &Arc<Node>)| match node {
+        Some(node) => node == **id,
+        None => its.phase == NodePhase::Up,
+    };
+    let meant = state.nodes().iter().filter(is_meant).map(|(id, its)| {
+        let name = || its.facts.name.clone();
+        if is_before(&its.facts.version, POWER) {
+            return Err(CannotOrder::Outdated(name()));
+        }
+        let incarnation = memory.incarnation(*id).filter(|_| its.phase == NodePhase::Up);
+        incarnation
+            .map(|incarnation| (*id, incarnation))
+            .ok_or_else(|| CannotOrder::Silent(name()))
+    });
+    let nodes = meant.collect::<Result<_, _>>()?;
+    Ok(Action::Power { action, nodes })
+}
+
+/// Whether a node stays on that could take over a controller.
+pub(crate) fn has_heir(state: &State) -> bool {
+    state.nodes().values().any(|node| {
+        node.phase == NodePhase::Up && node.power.is_none() && node.wish != ControllerPreference::Excluded
+    })
+}
+
+/// What the machine of `node` has to do though nobody can mark it as down any more: all were told to go off, and too many of the other
+/// controllers did so already. `incarnation` is the start of its program that reports.
+pub(crate) fn left_over(state: &State, node: NodeId, incarnation: Option<u64>) -> Option<PowerAction> {
+    let order = state.node(node)?.power?;
+    let is_due = Some(order.incarnation) == incarnation && !has_heir(state);
+    is_due.then_some(order.action)
+}
+
+/// The leader's record of nodes that hand over their work. A new leader gives them their whole time again.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Departures {
+    since: BTreeMap<NodeId, Moment>,
+}
+
+impl Departures {
+    /// Marks the nodes as down whose turn it is to go off, the leader last. `plan` is the next one.
+    pub(crate) fn decide(
+        &mut self,
+        state: &State,
+        plan: &Plan,
+        liveness: &Liveness,
+        leader: NodeId,
+        now: Moment,
+    ) -> Vec<Action> {
+        self.since
+            .retain(|id, _| state.node(*id).is_some_and(Node::is_leaving));
+        let leaving: Vec<(NodeId, &Node)> = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.is_leaving())
+            .map(|(id, node)| (*id, node.as_ref()))
+            .collect();
+        if leaving.is_empty() {
+            return Vec::new();
+        }
+        let (busy, has_heir) = (busy(state, plan), has_heir(state));
+        let others_go_first = state.nodes().iter().any(|(id, node)| {
+            let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
+            !node.controller && node.power.is_some() && is_on
+        });
+        let mut due: Vec<NodeId> = Vec::new();
+        for (id, node) in leaving {
+            let since = *self.since.entry(id).or_insert(now);
+            let waits = busy.contains(&id) || (node.controller && (has_heir || others_go_first));
+            if !waits || now.since(since) >= PATIENCE {
+                due.push(id);
+            }
+        }
+        due.sort_by_key(|id| *id == leader);
+        let mark = |id| Action::MarkNode {
+            id,
+            phase: NodePhase::Down,
+        };
+        due.into_iter().map(mark).collect()
+    }
+}
+
+/// The nodes with replicas that others are about to take over, or that finish their invocations.
+fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
+    let planned = plan.actions.iter().filter_map(|action| match action {
+        Action::Assign { relies_on, .. } => Some(relies_on.functions.keys()),
+        _ => None,
+    });
+    let replicas = || state.replicas().values();
+    let is_arriving = |replica: &&Arc<Replica>| {
+        let node = state.node(replica.node);
+        replica.phase == Phase::Starting
+            && node.is_some_and(|node| node.phase == NodePhase::Up && !node.is_emptied())
+    };
+    let arriving = replicas().filter(is_arriving).map(|replica| &replica.function);
+    let moving: BTreeSet<&FunctionName> = planned.flatten().chain(arriving).collect();
+    replicas()
+        .filter(|replica| replica.is_draining() || moving.contains(&replica.function))
+        .map(|replica| replica.node)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

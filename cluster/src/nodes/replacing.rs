@@ -1,0 +1,129 @@
+//! Recognises a node whose card was flashed anew: the same board with another key.
+
+use api::{NodeFacts, NodeId};
+
+use crate::state::{Node, NodePhase, State};
+
+impl State {
+    /// Finds the node that `id`, with these facts, seems to have been before its card was flashed anew: it has the
+    /// same board, has reported before and is silent. The latest one, if there are several.
+    ///
+    /// Anyone can claim a serial number, so the user is asked to confirm.
+    pub fn formerly(&self, id: NodeId, facts: &NodeFacts) -> Option<(NodeId, &Node)> {
+        let serial = facts.serial.as_ref()?;
+        self.nodes()
+            .iter()
+            .map(|(other, node)| (*other, node.as_ref()))
+            .filter(|(other, node)| *other != id && node.phase == NodePhase::Down && !node.awaited)
+            .filter(|(_, node)| node.facts.serial.as_ref() == Some(serial))
+            .max_by_key(|(other, node)| (node.joined, *other))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::NodeId;
+
+    use crate::{
+        Action, Outcome, Refusal,
+        nodes::autopilot::ControllerPreference,
+        testing::{World, bramble, facts, pi},
+    };
+
+    fn with_serial(world: World, number: u128, serial: &str) -> World {
+        world.node_with(number, 924, |facts| facts.serial = Some(serial.to_owned()))
+    }
+
+    fn formerly(world: &World, number: u128, serial: Option<&str>) -> Option<NodeId> {
+        let mut facts = facts(number, 924);
+        facts.serial = serial.map(str::to_owned);
+        Some(world.state.formerly(pi(number), &facts)?.0)
+    }
+
+    #[test]
+    fn a_silent_node_with_the_same_board_is_what_a_new_one_seems_to_be() {
+        let world = with_serial(with_serial(bramble(), 1, "10000000aa"), 2, "10000000bb").node(3, 700);
+        assert_eq!(formerly(&world, 9, Some("10000000bb")), None, "it is up");
+        let world = world.down(2).down(3);
+        assert_eq!(formerly(&world, 9, Some("10000000bb")), Some(pi(2)));
+        assert_eq!(formerly(&world, 2, Some("10000000bb")), None, "not itself");
+        assert_eq!(formerly(&world, 9, Some("10000000cc")), None);
+        assert_eq!(
+            formerly(&world, 9, None),
+            None,
+            "machines without serial numbers are not alike"
+        );
+        let world = with_serial(world, 4, "10000000bb").down(4);
+        assert_eq!(
+            formerly(&world, 9, Some("10000000bb")),
+            Some(pi(4)),
+            "the last one"
+        );
+    }
+
+    #[test]
+    fn the_new_card_is_not_what_the_old_one_was_before() {
+        // The new node was admitted, and the old one is not marked down yet.
+        let mut new = facts(3, 924);
+        new.serial = Some("10000000bb".to_owned());
+        let world = with_serial(bramble().node(1, 700), 2, "10000000bb").does(Action::AdmitNode {
+            id: pi(3),
+            facts: Box::new(new),
+            controller: false,
+            awaited: true,
+        });
+        assert_eq!(formerly(&world, 2, Some("10000000bb")), None);
+        assert_eq!(formerly(&world.down(2), 3, Some("10000000bb")), Some(pi(2)));
+    }
+
+    #[test]
+    fn what_people_said_of_a_node_holds_for_the_one_that_takes_its_place() {
+        let wish = Action::WishController {
+            id: pi(2),
+            wish: ControllerPreference::Pinned,
+        };
+        let name = Action::NameNode {
+            id: pi(2),
+            name: "window-left".to_owned(),
+        };
+        let world = bramble()
+            .nodes(3)
+            .does(wish)
+            .does(name)
+            .cordoned(2)
+            .down(2)
+            .does(Action::ReplaceNode {
+                id: pi(3),
+                old: pi(2),
+            });
+        let node = world.state.node(pi(3)).unwrap();
+        assert_eq!(
+            (node.facts.name.as_str(), node.wish),
+            ("window-left", ControllerPreference::Pinned)
+        );
+        assert_eq!(
+            (node.given_name.as_deref(), node.cordoned),
+            (Some("window-left"), true)
+        );
+        assert!(world.state.node(pi(2)).is_none() && world.state.is_removed(pi(2)));
+        let told: Vec<_> = world.state.activity().map(|event| event.text.as_str()).collect();
+        assert_eq!(told.last(), Some(&"window-left goes on with a new card."));
+    }
+
+    #[test]
+    fn nobody_takes_the_place_of_a_node_that_is_up() {
+        let mut world = bramble().nodes(2);
+        for old in [pi(1), pi(2)] {
+            let outcome = world.apply(Action::ReplaceNode { id: pi(2), old });
+            assert!(
+                matches!(outcome, Outcome::Refused(Refusal::StillThere(_))),
+                "{outcome}"
+            );
+        }
+        let outcome = world.apply(Action::ReplaceNode {
+            id: pi(9),
+            old: pi(1),
+        });
+        assert_eq!(outcome, Outcome::Refused(Refusal::NoSuchNode(pi(9))));
+    }
+}

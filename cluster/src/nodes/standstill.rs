@@ -1,0 +1,254 @@
+//! Standstill: nobody can lead, because too many Pis are off or out of reach. Functions go on, and nothing can be changed, not even that
+//! a silent node is marked as down. Decides when that is so, and what people see and read of it. Pure: the caller passes the time in.
+
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+
+use api::{NodeId, sync::Phase};
+
+use crate::{
+    nodes::{
+        autopilot::Membership,
+        liveness::{LOOK_EVERY, Moment},
+    },
+    state::{NodePhase, State},
+};
+
+/// Silence after which people no longer see a node as up, and nobody counts on a leader.
+pub const UNHEARD: Duration = Duration::from_secs(3);
+
+/// How long there may be no leader until that is a standstill, where too many controllers are silent.
+const CERTAIN: Duration = Duration::from_millis(500);
+
+/// The same where enough of them are there: with slow cards, an election takes some seconds.
+const ELECTION: Duration = Duration::from_secs(10);
+
+/// A standstill that lasts longer may not end by itself: a Pi that was plugged in again takes less to start.
+const LONG: Duration = Duration::from_secs(60);
+
+/// Tells a standstill from a change of the leader, for one controller that looks a few times a second.
+#[derive(Clone, Copy, Debug)]
+pub struct StandstillWatch {
+    /// When somebody led last.
+    led: Moment,
+    looked: Moment,
+}
+
+impl StandstillWatch {
+    /// For a controller that begins at `now`.
+    pub fn new(now: Moment) -> Self {
+        Self {
+            led: now,
+            looked: now,
+        }
+    }
+
+    /// Since when nobody leads, if that is a standstill. `is_led`: whether somebody leads, as far as the controller can tell;
+    /// `too_few`: whether so many controllers are silent that nobody could.
+    pub fn look(&mut self, is_led: bool, too_few: bool, now: Moment) -> Option<Moment> {
+        // After a longer gap, this controller was itself asleep, and has heard from nobody meanwhile.
+        if is_led || now.since(self.looked) > LOOK_EVERY {
+            self.led = now;
+        }
+        self.looked = now;
+        let patience = if too_few { CERTAIN } else { ELECTION };
+        (now.since(self.led) >= patience).then_some(self.led)
+    }
+}
+
+/// What people are told of a standstill.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standstill {
+    /// Whether nobody leads because too many controllers are silent. Else their nodes answer, and something is wrong with them.
+    pub too_few: bool,
+    /// Names of the silent ones, as far as they are known.
+    pub missed: Vec<String>,
+    /// Whether it has lasted for long.
+    pub is_long: bool,
+}
+
+impl Standstill {
+    /// One that began `ago`.
+    pub fn new(too_few: bool, missed: Vec<String>, ago: Duration) -> Self {
+        Self {
+            too_few,
+            missed,
+            is_long: ago >= LONG,
+        }
+    }
+}
+
+impl fmt::Display for Standstill {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.too_few {
+            true => "Too many Pis are off to change anything. Functions go on. Plug one back in.",
+            false => {
+                "No Pi can lead the others at the moment, so nothing can be changed. Functions go on. The warnings of the Pis may say why."
+            }
+        })?;
+        if !self.missed.is_empty() {
+            write!(f, " Missing: {}.", self.missed.join(", "))?;
+        }
+        match self.is_long {
+            true => f.write_str(" If nothing else helps, run `bramble recover`."),
+            false => Ok(()),
+        }
+    }
+}
+
+/// The voters that are silent, and whether they are too many for anybody to lead.
+pub fn missed(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTreeSet<NodeId>, bool) {
+    let voters = members.voters_before.iter().chain([&members.voters]).flatten();
+    let (missed, there): (BTreeSet<NodeId>, BTreeSet<NodeId>) = voters.copied().partition(is_silent);
+    let too_few = !missed.is_empty() && !members.is_majority(&there);
+    (missed, too_few)
+}
+
+/// The nodes that are up in `state`, and silent.
+pub fn unheard(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<NodeId> {
+    let up = state
+        .nodes()
+        .iter()
+        .filter(|(_, node)| node.phase == NodePhase::Up);
+    up.map(|(id, _)| *id)
+        .filter(|id| silence(*id) >= UNHEARD)
+        .collect()
+}
+
+impl State {
+    /// The state as people see it: `silent` nodes are down and their replicas stopped, whether or not that is decided yet; and nobody
+    /// leads unless `is_led`. For views only.
+    pub fn as_seen(self: &Arc<Self>, silent: &BTreeSet<NodeId>, is_led: bool) -> Arc<Self> {
+        if silent.is_empty() && is_led {
+            return Arc::clone(self);
+        }
+        let mut seen = Self::clone(self);
+        if !is_led {
+            seen.leader = None;
+        }
+        for id in silent {
+            if let Some(node) = seen.nodes.get_mut(id) {
+                Arc::make_mut(node).phase = NodePhase::Down;
+            }
+        }
+        for replica in seen.replicas.values_mut() {
+            if silent.contains(&replica.node) && !replica.is_draining() {
+                Arc::make_mut(replica).phase = Phase::Stopped;
+            }
+        }
+        Arc::new(seen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1;
+
+    use super::*;
+    use crate::{
+        LeaderMemory,
+        testing::{bramble, moment, name, pi},
+        views,
+    };
+
+    /// Looks four times a second; returns when a standstill is seen, in milliseconds, within a minute.
+    fn seen(is_led: impl Fn(u64) -> bool, too_few: bool) -> Option<u64> {
+        let mut watch = StandstillWatch::new(moment(0));
+        (0..60_000)
+            .step_by(250)
+            .find(|ms| watch.look(is_led(*ms), too_few, moment(*ms)).is_some())
+    }
+
+    #[test]
+    fn a_change_of_the_leader_is_no_standstill_and_a_lost_majority_is_one_at_once() {
+        assert_eq!(seen(|ms| ms != 5_000, true), None, "one look means nothing");
+        assert_eq!(seen(|ms| ms < 5_000, true), Some(5_250));
+        assert_eq!(
+            seen(|ms| !(5_000..9_000).contains(&ms), false),
+            None,
+            "slow cards"
+        );
+        assert_eq!(seen(|ms| ms < 5_000, false), Some(14_750));
+    }
+
+    #[test]
+    fn a_controller_that_was_asleep_itself_sees_no_standstill() {
+        let mut watch = StandstillWatch::new(moment(0));
+        assert_eq!(watch.look(false, true, moment(60_000)), None);
+        assert_eq!(watch.look(false, true, moment(60_250)), None);
+        assert_eq!(watch.look(false, true, moment(60_500)), Some(moment(60_000)));
+    }
+
+    #[test]
+    fn too_few_are_there_where_half_of_the_voters_are_silent_the_old_ones_or_the_new_ones() {
+        let members = |voters: &[u128], before: Option<&[u128]>| Membership {
+            voters: voters.iter().copied().map(pi).collect(),
+            voters_before: before.map(|before| before.iter().copied().map(pi).collect()),
+            learners: BTreeSet::new(),
+            caught_up: BTreeSet::new(),
+            leader: pi(1),
+        };
+        let of = |members: &Membership, silent: &[u128]| {
+            let (missed, too_few) = missed(members, |id| silent.iter().any(|number| pi(*number) == *id));
+            (missed.len(), too_few)
+        };
+        let three = members(&[1, 2, 3], None);
+        assert_eq!(of(&three, &[]), (0, false));
+        assert_eq!(of(&three, &[2, 4]), (1, false), "the fourth has no vote");
+        assert_eq!(of(&three, &[2, 3]), (2, true));
+        assert_eq!(of(&members(&[1, 2], None), &[2]), (1, true));
+        assert_eq!(of(&members(&[], None), &[1]), (0, false), "nobody votes yet");
+        assert_eq!(of(&members(&[1], Some(&[1, 2, 3])), &[2, 3]), (2, true));
+    }
+
+    #[test]
+    fn people_are_told_what_is_so_who_is_missed_and_after_a_minute_the_last_resort() {
+        let told = |too_few, missed: &[&str], seconds| {
+            let missed = missed.iter().map(|name| (*name).to_owned()).collect();
+            Standstill::new(too_few, missed, Duration::from_secs(seconds)).to_string()
+        };
+        assert_eq!(
+            told(true, &["desk", "window"], 5),
+            "Too many Pis are off to change anything. Functions go on. Plug one back in. Missing: desk, window."
+        );
+        assert!(
+            told(true, &[], 60).ends_with("Plug one back in. If nothing else helps, run `bramble recover`.")
+        );
+        assert!(told(false, &[], 5).contains("No Pi can lead"));
+    }
+
+    #[test]
+    fn nothing_that_is_silent_is_shown_as_up_and_nobody_as_the_leader() {
+        let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
+        let state = Arc::new(world.state);
+        let silence = |id| Duration::from_millis(if id == pi(3) { 3_000 } else { 2_999 });
+        let silent = unheard(&state, silence);
+        assert_eq!(silent, [pi(3)].into());
+
+        let mut memory = LeaderMemory::new(&state, moment(0));
+        memory.standstill = true;
+        let seen = state.as_seen(&silent, false);
+        let nodes = views::nodes(&seen, &memory);
+        let phases: Vec<_> = nodes.iter().map(|node| node.phase).collect();
+        assert_eq!(
+            phases,
+            [v1::NodePhase::Up, v1::NodePhase::Up, v1::NodePhase::Down]
+        );
+        assert!(nodes.iter().all(|node| !node.leader));
+        let function = views::function(&seen, &memory, &name("env")).unwrap();
+        assert_eq!(function.status.available_replicas, 2);
+        let lost = function.placements.iter().find(|at| at.node_id == pi(3)).unwrap();
+        assert_eq!(
+            (lost.phase, lost.reason.as_str()),
+            (Phase::Stopped, "its Pi is unplugged or out of reach")
+        );
+
+        let all: BTreeSet<NodeId> = [1, 2, 3].map(pi).into();
+        let summary = views::function_summaries(&state.as_seen(&all, false), &memory).remove(0);
+        assert_eq!(
+            summary.status,
+            v1::FunctionPhase::Waiting,
+            "nobody could start one"
+        );
+        assert!(Arc::ptr_eq(&state, &state.as_seen(&BTreeSet::new(), true)));
+    }
+}

@@ -1,0 +1,220 @@
+//! Chooses the number of replicas by load: more as soon as they are needed, fewer only after a quiet while.
+//!
+//! ```text
+//! replicas = load of the function ÷ load that one replica should have, rounded up, from min to max
+//! ```
+//!
+//! Load is the number of requests in flight, that of requests finished per second, the use of processors, or the number of queued
+//! calls; without labels, whichever of the first two needs more replicas. Failed requests count as well. A number that a user set holds
+//! until the load needs more.
+//!
+//! Not here: waking a function that was scaled to zero ([`mod@crate::placement::plan`]).
+
+mod alert;
+mod policy;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use api::{Cpu, FunctionName, NodeId};
+
+pub use alert::after_alert;
+pub use policy::{Measure, Policy, Target};
+
+use crate::{
+    nodes::liveness::Moment,
+    placement::{
+        capacity,
+        schedule::{Draft, PlacementRequest},
+    },
+    state::{Function, NodePhase, State, command::Action},
+};
+
+/// Time between two looks at the load: nodes report it once a second.
+const LOOK_EVERY: Duration = Duration::from_millis(900);
+
+/// The load of one function on all nodes together.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Load {
+    /// Requests in flight, also those that wait for a replica.
+    pub in_flight: u32,
+    /// Requests finished per second, on average over the last seconds.
+    pub per_second: f64,
+    /// Use of processors, on average over the last seconds.
+    pub cpu: Cpu,
+    /// Queued calls that are not done.
+    pub queued: u32,
+}
+
+impl Load {
+    /// A quarter more: a load that varies a little does not remove a replica that it needs again soon.
+    fn and_more(self) -> Self {
+        Self {
+            in_flight: self.in_flight.saturating_add(self.in_flight / 4),
+            per_second: self.per_second * 1.25,
+            cpu: self.cpu.saturating_add(Cpu::from_millis(self.cpu.millis() / 4)),
+            queued: self.queued.saturating_add(self.queued / 4),
+        }
+    }
+}
+
+/// The recommendations of the last minutes, for every function.
+#[derive(Clone, Debug, Default)]
+pub struct Autoscaler {
+    looked: Option<Moment>,
+    /// The newest version of a function at the last look.
+    newest: u64,
+    histories: BTreeMap<FunctionName, History>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct History {
+    /// Requests in flight at the last look: a single moment is not yet a load.
+    in_flight: u32,
+    /// The numbers that would have been enough, the oldest first; the first one may be older than the window.
+    recommended: VecDeque<(Moment, u32)>,
+}
+
+impl Autoscaler {
+    /// Whether it is time to decide: once a second, and at once after a deployment, which may have set a smaller number than
+    /// the load needs.
+    pub fn is_due(&self, state: &State, now: Moment) -> bool {
+        let is_early = self.looked.is_some_and(|looked| now.since(looked) < LOOK_EVERY);
+        !is_early || newest(state) != self.newest
+    }
+
+    /// The actions for the present load; `draft` says how many replicas fit.
+    pub fn decide(
+        &mut self,
+        mut draft: Draft<'_>,
+        loads: &BTreeMap<FunctionName, Load>,
+        now: Moment,
+    ) -> Vec<Action> {
+        let state = draft.state;
+        (self.looked, self.newest) = (Some(now), newest(state));
+        self.histories.retain(|name, _| state.function(name).is_some());
+        let functions = state.functions().iter();
+        functions
+            .filter_map(|(name, function)| {
+                let policy = Policy::of(&function.spec).filter(|_| state.wanted(function) > 0);
+                let Some(policy) = policy else {
+                    self.histories.remove(name);
+                    return None;
+                };
+                let load = loads.get(name).copied().unwrap_or_default();
+                let history = self.histories.entry(name.clone()).or_default();
+                let (replicas, reason) = history.look(&mut draft, function, &policy, load, now)?;
+                Some(Action::ScaleFunction {
+                    name: name.clone(),
+                    replicas,
+                    reason,
+                })
+            })
+            .collect()
+    }
+}
+
+/// The function whose number of replicas `action` changes, and how, in a word: `up`, `down`, to zero (`sleep`), or from there (`wake`).
+pub fn decision(state: &State, action: &Action) -> Option<(FunctionName, &'static str)> {
+    let (Action::ScaleFunction { name, replicas, .. } | Action::Rescale { name, replicas, .. }) = action
+    else {
+        return None;
+    };
+    let word = match (state.function(name)?.wanted, *replicas) {
+        (0, _) => "wake",
+        (_, 0) => "sleep",
+        (before, now) if now > before => "up",
+        _ => "down",
+    };
+    Some((name.clone(), word))
+}
+
+/// The newest version of any function.
+fn newest(state: &State) -> u64 {
+    let versions = state.functions().values().map(|function| function.version);
+    versions.max().unwrap_or_default()
+}
+
+impl History {
+    /// The number of replicas from now on, and why; `None` where it stays.
+    fn look(
+        &mut self,
+        draft: &mut Draft<'_>,
+        function: &Function,
+        policy: &Policy,
+        load: Load,
+        now: Moment,
+    ) -> Option<(u32, String)> {
+        let lasting = Load {
+            in_flight: load
+                .in_flight
+                .min(std::mem::replace(&mut self.in_flight, load.in_flight)),
+            ..load
+        };
+        let (recommended, reason) = policy.recommend(lasting);
+        self.recommended
+            .push_back((now, policy.recommend(lasting.and_more()).0));
+        let is_covered = |(at, _): &(Moment, u32)| now.since(*at) >= policy.window;
+        // One as old as the window stays: it shows that the whole window is known.
+        while self.recommended.get(1).is_some_and(is_covered) {
+            self.recommended.pop_front();
+        }
+        if recommended > function.wanted {
+            let allowed = recommended.min(draft.state.most_replicas(function));
+            let fitting = fitting(draft, function, allowed);
+            let reason = if fitting < allowed {
+                format!("{reason}; no more than {fitting} fit on the Pis")
+            } else if allowed < recommended {
+                format!("{reason}; the quota of its namespace leaves it no more than {allowed}")
+            } else {
+                reason
+            };
+            return (fitting > function.wanted).then_some((fitting, reason));
+        }
+        if !function.scaled_by_load || !self.recommended.front().is_some_and(is_covered) {
+            return None;
+        }
+        let most = self.recommended.iter().map(|(_, number)| *number).max()?;
+        (most < function.wanted).then(|| {
+            let seconds = policy.window.as_secs();
+            (
+                most,
+                format!("{most} would have been enough for the last {seconds} s"),
+            )
+        })
+    }
+}
+
+/// How many replicas of `function` the nodes can run, as far as `wanted`. Room for one more is left to other functions, and
+/// a version that does not serve yet gets no more replicas than serve now.
+fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
+    let state = draft.state;
+    let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);
+    for (_, replica) in state.replicas_of(&function.spec.name) {
+        let is_up = state
+            .node(replica.node)
+            .is_some_and(|node| node.phase == NodePhase::Up);
+        if is_up && !replica.is_draining() {
+            *counts.entry(replica.node).or_default() += 1;
+        }
+        if state.is_serving(replica) {
+            serving += 1;
+            is_proven |= replica.version == function.version;
+        }
+    }
+    let wanted = if is_proven { wanted } else { wanted.min(serving) };
+    let running: u32 = counts.values().sum();
+    for number in running..wanted {
+        let Ok(node) = draft.schedule(PlacementRequest::of(function), &counts) else {
+            // During an update there is one more than wanted.
+            return number.saturating_sub(1).max(running.min(function.wanted));
+        };
+        draft.add(node, capacity::request(&function.spec));
+        *counts.entry(node).or_default() += 1;
+    }
+    wanted
+}

@@ -1,0 +1,279 @@
+use api::{Memory, Quota, ReplicaId, sync::Phase};
+use proptest::prelude::*;
+
+use super::*;
+use crate::{
+    access::namespaces::Namespace,
+    testing::{World, bramble, moment, name, spec},
+};
+
+/// A function under a load that the test chooses, looked at once a second.
+struct Scaled {
+    world: World,
+    autoscaler: Autoscaler,
+    seconds: u64,
+}
+
+impl Scaled {
+    fn deployed(function: &str) -> Self {
+        let mut scaled = Self {
+            world: bramble().nodes(4).deployed(function),
+            autoscaler: Autoscaler::default(),
+            seconds: 0,
+        };
+        scaled.run(Phase::Ready);
+        scaled
+    }
+
+    fn under(&mut self, in_flight: u32, per_second: f64, seconds: u64) -> &mut Self {
+        for _ in 0..seconds {
+            self.second(Load {
+                in_flight,
+                per_second,
+                ..Load::default()
+            });
+        }
+        self
+    }
+
+    fn second(&mut self, load: Load) {
+        self.seconds += 1;
+        let loads = [(name("env"), load)].into();
+        let now = moment(self.seconds * 1000);
+        for action in self.autoscaler.decide(Draft::new(&self.world.state), &loads, now) {
+            self.world.apply(action);
+        }
+        self.run(Phase::Ready);
+    }
+
+    /// The replicas share work for so many thousandths of a processor. Each is measured as nodes do it: every three
+    /// seconds, at its own time, on average over nine.
+    fn working(&mut self, millis: u32, seconds: u64, measured: &mut BTreeMap<ReplicaId, (Vec<u32>, u32)>) {
+        for _ in 0..seconds {
+            let env = name("env");
+            let serving: Vec<_> = self.world.state.replicas_of(&env).map(|(id, _)| id).collect();
+            measured.retain(|id, _| serving.contains(id));
+            for id in &serving {
+                let (used, average) = measured.entry(*id).or_default();
+                used.push(millis / u32::try_from(serving.len()).unwrap());
+                if (self.seconds + id.0).is_multiple_of(3) {
+                    *average = used.iter().rev().take(9).sum::<u32>() / 9;
+                }
+            }
+            self.second(Load {
+                cpu: Cpu::from_millis(measured.values().map(|(_, average)| average).sum()),
+                ..Load::default()
+            });
+        }
+    }
+
+    /// Places what is wanted, and has the nodes report it like this.
+    fn run(&mut self, phase: Phase) {
+        let world = std::mem::replace(&mut self.world, bramble());
+        self.world = world.planned().reported(phase);
+    }
+
+    fn replicas(&self) -> u32 {
+        self.world.state.function(&name("env")).unwrap().wanted
+    }
+
+    fn last_event(&self) -> String {
+        self.world.state.activity().next_back().unwrap().text.clone()
+    }
+}
+
+#[test]
+fn a_decision_has_a_word() {
+    let mut world = bramble().nodes(1).deployed("env");
+    for (replicas, word) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
+        let action = Action::ScaleFunction {
+            name: name("env"),
+            replicas,
+            reason: String::new(),
+        };
+        assert_eq!(decision(&world.state, &action), Some((name("env"), word)));
+        world = world.does(action);
+    }
+}
+
+#[test]
+fn replicas_follow_the_load_up_at_once_and_down_after_a_quiet_while() {
+    let mut env = Scaled::deployed("env");
+    assert_eq!(env.under(1, 2.0, 60).replicas(), 1);
+    assert_eq!(env.under(10, 2.0, 2).replicas(), 4);
+    assert!(
+        env.last_event()
+            .ends_with("was scaled from 1 to 4: 10 requests in flight, 3 for each replica."),
+        "{}",
+        env.last_event()
+    );
+    assert_eq!(env.under(1, 22.0, 1).replicas(), 5, "by requests per second");
+    assert_eq!(env.under(0, 0.0, 29).replicas(), 5);
+    assert_eq!(env.under(0, 0.0, 2).replicas(), 1);
+    assert!(!env.world.state.function(&name("env")).unwrap().scaled_by_load);
+}
+
+#[test]
+fn a_single_moment_is_no_load() {
+    let mut env = Scaled::deployed("env");
+    assert_eq!(env.under(100, 0.0, 1).under(0, 0.0, 1).replicas(), 1);
+}
+
+#[test]
+fn a_number_set_by_a_user_holds_until_the_load_needs_more() {
+    let mut env = Scaled::deployed("env");
+    env.world = std::mem::replace(&mut env.world, bramble()).scaled("env", 3);
+    assert_eq!(env.under(0, 0.0, 300).replicas(), 3);
+    assert_eq!(env.under(12, 0.0, 2).replicas(), 4);
+    assert_eq!(env.under(0, 0.0, 60).replicas(), 1);
+}
+
+#[test]
+fn no_more_replicas_are_wanted_than_fit_and_the_event_says_so() {
+    let mut env = Scaled::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
+    assert_eq!(env.under(1000, 0.0, 10).replicas(), 7, "one place is left");
+    let event = env.last_event();
+    assert!(event.contains("; no more than 7 fit on the Pis."), "{event}");
+}
+
+#[test]
+fn no_more_replicas_are_wanted_than_the_quota_leaves_and_the_event_says_so() {
+    let mut env = Scaled::deployed("env");
+    let world = std::mem::replace(&mut env.world, bramble());
+    let before = world.state.namespace("openfaas-fn").unwrap();
+    let namespace = Namespace {
+        quota: Quota {
+            memory: Some(Memory::from_mib(200)),
+            ..Quota::default()
+        },
+        ..(*before).clone()
+    };
+    env.world = world.namespace("openfaas-fn", namespace);
+    assert_eq!(env.under(100, 0.0, 10).replicas(), 3, "of 64 MiB each");
+    let event = env.last_event();
+    assert!(
+        event.ends_with("; the quota of its namespace leaves it no more than 3."),
+        "{event}"
+    );
+}
+
+#[test]
+fn a_function_that_never_gets_ready_is_not_copied_and_an_update_keeps_the_replicas_that_the_load_needs() {
+    let mut env = Scaled::deployed("env");
+    assert_eq!(env.under(24, 0.0, 2).replicas(), 8);
+    let world = std::mem::replace(&mut env.world, bramble());
+    env.world = world.deployed(r#"env,"labels":{"com.openfaas.scale.min":"1"}"#);
+    assert_eq!(env.replicas(), 1, "as the label says");
+    let loads = [(
+        name("env"),
+        Load {
+            in_flight: 60,
+            ..Load::default()
+        },
+    )]
+    .into();
+    let now = moment(env.seconds * 1000 + 10);
+    assert!(env.autoscaler.is_due(&env.world.state, now), "at once");
+    for action in env.autoscaler.decide(Draft::new(&env.world.state), &loads, now) {
+        env.world.apply(action);
+    }
+    assert_eq!(env.replicas(), 8, "as many as serve, until the new version does");
+}
+
+#[test]
+fn labels_choose_measure_target_limits_and_window() {
+    let labelled = |labels: &str| Policy::of(&spec(&format!(r#"env,"labels":{{{labels}}}"#)));
+    let rps = labelled(
+        r#""com.openfaas.scale.type":"rps","com.openfaas.scale.min":"2","com.openfaas.scale.max":"9",
+           "com.openfaas.scale.down.window":"2m""#,
+    )
+    .unwrap();
+    // The example of the OpenFaaS documentation: 3 replicas with 60 requests per second each.
+    let load = Load {
+        in_flight: 9999,
+        per_second: 180.0,
+        ..Load::default()
+    };
+    assert_eq!(rps.recommend(load).0, 4);
+    assert_eq!((rps.min, rps.max, rps.window), (2, 9, Duration::from_secs(120)));
+    let cpu = labelled(r#""com.openfaas.scale.type":"cpu","com.openfaas.scale.target":"500""#).unwrap();
+    let load = Load {
+        cpu: Cpu::from_millis(700),
+        ..load
+    };
+    let why = "700 milli-CPU, 450 for each replica".to_owned();
+    assert_eq!(cpu.recommend(load), (2, why));
+    let queue = labelled(r#""com.openfaas.scale.type":"queue""#).unwrap();
+    let load = Load { queued: 91, ..load };
+    assert_eq!(queue.recommend(load).0, 3);
+    let one_at_a_time = Policy::of(&spec(r#"env,"envVars":{"max_inflight":"1"}"#)).unwrap();
+    let load = Load {
+        in_flight: 4,
+        ..Load::default()
+    };
+    assert_eq!(one_at_a_time.recommend(load).0, 4);
+    let same = r#""com.openfaas.scale.min":"3","com.openfaas.scale.max":"3""#;
+    assert_eq!(labelled(same), None);
+    assert_eq!(labelled(r#""com.openfaas.scale.factor":"0""#), None);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
+
+    #[test]
+    fn the_number_is_between_min_and_max_and_never_smaller_for_more_load(
+        (min, max) in (1_u32..10, 0_u32..30),
+        (in_flight, more) in (0_u32..10_000, 0_u32..10_000),
+        (rate, faster) in (0.0..10_000.0, 0.0..10_000.0),
+        (cpu, busier) in (0_u32..10_000, 0_u32..10_000),
+        kind in proptest::sample::select(vec!["none", "capacity", "rps", "cpu", "queue"]),
+    ) {
+        let labels = format!(
+            r#"env,"labels":{{"com.openfaas.scale.min":"{min}","com.openfaas.scale.max":"{}","com.openfaas.scale.type":"{kind}"}}"#,
+            min + 1 + max
+        );
+        let policy = Policy::of(&spec(&labels)).unwrap();
+        let load = |in_flight, per_second, cpu| Load {
+            in_flight,
+            per_second,
+            cpu: Cpu::from_millis(cpu),
+            queued: in_flight,
+        };
+        let low = policy.recommend(load(in_flight, rate, cpu)).0;
+        let high = policy.recommend(load(in_flight + more, rate + faster, cpu + busier)).0;
+        prop_assert!((policy.min..=policy.max).contains(&low));
+        prop_assert!(low <= high);
+    }
+
+    #[test]
+    fn under_a_constant_load_with_noise_the_number_comes_to_rest(
+        load in 0_u32..40,
+        noise in proptest::collection::vec(0_u32..3, 100),
+    ) {
+        let mut env = Scaled::deployed("env");
+        for noise in &noise[..40] {
+            env.under(load + noise, 0.0, 1);
+        }
+        let replicas = env.replicas();
+        for noise in &noise[40..] {
+            env.under(load + noise, 0.0, 1);
+            // The highest of the noise may still come, once.
+            prop_assert!(env.replicas() >= replicas && env.replicas() <= replicas + 1);
+        }
+    }
+
+    #[test]
+    fn with_constant_work_for_processors_the_number_comes_to_rest(work in 0_u32..8_000) {
+        let labels = r#"env,"labels":{"com.openfaas.scale.type":"cpu","com.openfaas.scale.target":"500"}"#;
+        let (mut env, mut measured) = (Scaled::deployed(labels), BTreeMap::new());
+        env.working(work, 60, &mut measured);
+        let (replicas, needed) = (env.replicas(), work.div_ceil(450).max(1));
+        // A quarter more than is needed does not go away.
+        let most = (work + work / 4).div_ceil(450).max(needed + 1);
+        prop_assert!((needed - 1..=most).contains(&replicas), "{replicas} for {work}");
+        for _ in 0..40 {
+            env.working(work, 1, &mut measured);
+            prop_assert_eq!(env.replicas(), replicas);
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! What would become of deployments, before they are made.
+//!
+//! They are applied to a copy of the state, so that the refusals are those of `apply`, and the scheduler is asked about every node.
+//! The work does not grow with the number of replicas that is asked for.
+//!
+//! Not here: asking a registry for an image. The answer says when that is still to come.
+
+mod names;
+mod room;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use api::{
+    FunctionName, FunctionSpec, Timestamp,
+    fit::{Fit, FitQuestion, NameIs, Room, RoomLimit},
+    ids::DEFAULT_NAMESPACE,
+    images::{ImageFacts, ImageSource, ImageVariant, built_in},
+    openfaas::FunctionDeployment,
+    spec::MAX_REPLICAS,
+};
+
+use crate::{
+    Action, Command, LeaderMemory, Refusal, State,
+    access::permissions,
+    functions::{
+        images::{Meaning, meaning},
+        secrets::SecretName,
+        source,
+    },
+    placement::schedule::PlacementRequest,
+    state::command::Expect,
+};
+use room::{Nodes, most};
+
+/// What would become of each deployment of `question`, if `user` made them one after the other.
+pub fn fit(state: &State, memory: &LeaderMemory, user: &str, question: &FitQuestion) -> Vec<Fit> {
+    let mut trial = Trial {
+        before: state,
+        state: state.clone(),
+        nodes: Nodes::new(memory.draft(state)),
+        memory,
+        user,
+        question,
+    };
+    question.functions.iter().map(|one| trial.fit(one)).collect()
+}
+
+/// The bramble with the deployments so far.
+struct Trial<'a> {
+    before: &'a State,
+    state: State,
+    nodes: Nodes<'a>,
+    memory: &'a LeaderMemory,
+    user: &'a str,
+    question: &'a FitQuestion,
+}
+
+impl Trial<'_> {
+    fn fit(&mut self, written: &FunctionDeployment) -> Fit {
+        let namespace = match written.namespace.as_str() {
+            "" => DEFAULT_NAMESPACE,
+            named => named,
+        };
+        let mut fit = Fit {
+            name: names::judge(self.before, &written.service, namespace),
+            free_name: names::free(self.before, &written.service, namespace),
+            problem: None,
+            missing_secrets: Vec::new(),
+            room: None,
+        };
+        if self.state.namespace(namespace).is_none() {
+            fit.problem = Some(Refusal::NoSuchNamespace(namespace.to_owned()).to_string());
+            return fit;
+        }
+        let replaces = fit.name == NameIs::Taken && !self.question.new;
+        if replaces && let Some(room) = self.as_deployed(written) {
+            fit.room = Some(room);
+            return fit;
+        }
+        // All else is said of a function with the wrong name, too.
+        let mut deployment = written.clone();
+        if !replaces {
+            deployment.service.clone_from(&fit.free_name);
+        }
+        let mut spec = match FunctionSpec::check(&deployment, namespace) {
+            Ok(spec) => spec,
+            Err(error) => {
+                fit.problem = Some(error.to_string());
+                return fit;
+            }
+        };
+        let is_missing = |secret: &String| self.state.secret(&SecretName::new(namespace, secret)).is_none();
+        fit.missing_secrets = spec.secrets.extract_if(.., is_missing).collect();
+        let lacks_source = deployment.source.is_none() && source::is_missing(&self.state, &spec);
+        let spec = self.state.bounded(Arc::new(spec));
+        let (image, image_known) = self.image(&spec);
+        fit.problem = match lacks_source {
+            true => Some(source::needed_by(&spec.image)),
+            false => self.deploy(&spec).err(),
+        };
+        let deployed = self.state.function(&spec.name).filter(|_| fit.problem.is_none());
+        let wanted = deployed.map_or(spec.scale_min().unwrap_or(1), |function| function.wanted);
+        let wish = PlacementRequest {
+            spec: &spec,
+            image: image.as_ref(),
+        };
+        let room = self.room(wish, wanted, false, image_known);
+        if fit.problem.is_none() {
+            self.nodes.take(wish, wanted);
+        }
+        fit.room = Some(room);
+        fit
+    }
+
+    /// The room of the function that `written` names, if it says nothing else.
+    fn as_deployed(&self, written: &FunctionDeployment) -> Option<Room> {
+        let named = FunctionDeployment {
+            service: written.service.clone(),
+            namespace: written.namespace.clone(),
+            ..FunctionDeployment::default()
+        };
+        let name = FunctionName::new(&named.service, &named.namespace).ok()?;
+        let function = self.state.function(&name).filter(|_| *written == named)?;
+        let (image, image_known) = match function.image.as_deref() {
+            Some(pinned) => (Some(pinned.clone()), true),
+            None => self.image(&function.spec),
+        };
+        let wish = PlacementRequest {
+            spec: &function.spec,
+            image: image.as_ref(),
+        };
+        Some(self.room(wish, function.wanted, true, image_known))
+    }
+
+    fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), String> {
+        let action = Action::PutFunction {
+            spec: Arc::clone(spec),
+            expect: Expect::Any,
+        };
+        permissions::check(&self.state, self.user, &action).map_err(|denied| denied.to_string())?;
+        let outcome = self
+            .state
+            .apply(Command::by_user(self.user, Timestamp::default(), action));
+        outcome
+            .into_result()
+            .map(drop)
+            .map_err(|refusal| refusal.to_string())
+    }
+
+    /// The image of `spec` and whether it is known; if not, one that suits every node.
+    fn image(&self, spec: &FunctionSpec) -> (Option<ImageFacts>, bool) {
+        if built_in(&spec.image).is_some() {
+            return (None, true);
+        }
+        let at = Timestamp::default();
+        let known = match meaning(&self.state, self.memory, &spec.image, at) {
+            Meaning::Found(facts) => Some(facts),
+            Meaning::Nothing(problem) => Some(ImageFacts::nowhere(problem, at)),
+            // What nodes have fetched is only the part for their own processors; a function has all that the registry said.
+            Meaning::Ask { .. } => {
+                let functions = self.state.functions().values();
+                let mut same =
+                    functions.filter(|other| other.spec.image == spec.image && !other.lacks_image());
+                same.find_map(|other| other.image.as_deref().cloned())
+            }
+        };
+        if known.is_some() {
+            return (known, true);
+        }
+        let platforms = self.state.nodes().values().flat_map(|node| &node.facts.platforms);
+        let variants = platforms.map(|platform| (platform.clone(), ImageVariant::default()));
+        let assumed = ImageFacts {
+            digest: String::new(),
+            source: ImageSource::Registry,
+            variants: variants.collect(),
+            resolved_at: at,
+            problem: None,
+        };
+        (Some(assumed), false)
+    }
+
+    /// `stays`: whether the replicas that the function has are those of `wish`.
+    fn room(&self, wish: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
+        let spec = wish.spec;
+        let nodes = self.nodes.room(wish, stays);
+        let on_nodes = nodes
+            .iter()
+            .fold(0, |sum: u32, node| sum.saturating_add(node.most));
+        let by_quota = most(|replicas| self.state.exceeded(spec, replicas).is_none());
+        let by_label = spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS);
+        let (most, limit) = (on_nodes.min(MAX_REPLICAS), RoomLimit::Nodes)
+            .min((by_quota, RoomLimit::Quota))
+            .min((by_label, RoomLimit::Maximum));
+        let replicas = match self.question.replicas {
+            None => wanted.into(),
+            Some(0) => 0,
+            Some(asked) => asked.max(spec.scale_min().unwrap_or(1).into()),
+        };
+        Room {
+            replicas,
+            most,
+            limit,
+            memory_bytes: spec.memory_request().bytes(),
+            image_known,
+            nodes,
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! How many replicas of a function the scheduler would put on each node.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use api::{Cpu, FunctionName, Memory, NodeId, fit::NodeRoom, spec::MAX_REPLICAS};
+
+use crate::placement::{
+    capacity::{self, Amounts},
+    schedule::{Draft, PlacementRequest, Reason, no_room},
+};
+
+/// The greatest number of replicas that `fits`, which holds for all smaller ones too.
+pub(super) fn most(fits: impl Fn(u32) -> bool) -> u32 {
+    let (mut good, mut bad) = (0, MAX_REPLICAS + 1);
+    while bad - good > 1 {
+        let middle = good.midpoint(bad);
+        match fits(middle) {
+            true => good = middle,
+            false => bad = middle,
+        }
+    }
+    good
+}
+
+fn times(each: Amounts, replicas: u32) -> Amounts {
+    Amounts {
+        memory: Memory::from_bytes(each.memory.bytes().saturating_mul(replicas.into())),
+        cpu: Cpu::from_millis(each.cpu.millis().saturating_mul(replicas)),
+    }
+}
+
+/// The nodes, with what the deployments so far have taken of them and given back.
+pub(super) struct Nodes<'a> {
+    draft: Draft<'a>,
+    requested: BTreeMap<NodeId, Amounts>,
+}
+
+/// One node, as a function finds it.
+struct Place {
+    id: NodeId,
+    /// What all other functions request there.
+    others: Amounts,
+    most: u32,
+    /// Why it takes no replica, or none besides those that it has.
+    reason: Option<Reason>,
+}
+
+impl<'a> Nodes<'a> {
+    pub(super) fn new(draft: Draft<'a>) -> Self {
+        let ids = draft.state.nodes().keys();
+        let requested = ids.map(|id| (*id, draft.requested(*id))).collect();
+        Self { draft, requested }
+    }
+
+    /// The room for `wish` on every node, by name. `stays`: whether the replicas that the function has are those of `wish`.
+    pub(super) fn room(&self, wish: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
+        let room = |place: Place| {
+            let reason = place.reason.filter(|_| place.most == 0);
+            NodeRoom {
+                name: self.draft.state.node_name(place.id),
+                most: place.most,
+                free_bytes: match reason {
+                    Some(Reason::Memory { free, .. }) => Some(free.bytes()),
+                    _ => None,
+                },
+                reason: reason.as_ref().map(Reason::to_string),
+            }
+        };
+        let mut all: Vec<_> = self.places(wish, stays).into_iter().map(room).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all
+    }
+
+    /// Counts `replicas` of `wish` in place of those that the function has: evenly, as the scheduler spreads them.
+    pub(super) fn take(&mut self, wish: PlacementRequest<'_>, mut replicas: u32) {
+        let mut places = self.places(wish, false);
+        // What small nodes cannot take is left to the larger ones, and so is a remainder.
+        places.sort_by_key(|place| (place.most, Reverse(place.id)));
+        let mut left = u32::try_from(places.len()).unwrap_or(u32::MAX);
+        for place in places {
+            let share = place.most.min(replicas / left);
+            let taken = times(capacity::request(wish.spec), share);
+            self.requested.insert(place.id, place.others.plus(taken));
+            replicas -= share;
+            left -= 1;
+        }
+    }
+
+    /// The number of a function's replicas on each node, and what they request with those that are draining.
+    fn own(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
+        let mut own: BTreeMap<NodeId, (u32, Amounts)> = BTreeMap::new();
+        for (_, replica) in self.draft.state.replicas_of(name) {
+            let (count, amounts) = own.entry(replica.node).or_default();
+            *count += u32::from(!replica.is_draining());
+            *amounts = amounts.plus(capacity::request_of(replica));
+        }
+        own
+    }
+
+    fn places(&self, wish: PlacementRequest<'_>, stays: bool) -> Vec<Place> {
+        let (own, each) = (self.own(&wish.spec.name), capacity::request(wish.spec));
+        let mut refusals = self.draft.refusals(wish);
+        // The function's own replicas give their room back.
+        refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
+        let nodes = self.draft.state.nodes().iter();
+        let places = nodes.map(|(&id, node)| {
+            let (has, amounts) = own.get(&id).copied().unwrap_or_default();
+            let others = self
+                .requested
+                .get(&id)
+                .copied()
+                .unwrap_or_default()
+                .minus(amounts);
+            let is_short = self.draft.is_short_of_memory(id);
+            let reason = refusals
+                .remove(&id)
+                .or_else(|| no_room(node, others, each))
+                .or(is_short.then_some(Reason::ShortOfMemory));
+            let room = || most(|replicas| no_room(node, others, times(each, replicas)).is_none());
+            let most = match reason {
+                None => room(),
+                Some(Reason::ShortOfMemory) => room().min(has),
+                Some(Reason::Cordoned) if stays && !node.is_emptied() => has,
+                Some(_) => 0,
+            };
+            Place {
+                id,
+                others,
+                most,
+                reason,
+            }
+        });
+        places.collect()
+    }
+}

@@ -1,0 +1,213 @@
+use api::{Memory, Quota};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{
+    access::{namespaces::Namespace, permissions::Role},
+    testing::{World, bramble, moment},
+};
+
+fn admin() -> World {
+    bramble().user("admin", Role::Admin, None)
+}
+
+fn answers(world: &World, user: &str, question: Value) -> Vec<Fit> {
+    let memory = LeaderMemory::new(&world.state, moment(0));
+    fit(
+        &world.state,
+        &memory,
+        user,
+        &serde_json::from_value(question).unwrap(),
+    )
+}
+
+fn answer(world: &World, function: Value) -> Fit {
+    answers(world, "admin", json!({"functions": [function]})).remove(0)
+}
+
+fn scaled(world: &World, service: &str, replicas: u64) -> Room {
+    let question = json!({"functions": [{"service": service}], "replicas": replicas});
+    answers(world, "admin", question).remove(0).room.unwrap()
+}
+
+fn sized(service: &str, mib: u32) -> Value {
+    json!({"service": service, "image": "bramble/env", "requests": {"memory": format!("{mib}Mi")}})
+}
+
+/// The numbers of replicas on those nodes that have room for any.
+fn spread(room: &Room) -> Vec<usize> {
+    let all = room.nodes.iter().map(|node| usize::try_from(node.most).unwrap());
+    all.filter(|most| *most > 0).collect()
+}
+
+#[test]
+fn as_many_fit_on_each_node_as_the_planner_then_places() {
+    for requests in [
+        r#"{"memory":"64Mi"}"#,
+        r#"{"memory":"300Mi"}"#,
+        r#"{"memory":"16Mi","cpu":"900m"}"#,
+    ] {
+        let world = admin()
+            .node(1, 724)
+            .node(2, 279)
+            .node(3, 724)
+            .node(4, 724)
+            .node(5, 724);
+        let world = world.deployed("other").scaled("other", 7).settled();
+        let world = world
+            .deployed(&format!(r#"env,"requests":{requests}"#))
+            .scaled("env", 5)
+            .settled();
+        let world = world.cordoned(3).down(4).settled();
+        let room = scaled(&world, "env", u64::MAX);
+        assert_eq!((room.replicas, room.limit), (u64::MAX, RoomLimit::Nodes));
+        let placed = world.scaled("env", 5000).settled().spread("env");
+        let placed = placed
+            .into_iter()
+            .filter(|(pi, _)| *pi != 4)
+            .map(|(_, count)| count);
+        let placed: Vec<_> = placed.collect();
+        assert_eq!(spread(&room), placed, "{requests}");
+        assert_eq!(usize::try_from(room.most).unwrap(), placed.iter().sum::<usize>());
+    }
+}
+
+#[test]
+fn every_node_without_room_says_why() {
+    let world = admin().node(1, 724).node(2, 279).node(3, 724).cordoned(3);
+    let room = answer(&world, sized("big", 400)).room.unwrap();
+    let reasons: Vec<_> = room.nodes.iter().map(|node| node.reason.as_deref()).collect();
+    let small = "no memory left: 400 MiB wanted, 279 MiB of 279 MiB free";
+    assert_eq!(reasons, [None, Some(small), Some("is cordoned")]);
+    assert_eq!(room.nodes[1].free_bytes, Some(Memory::from_mib(279).bytes()));
+    assert_eq!((room.replicas, room.most), (1, 1));
+}
+
+#[test]
+fn a_function_that_is_replaced_gives_its_room_back_and_a_new_one_of_its_name_does_not() {
+    let world = admin()
+        .nodes(1)
+        .deployed(r#"env,"requests":{"memory":"500Mi"}"#)
+        .settled();
+    assert_eq!(answer(&world, sized("env", 700)).room.unwrap().most, 1);
+    let new = answers(
+        &world,
+        "admin",
+        json!({"functions": [sized("env", 700)], "new": true}),
+    )
+    .remove(0);
+    assert_eq!((new.name, new.free_name.as_str()), (NameIs::Taken, "env-2"));
+    assert_eq!(new.room.unwrap().most, 0);
+}
+
+#[test]
+fn each_function_of_a_question_takes_room_from_the_next() {
+    let world = admin().nodes(2);
+    let question = json!({"functions": [sized("a", 500), sized("b", 500), sized("c", 500)]});
+    let all = answers(&world, "admin", question).into_iter();
+    assert_eq!(
+        all.map(|fit| fit.room.unwrap().most).collect::<Vec<_>>(),
+        [2, 1, 0]
+    );
+}
+
+#[test]
+fn quota_labels_and_permissions_count() {
+    let quota = Quota {
+        functions: Some(1),
+        replicas: Some(3),
+        ..Quota::default()
+    };
+    let shop = Namespace {
+        quota,
+        ..Namespace::default()
+    };
+    let world = admin()
+        .current_node(1)
+        .namespace("shop", shop)
+        .user("vera", Role::Deployer, Some("shop"));
+    let world = world.deployed(r#"env,"labels":{"com.openfaas.scale.min":"2","com.openfaas.scale.max":"4"}"#);
+    let room = scaled(&world, "env", 1);
+    assert_eq!((room.replicas, room.most, room.limit), (2, 4, RoomLimit::Maximum));
+
+    let with = |service: &str, namespace: &str, min: &str| json!({"service": service, "namespace": namespace, "image": "bramble/env", "labels": {"com.openfaas.scale.min": min}});
+    let functions = [
+        with("a", "shop", "5"),
+        with("b", "shop", "3"),
+        with("c", "shop", "1"),
+        with("d", "", "1"),
+        with("e", "No where", "1"),
+    ];
+    let all = answers(&world, "vera", json!({"functions": functions}));
+    let room = all[0].room.as_ref().unwrap();
+    assert_eq!((room.replicas, room.most, room.limit), (5, 3, RoomLimit::Quota));
+    let expected = [
+        "is 3 replicas",
+        "",
+        "is 1 function",
+        "only in shop",
+        "No where not found",
+    ];
+    for (fit, expected) in all.iter().zip(expected) {
+        let problem = fit.problem.as_deref().unwrap_or_default();
+        assert!(
+            problem.contains(expected) && problem.is_empty() == expected.is_empty(),
+            "{fit:?}"
+        );
+    }
+}
+
+#[test]
+fn an_image_suits_every_node_until_it_is_known() {
+    let hello = json!({"service": "new", "image": "ghcr.io/me/hello:1", "secrets": ["key"]});
+    let world = admin().nodes(1);
+    let unknown = answer(&world, hello.clone());
+    assert_eq!(
+        (unknown.problem, unknown.missing_secrets),
+        (None, vec!["key".to_owned()])
+    );
+    let room = unknown.room.unwrap();
+    assert_eq!((room.image_known, room.most), (false, 11));
+
+    let world = world
+        .deployed(r#"old,"image":"ghcr.io/me/hello:1""#)
+        .image_found("old", &["linux/amd64"]);
+    let room = answer(&world, hello).room.unwrap();
+    assert_eq!((room.image_known, room.most), (true, 0));
+    assert!(
+        room.nodes[0]
+            .reason
+            .as_ref()
+            .unwrap()
+            .ends_with("made for linux/amd64")
+    );
+}
+
+#[test]
+fn a_free_name_is_offered_that_is_like_the_typed_one() {
+    let long = "a".repeat(63);
+    let world = admin()
+        .nodes(1)
+        .deployed("cows")
+        .deployed("cows-2")
+        .deployed(&long);
+    for (typed, is, free) in [
+        ("pigs", NameIs::Free, "pigs"),
+        ("cows", NameIs::Taken, "cows-3"),
+        ("cows-2", NameIs::Taken, "cows-3"),
+        ("Cows!", NameIs::Invalid, "cows-3"),
+        (" Grüße an_dich ", NameIs::Invalid, "gruesse-an-dich"),
+        ("🦊", NameIs::Invalid, "function"),
+        (&long, NameIs::Taken, &long[..55]),
+    ] {
+        let fit = answer(&world, sized(typed, 64));
+        assert_eq!((fit.name, fit.free_name.as_str()), (is, free), "{typed}");
+        assert!(fit.problem.is_none() && fit.room.is_some(), "{fit:?}");
+    }
+    let both = answers(
+        &world,
+        "admin",
+        json!({"functions": [sized("Pigs", 64), sized("pigs", 64)]}),
+    );
+    assert_eq!(both[1].name, NameIs::Free, "an offer takes no name");
+}

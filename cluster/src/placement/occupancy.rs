@@ -1,0 +1,136 @@
+//! What the reports of a node say of its memory, beyond the requests of the replicas that the state has there.
+//!
+//! Not here: replicas that still run on a node that was away. Its agent holds new ones back until these have ended.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    Memory, NodeId, ReplicaId,
+    sync::{Phase, SyncRequest},
+};
+
+use crate::{nodes::liveness::Moment, state::State};
+
+/// After so long, a node's free memory tells of a replica that has started: it is measured every three seconds, and reported every second.
+const MEASURED: Duration = Duration::from_secs(5);
+
+/// The memory of one node, as it last reported.
+#[derive(Clone, Debug, Default)]
+pub struct Occupancy {
+    /// What its programs leave.
+    pub(crate) available: Memory,
+    /// The requests of replicas that are too new to show in that.
+    pub(crate) unmeasured: Memory,
+}
+
+/// Follows the reports of one start of a node's program.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OccupancyRecord {
+    available: Memory,
+    reported: Moment,
+    /// When each replica was first reported as started. Until then, it may wait for its image or for room.
+    started: BTreeMap<ReplicaId, Moment>,
+}
+
+impl OccupancyRecord {
+    pub(crate) fn after(&self, report: &SyncRequest, now: Moment) -> Self {
+        let replicas = report.replicas.iter().flatten();
+        let started = replicas.filter(|(_, replica)| replica.phase != Phase::Starting);
+        let since = |id: &ReplicaId| self.started.get(id).copied().unwrap_or(now);
+        Self {
+            available: report.vitals.memory_available,
+            reported: now,
+            started: started.map(|(id, _)| (*id, since(id))).collect(),
+        }
+    }
+
+    fn is_measured(&self, replica: ReplicaId) -> bool {
+        let started = self.started.get(&replica);
+        started.is_some_and(|started| self.reported.since(*started) >= MEASURED)
+    }
+}
+
+/// The occupancy of the nodes that have reported.
+pub(crate) fn occupancy(
+    state: &State,
+    records: &BTreeMap<NodeId, &OccupancyRecord>,
+) -> BTreeMap<NodeId, Occupancy> {
+    let reported = |record: &OccupancyRecord| Occupancy {
+        available: record.available,
+        unmeasured: Memory::default(),
+    };
+    let mut nodes: BTreeMap<_, _> = records
+        .iter()
+        .map(|(id, record)| (*id, reported(record)))
+        .collect();
+    for (id, replica) in state.replicas() {
+        let record = records.get(&replica.node);
+        if !record.is_some_and(|record| record.is_measured(*id))
+            && let Some(node) = nodes.get_mut(&replica.node)
+        {
+            node.unmeasured = node.unmeasured.saturating_add(replica.memory);
+        }
+    }
+    nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Action, LeaderMemory,
+        testing::{World, bramble, moment, pi, report},
+    };
+
+    fn env(mib: u32) -> String {
+        format!(r#"env,"requests":{{"memory":"{mib}Mi"}}"#)
+    }
+
+    /// How many replicas the leader places and drains after this report of Pi 1.
+    fn changes(world: &World, memory: &mut LeaderMemory, report: &SyncRequest, ms: u64) -> (usize, usize) {
+        memory.record_report(&world.state, pi(1), report, moment(ms));
+        let mut actions = memory.pass(&world.state, pi(1), moment(ms)).into_iter();
+        let assigned = actions.find_map(|action| match action {
+            Action::Assign { place, drain, .. } => Some((place.len(), drain.len())),
+            _ => None,
+        });
+        assigned.unwrap_or_default()
+    }
+
+    #[test]
+    fn free_memory_does_not_tell_of_a_replica_that_has_not_started_however_long_it_waits() {
+        let world = bramble()
+            .node(1, 100)
+            .deployed(&env(64))
+            .settled()
+            .deployed(&env(70));
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        let mut ready = report(&world.state, 1);
+        ready.vitals.memory_available = Memory::from_mib(120);
+        let mut starting = ready.clone();
+        for replica in starting.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
+            replica.phase = Phase::Starting;
+        }
+        for (report, ms) in [(&starting, 0), (&starting, 9000), (&ready, 10_000)] {
+            assert_eq!(changes(&world, &mut memory, report, ms), (0, 0), "{ms}");
+        }
+        assert_eq!(changes(&world, &mut memory, &ready, 15_000), (1, 0));
+    }
+
+    #[test]
+    fn an_update_counts_on_free_memory_only_once_that_tells_of_the_newest_replicas() {
+        for (later_mib, then) in [(120, (1, 0)), (56, (0, 1))] {
+            let world = bramble()
+                .node(1, 100)
+                .deployed(&env(64))
+                .settled()
+                .deployed(&env(70));
+            let mut memory = LeaderMemory::new(&world.state, moment(0));
+            let mut report = report(&world.state, 1);
+            report.vitals.memory_available = Memory::from_mib(120);
+            assert_eq!(changes(&world, &mut memory, &report, 0), (0, 0));
+            report.vitals.memory_available = Memory::from_mib(later_mib);
+            assert_eq!(changes(&world, &mut memory, &report, 5000), then);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Plans the next changes that bring the running replicas to the desired state.
+//!
+//! Level-triggered, not edge-triggered: compares the whole state each time, whatever caused the call. The leader
+//! proposes the actions; once they are applied, the next plan continues from there, until there is nothing to do.
+//! Each plan carries its preconditions, so that one which comes too late is refused
+//! (docs/decisions/0007-decisions-in-the-log.md).
+//!
+//! Not here: where a replica is placed ([`crate::placement::schedule`]), the rollout of a single function (`rollout`), moves to a
+//! node that came back (`rebalance`), which nodes are down ([`crate::nodes::liveness`]).
+
+mod rebalance;
+mod rollout;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{FunctionName, NodeId, ReplicaId, sync::Phase};
+
+pub use rebalance::Rebalancer;
+
+use crate::{
+    placement::{
+        capacity,
+        occupancy::Occupancy,
+        schedule::{Draft, Reason},
+    },
+    state::{NodePhase, Replica, State, command::Action},
+};
+
+/// The part of the leader's knowledge that a plan needs.
+#[derive(Clone, Debug, Default)]
+pub struct Observed {
+    /// The node that plans.
+    pub leader: NodeId,
+    /// Invocations waiting for a replica, by function; functions without any are left out.
+    pub waiting: BTreeMap<FunctionName, u32>,
+    /// Nodes that take no new replicas because they are short of memory.
+    pub short_of_memory: BTreeSet<NodeId>,
+    /// Nodes where no replica can begin because their cards have failed.
+    pub failed_cards: BTreeSet<NodeId>,
+    /// The function of which a replica is being moved to another node.
+    pub moving: Option<FunctionName>,
+    /// The memory of each node, as far as it has reported that.
+    pub occupancy: BTreeMap<NodeId, Occupancy>,
+    /// Whether the leader has just begun: nodes that were shut down may be about to start as well.
+    pub all_start: bool,
+}
+
+/// The next actions, and what cannot be done.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Plan {
+    /// Actions to propose, in this order. They are independent: one may be refused and the others not.
+    pub actions: Vec<Action>,
+    /// Functions with a replica that could not be placed, and the reason for every node.
+    pub refusals: BTreeMap<FunctionName, BTreeMap<NodeId, Reason>>,
+}
+
+/// The next steps from the present state to the desired one.
+pub fn plan(state: &State, observed: &Observed) -> Plan {
+    let mut plan = Plan::default();
+    if state.leader() != Some(observed.leader) && state.node(observed.leader).is_some() {
+        plan.actions.push(Action::Lead { id: observed.leader });
+    }
+    let evicted = evicted(state);
+    let mut draft = Draft::new(state)
+        .with_short_of_memory(observed.short_of_memory.clone())
+        .with_failed_cards(observed.failed_cards.clone())
+        .with_occupancy(observed.occupancy.clone())
+        .while_all_start(observed.all_start);
+    let mut replicas: BTreeMap<&FunctionName, Vec<(ReplicaId, &Replica)>> = BTreeMap::new();
+    for (id, replica) in state.replicas() {
+        replicas
+            .entry(&replica.function)
+            .or_default()
+            .push((*id, replica));
+    }
+    for (name, function) in state.functions() {
+        let waiting = observed.waiting.get(name).copied().unwrap_or(0);
+        if function.wanted == 0 && waiting > 0 && state.held_back(function).is_none() {
+            plan.actions.push(Action::ScaleFunction {
+                name: name.clone(),
+                replicas: function.replicas_when_woken(),
+                reason: "a call waits for a replica".to_owned(),
+            });
+            continue;
+        }
+        let its = replicas.remove(name).unwrap_or_default();
+        let is_moving = observed.moving.as_ref() == Some(name);
+        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).carry_on(is_moving);
+        plan.actions.extend(done.assign);
+        if !done.refusals.is_empty() {
+            plan.refusals.insert(name.clone(), done.refusals);
+        }
+    }
+    plan
+}
+
+/// Replicas that have to leave because their node has become smaller than their requests: the newest first. (This
+/// happens when a card moves from a large Pi to a small one.) An older version beside the current one does not count, and
+/// leaves first as soon as that is ready.
+fn evicted(state: &State) -> BTreeSet<ReplicaId> {
+    let mut evicted = BTreeSet::new();
+    let requested = capacity::requested(state);
+    for (node_id, node) in state.nodes() {
+        let room = capacity::for_replicas(&node.facts);
+        let requested = requested.get(node_id).copied().unwrap_or_default();
+        if node.phase == NodePhase::Down || requested.fits(room) {
+            continue;
+        }
+        let mut its: Vec<_> = state
+            .replicas_on(*node_id)
+            .filter(|(_, replica)| !replica.is_draining() && is_replaced(state, replica) != Some(false))
+            .collect();
+        its.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
+        let mut kept = its
+            .iter()
+            .fold(capacity::Amounts::default(), |sum, (_, replica)| {
+                sum.plus(capacity::request_of(replica))
+            });
+        for (id, replica) in its.iter().rev() {
+            if kept.fits(room) {
+                break;
+            }
+            kept = kept.minus(capacity::request_of(replica));
+            evicted.insert(*id);
+        }
+    }
+    evicted
+}
+
+/// Whether the current version of its function is ready on the same node as this older one; `None` if it does not run there.
+fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
+    let current = state.function(&replica.function)?.version;
+    let is_current = |other: &&Replica| {
+        other.function == replica.function && other.version == current && !other.is_draining()
+    };
+    let on_node = state.replicas_on(replica.node).map(|(_, other)| other);
+    let mut newer = on_node.filter(is_current).peekable();
+    let is_there = replica.version != current && newer.peek().is_some();
+    is_there.then(|| newer.all(|other| other.phase == Phase::Ready))
+}

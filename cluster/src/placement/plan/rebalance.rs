@@ -1,0 +1,299 @@
+//! Moves replicas from full nodes to much emptier ones: a node that came back gets some again.
+//!
+//! One at a time, and only while nothing else changes: one more is placed, and once it is ready, the rollout drains the
+//! surplus where the function has the most replicas, or where the least memory is free. Each move spreads a function more
+//! evenly, or evens out the free memory and spreads no function less, so the moves come to an end.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, sync::Phase};
+
+use super::rollout::{Replicas, assign, choose, placement};
+use crate::{
+    nodes::liveness::Moment,
+    placement::{
+        capacity,
+        schedule::{self, Draft, PlacementRequest},
+    },
+    state::{Function, Replica, State, command::Action},
+};
+
+/// How long the routes must not have changed before the first move: a node with a loose cable comes and goes.
+const QUIET: Duration = Duration::from_secs(60);
+
+/// The same before each further one.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Which part of its memory for replicas a node must have free beyond what another one has, to take a replica from it.
+const MUCH: u64 = 8;
+
+/// The leader's memory of the moves. A new leader drains the replica that a move has just started, and decides anew.
+#[derive(Clone, Debug, Default)]
+pub struct Rebalancer {
+    routes: Generation,
+    /// Since when the routes are the same, and no replica stops.
+    since: Moment,
+    /// Whether the last look found a move.
+    goes_on: bool,
+    moving: Option<Move>,
+    /// Moves of which no success is known: a replica that cannot start on a node is not sent there again and again.
+    made: BTreeSet<Move>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Move {
+    function: FunctionName,
+    version: u64,
+    to: NodeId,
+    /// [`crate::state::Node::epoch`].
+    epoch: u64,
+}
+
+impl Move {
+    /// Whether function and node are still the same.
+    fn is_valid(&self, state: &State) -> bool {
+        let function = state.function(&self.function);
+        let node = state.node(self.to);
+        function.is_some_and(|function| function.version == self.version)
+            && node.is_some_and(|node| node.epoch == self.epoch)
+    }
+
+    /// Whether the new replica is still starting.
+    fn is_under_way(&self, state: &State) -> bool {
+        let mut its = state.replicas_of(&self.function);
+        let is_new = |replica: &Replica| replica.node == self.to && replica.phase == Phase::Starting;
+        self.is_valid(state) && its.any(|(_, replica)| is_new(replica))
+    }
+
+    fn has_succeeded(&self, state: &State) -> bool {
+        let there = state.replicas_of(&self.function);
+        let mut there = there.filter(|(_, replica)| replica.node == self.to).peekable();
+        there.peek().is_some() && there.all(|(_, replica)| replica.phase == Phase::Ready)
+    }
+}
+
+impl Rebalancer {
+    /// The function of which a replica is being moved: it has one more than wanted until that is ready.
+    pub fn moving(&self) -> Option<&FunctionName> {
+        self.moving.as_ref().map(|moving| &moving.function)
+    }
+
+    /// The next move, if it is time for one. The nodes in `take_none` take no new replicas.
+    pub fn decide(&mut self, state: &State, take_none: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
+        if let Some(last) = self.moving.take_if(|last| !last.is_under_way(state))
+            && last.has_succeeded(state)
+        {
+            self.made.remove(&last);
+        }
+        let mut all = state.replicas().values();
+        let is_busy = self.moving.is_some() || all.any(|replica| replica.is_draining());
+        if is_busy || self.routes != state.routes_revision() {
+            (self.routes, self.since) = (state.routes_revision(), now);
+        }
+        let pause = if self.goes_on { PAUSE } else { QUIET };
+        if now.since(self.since) < pause {
+            return None;
+        }
+        self.since = now;
+        self.made.retain(|made| made.is_valid(state));
+        let draft = Draft::new(state).with_short_of_memory(take_none);
+        let next = next(&draft, &self.made);
+        self.goes_on = next.is_some();
+        let (next, action) = next?;
+        self.made.insert(next.clone());
+        self.moving = Some(next);
+        Some(action)
+    }
+}
+
+/// A move that is worth it and was not `made` yet.
+fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
+    let state = draft.state;
+    state.functions().iter().find_map(|(name, function)| {
+        let to = better_node(draft, name, function)?;
+        let next = Move {
+            function: name.clone(),
+            version: function.version,
+            to,
+            epoch: state.node(to)?.epoch,
+        };
+        if made.contains(&next) {
+            return None;
+        }
+        let place = vec![placement(name, function, to)];
+        Some((next, assign(draft, name, function, place, BTreeSet::new())))
+    })
+}
+
+/// The node to which one of the function's replicas should move.
+fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> Option<NodeId> {
+    let state = draft.state;
+    let replicas: Replicas<'_> = state.replicas_of(name).collect();
+    let is_settled = |(_, replica): &(ReplicaId, &Replica)| {
+        replica.version == function.version && state.is_serving(replica)
+    };
+    let is_complete = u32::try_from(replicas.len()) == Ok(function.wanted);
+    // What is connected to a device stays with it.
+    if !is_complete || !replicas.iter().all(is_settled) || !function.spec.devices().is_empty() {
+        return None;
+    }
+    let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
+    for (_, replica) in &replicas {
+        *counts.entry(replica.node).or_default() += 1;
+    }
+    let leaving = choose(&replicas, 1, draft);
+    let from = state.replica(*leaving.first()?)?.node;
+    let to = draft.schedule(PlacementRequest::of(function), &counts).ok()?;
+    // A cordoned node keeps its replicas, and one that is emptied loses them anyway.
+    if schedule::closed(state.node(from)?).is_some() {
+        return None;
+    }
+
+    let count = |node: NodeId| counts.get(&node).copied().unwrap_or(0);
+    let memory = function.spec.memory_request();
+    let free_there = draft.free_memory(to).saturating_sub(memory);
+    let free_here = draft.free_memory(from).saturating_add(memory);
+    let of = capacity::for_replicas(&state.node(to)?.facts).memory;
+    let much = Memory::from_bytes(of.bytes() / MUCH);
+    let spreads = count(from) > count(to) + 1;
+    let relieves = count(from) > count(to) && free_there >= free_here.saturating_add(much);
+    (spreads || relieves).then_some(to)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{
+        placement::plan::{Observed, plan},
+        testing::{World, bramble, moment, name, pi},
+    };
+
+    /// The number of replicas of each function that serve.
+    fn serving(world: &World) -> BTreeMap<FunctionName, usize> {
+        let state = &world.state;
+        let mut serving: BTreeMap<FunctionName, usize> = BTreeMap::new();
+        for replica in state
+            .replicas()
+            .values()
+            .filter(|replica| state.is_serving(replica))
+        {
+            *serving.entry(replica.function.clone()).or_default() += 1;
+        }
+        serving
+    }
+
+    /// Makes every move that is worth it, and returns how many there were. No function ever serves with less than before.
+    fn balanced(mut world: World) -> (World, usize) {
+        for moves in 0..200 {
+            let Some((_, action)) = next(&Draft::new(&world.state), &BTreeSet::new()) else {
+                return (world, moves);
+            };
+            let before = serving(&world);
+            world = world.does(action).reported(Phase::Ready);
+            for _ in 0..2 {
+                world = world.planned();
+                let now = serving(&world);
+                assert!(before.iter().all(|(name, count)| now.get(name) >= Some(count)));
+                world = world.reported(Phase::Ready);
+            }
+        }
+        panic!("the moves do not come to an end");
+    }
+
+    /// Pi `number` was away for a while.
+    fn back(world: World, number: u128) -> World {
+        world.down(number).settled().up(number).settled()
+    }
+
+    #[test]
+    fn a_function_spreads_again_over_a_node_that_came_back() {
+        let world = bramble().nodes(2).deployed("env").scaled("env", 4).settled();
+        let world = back(world, 2);
+        assert_eq!(world.spread("env"), [(1, 4)]);
+        let (world, moves) = balanced(world);
+        assert_eq!((world.spread("env"), moves), (vec![(1, 2), (2, 2)], 2));
+    }
+
+    #[test]
+    fn a_node_that_came_back_relieves_full_ones_and_small_differences_stay() {
+        let many = |count: u32| {
+            let world = (0..count).fold(bramble().nodes(3), |world, number| {
+                world.deployed(&format!("f{number}")).settled()
+            });
+            balanced(back(world, 3))
+        };
+        let on_third = |world: &World| world.state.replicas_on(pi(3)).count();
+        let (world, _) = many(12);
+        assert!(on_third(&world) >= 2, "{}", on_third(&world));
+        let (world, moves) = many(4);
+        assert_eq!((on_third(&world), moves), (0, 0));
+    }
+
+    #[test]
+    fn a_move_waits_for_a_quiet_minute_and_one_that_fails_is_not_made_again() {
+        let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
+        let world = back(world, 2);
+        let mut rebalancer = Rebalancer::default();
+        assert_eq!(rebalancer.decide(&world.state, BTreeSet::new(), moment(0)), None);
+        assert_eq!(
+            rebalancer.decide(&world.state, BTreeSet::new(), moment(59_000)),
+            None
+        );
+        let action = rebalancer
+            .decide(&world.state, BTreeSet::new(), moment(60_000))
+            .unwrap();
+        let world = world.does(action);
+        let next_plan = |world: &World, rebalancer: &Rebalancer| {
+            let observed = Observed {
+                leader: pi(1),
+                moving: rebalancer.moving().cloned(),
+                ..Observed::default()
+            };
+            plan(&world.state, &observed).actions
+        };
+        assert_eq!(rebalancer.moving(), Some(&name("env")));
+        assert_eq!(next_plan(&world, &rebalancer), [], "it may start");
+
+        let world = world.reported(Phase::Failing);
+        let actions = next_plan(&world, &rebalancer);
+        let world = actions.into_iter().fold(world, World::does).settled();
+        assert_eq!(world.spread("env"), [(1, 2)], "the others stay");
+        for minute in 2..100 {
+            assert_eq!(
+                rebalancer.decide(&world.state, BTreeSet::new(), moment(minute * 60_000)),
+                None
+            );
+        }
+        assert_eq!(rebalancer.moving(), None);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
+
+        #[test]
+        fn whatever_the_nodes_and_functions_the_moves_come_to_an_end(
+            nodes in proptest::collection::vec(300_u32..2000, 2..6),
+            functions in proptest::collection::vec((20_u32..200, 1_u32..6), 1..8),
+            lost in any::<prop::sample::Index>(),
+        ) {
+            let world = nodes.iter().zip(1..).fold(bramble(), |world, (mib, number)| {
+                world.node_with(number, *mib, |_| ())
+            });
+            let world = functions.iter().enumerate().fold(world, |world, (number, (mib, replicas))| {
+                let function = format!("f{number}");
+                world
+                    .deployed(&format!(r#"{function},"requests":{{"memory":"{mib}Mi"}}"#))
+                    .scaled(&function, *replicas)
+                    .settled()
+            });
+            let lost = lost.index(nodes.len()) as u128 + 1;
+            let (world, _) = balanced(back(world, lost));
+            prop_assert!(next(&Draft::new(&world.state), &BTreeSet::new()).is_none());
+        }
+    }
+}

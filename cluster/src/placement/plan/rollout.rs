@@ -1,0 +1,384 @@
+//! Brings one function to its desired state: more or fewer replicas, another version, replacements for the replicas
+//! of a lost node.
+//!
+//! An update runs one replica more than wanted, and drains an old one only when a new one is ready in its place: if
+//! the new version fails, the old one keeps serving, unless it reaches more of the network than its function may by now. If no node
+//! has room for the additional replica, it takes the place of an old one: beside it, if the node's programs leave enough memory, or
+//! else after it.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
+
+use crate::{
+    placement::{
+        capacity,
+        schedule::{self, Draft, PlacementRequest, Reason},
+    },
+    state::{
+        Function, NodePhase, Replica,
+        command::{Action, FunctionPrecondition, NodePrecondition, Placement, Preconditions},
+    },
+};
+
+pub(super) type Replicas<'a> = Vec<(ReplicaId, &'a Replica)>;
+
+/// The rollout of one function.
+pub(super) struct Rollout<'a, 'd> {
+    name: &'a FunctionName,
+    function: &'a Function,
+    draft: &'d mut Draft<'a>,
+    /// Replicas of the current version, on nodes that are up and keep them.
+    fresh: Replicas<'a>,
+    /// Replicas of older versions, and those that are to leave their nodes, on nodes that are up.
+    old: Replicas<'a>,
+    /// Replicas on nodes that are down.
+    lost: Replicas<'a>,
+    /// Number of draining replicas on nodes that are up: their room will be free soon.
+    leaving: usize,
+    place: Vec<Placement>,
+    drain: BTreeSet<ReplicaId>,
+    refusals: BTreeMap<NodeId, Reason>,
+}
+
+/// The result of a rollout step.
+pub(super) struct Done {
+    /// The step to propose, if any.
+    pub(super) assign: Option<Action>,
+    /// Why not all replicas could be placed, for every node; empty if all could.
+    pub(super) refusals: BTreeMap<NodeId, Reason>,
+}
+
+impl<'a, 'd> Rollout<'a, 'd> {
+    /// Sorts the function's `replicas`. Evicted ones (`evicted`), those that fail on a node that can never run them, or whose card
+    /// has failed, and those that may no longer use their node's devices are drained at once and replaced like missing ones.
+    pub(super) fn new(
+        name: &'a FunctionName,
+        function: &'a Function,
+        replicas: &[(ReplicaId, &'a Replica)],
+        evicted: &BTreeSet<ReplicaId>,
+        draft: &'d mut Draft<'a>,
+    ) -> Self {
+        let state = draft.state;
+        let mut rollout = Self {
+            name,
+            function,
+            draft,
+            fresh: Vec::new(),
+            old: Vec::new(),
+            lost: Vec::new(),
+            leaving: 0,
+            place: Vec::new(),
+            drain: BTreeSet::new(),
+            refusals: BTreeMap::new(),
+        };
+        for &(id, replica) in replicas {
+            let Some(node) = state.node(replica.node) else {
+                continue;
+            };
+            let misplaced = || {
+                let wish = PlacementRequest::of_version(function, replica.version);
+                let unfit = wish.is_none_or(|wish| schedule::unfit(node, wish).is_some())
+                    || rollout.draft.has_failed_card(replica.node);
+                let forbidden = wish.is_some_and(|wish| schedule::forbidden(node, wish).is_some());
+                forbidden || (replica.phase == Phase::Failing && unfit)
+            };
+            // A replica that is ready may still fail each call there, if the card cannot be read either.
+            let is_to_move = node.is_emptied() || rollout.draft.has_failed_card(replica.node);
+            if rollout.draft.is_expected(node) && replica.version == function.version {
+                rollout.fresh.push((id, replica));
+            } else if node.phase == NodePhase::Down {
+                rollout.lost.push((id, replica));
+            } else if replica.is_draining() {
+                rollout.leaving += 1;
+            } else if evicted.contains(&id) || misplaced() {
+                rollout.leaving += 1;
+                rollout.drain.insert(id);
+            } else if replica.version == function.version && !is_to_move {
+                rollout.fresh.push((id, replica));
+            } else {
+                rollout.old.push((id, replica));
+            }
+        }
+        rollout
+    }
+
+    /// Takes the next step. `is_moving`: one replica is being moved to another node ([`super::rebalance`]).
+    pub(super) fn carry_on(mut self, is_moving: bool) -> Done {
+        self.place_missing();
+        if !self.refusals.is_empty() && self.place.is_empty() {
+            self.take_place();
+        }
+        self.drain_forbidden();
+        self.drain_surplus(is_moving);
+        self.drop_lost();
+        let refusals = std::mem::take(&mut self.refusals);
+        Done {
+            assign: self.into_assign(),
+            refusals,
+        }
+    }
+
+    fn wanted(&self) -> usize {
+        usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
+    }
+
+    fn place_missing(&mut self) {
+        let surge = usize::from(!self.old.is_empty());
+        let missing = self.wanted().saturating_sub(self.fresh.len());
+        let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
+        let spec = &self.function.spec;
+        let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
+        for (_, replica) in self.fresh.iter().chain(&self.old) {
+            *counts.entry(replica.node).or_default() += 1;
+        }
+        for _ in 0..missing.min(allowed) {
+            match self.draft.schedule(PlacementRequest::of(self.function), &counts) {
+                Ok(node) => {
+                    *counts.entry(node).or_default() += 1;
+                    self.draft.add(node, capacity::request(spec));
+                    self.place.push(placement(self.name, self.function, node));
+                }
+                Err(refusals) => {
+                    self.refusals = refusals;
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Has a new replica take the place of old ones. Not while others are draining or a new one is still starting.
+    ///
+    /// What replicas request is more than most of them use. So both run for a moment where there is memory for that; elsewhere
+    /// the old ones are drained first, and below the wanted number only once the new version has proved to work.
+    fn take_place(&mut self) {
+        let proven = self
+            .fresh
+            .iter()
+            .all(|(_, replica)| replica.phase == Phase::Ready);
+        let complete = self.fresh.len() + self.old.len() >= self.wanted();
+        if self.old.is_empty() || self.leaving > 0 || !proven {
+            return;
+        }
+        let nodes: BTreeSet<NodeId> = self.old.iter().map(|(_, replica)| replica.node).collect();
+        let places = nodes
+            .into_iter()
+            .filter_map(|node| Some((node, self.room_on(node)?)));
+        let places: Vec<_> = places.collect();
+        let request = capacity::request(&self.function.spec);
+        let is_free = |(node, _): &&(NodeId, _)| {
+            self.draft
+                .has_available(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
+        };
+        if let Some((node, _)) = places.iter().find(is_free) {
+            self.draft.add(*node, request);
+            self.place.push(placement(self.name, self.function, *node));
+            self.refusals.clear();
+            return;
+        }
+        if places
+            .iter()
+            .any(|(node, _)| self.draft.has_available(*node, request.memory))
+        {
+            // In some seconds, it is known what the newest replicas leave.
+            self.refusals.clear();
+            return;
+        }
+        let leaving = places.into_iter().map(|(_, leaving)| leaving);
+        if (complete || !self.fresh.is_empty())
+            && let Some(leaving) = leaving.min_by_key(Vec::len)
+        {
+            self.old.retain(|(id, _)| !leaving.contains(id));
+            self.drain.extend(leaving);
+            self.refusals.clear();
+        }
+    }
+
+    /// The fewest old replicas on `node` that have to be drained to make room for a new one there.
+    fn room_on(&self, node_id: NodeId) -> Option<Vec<ReplicaId>> {
+        let state = self.draft.state;
+        let node = state.node(node_id)?;
+        let spec = &self.function.spec;
+        let wish = PlacementRequest::of(self.function);
+        if schedule::closed(node)
+            .or_else(|| schedule::unfit(node, wish))
+            .or_else(|| self.draft.unguarded(node, spec))
+            .or_else(|| schedule::not_found(wish))
+            .is_some()
+            // Without the old one, it would take no new one.
+            || self.draft.is_short_of_memory(node_id)
+            || self.draft.has_failed_card(node_id)
+        {
+            return None;
+        }
+        let mut requested = self.draft.requested(node_id);
+        let mut its: Replicas<'a> = self
+            .old
+            .iter()
+            .filter(|(_, r)| r.node == node_id)
+            .copied()
+            .collect();
+        its.sort_by_key(|(id, replica)| (replica.phase == Phase::Ready, Reverse(*id)));
+        let mut leaving = Vec::new();
+        for (id, replica) in its {
+            requested = requested.minus(capacity::request_of(replica));
+            leaving.push(id);
+            if schedule::no_room(node, requested, capacity::request(spec)).is_none() {
+                return Some(leaving);
+            }
+        }
+        None
+    }
+
+    /// Drains replicas that reach more than their function may by now, if the version that would replace them fails, or no node is
+    /// going to take it.
+    fn drain_forbidden(&mut self) {
+        let before = &self.function.older_egress;
+        if before.is_empty() {
+            return;
+        }
+        let fails = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Failing;
+        let may_change = |reason: &Reason| reason.is_for_now() || *reason == Reason::ShortOfMemory;
+        let is_stuck =
+            self.place.is_empty() && !self.refusals.is_empty() && !self.refusals.values().any(may_change);
+        if !is_stuck && !self.fresh.iter().any(fails) {
+            return;
+        }
+        let allowed = self.draft.state.egress(&self.function.spec);
+        let allowed = allowed.unwrap_or(Egress::ALL);
+        let (kept, forbidden): (Replicas<'a>, Replicas<'a>) = self.old.iter().partition(|(_, replica)| {
+            let reached = before.get(&replica.version);
+            reached.is_none_or(|reached| allowed.allows(reached))
+        });
+        self.old = kept;
+        self.drain.extend(forbidden.into_iter().map(|(id, _)| id));
+    }
+
+    /// Old replicas that are not ready serve no requests, so they are drained as soon as new ones are placed; ready
+    /// ones only as far as enough others are ready. While one is being moved there is one more, until it is ready.
+    fn drain_surplus(&mut self, is_moving: bool) {
+        let wanted = self.wanted();
+        let is_starting = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Starting;
+        let arriving = usize::from(is_moving && self.fresh.iter().any(is_starting));
+        let ready =
+            |replicas: &Replicas<'_>| replicas.iter().filter(|(_, r)| r.phase == Phase::Ready).count();
+        let too_many = self.fresh.len().saturating_sub(wanted + arriving);
+        let mut victims = choose(&self.fresh, too_many, self.draft);
+
+        let (old_ready, old_rest): (Replicas<'a>, Replicas<'a>) = self
+            .old
+            .iter()
+            .partition(|(_, replica)| replica.phase == Phase::Ready);
+        let all = self.fresh.len() + self.place.len() + self.old.len();
+        victims.extend(choose(&old_rest, all.saturating_sub(wanted), self.draft));
+        let serving = ready(&self.fresh) + old_ready.len();
+        victims.extend(choose(&old_ready, serving.saturating_sub(wanted), self.draft));
+        self.fresh.retain(|(id, _)| !victims.contains(id));
+        self.old.retain(|(id, _)| !victims.contains(id));
+        self.drain.extend(victims);
+    }
+
+    /// Drains the replicas of a lost node, as far as they run elsewhere. The others stay assigned, and the node
+    /// resumes them when it comes back.
+    fn drop_lost(&mut self) {
+        let running = self.fresh.len() + self.old.len() + self.place.len();
+        let keep = self.wanted().saturating_sub(running);
+        let version = self.function.version;
+        self.lost
+            .sort_by_key(|(id, replica)| (replica.version != version, *id));
+        self.drain.extend(self.lost.iter().skip(keep).map(|(id, _)| *id));
+    }
+
+    fn into_assign(self) -> Option<Action> {
+        if self.place.is_empty() && self.drain.is_empty() {
+            return None;
+        }
+        Some(assign(
+            self.draft,
+            self.name,
+            self.function,
+            self.place,
+            self.drain,
+        ))
+    }
+}
+
+/// One more replica of `function` on `node`.
+pub(super) fn placement(name: &FunctionName, function: &Function, node: NodeId) -> Placement {
+    Placement {
+        function: name.clone(),
+        version: function.version,
+        node,
+        memory: function.spec.memory_request(),
+        cpu: function.spec.cpu_request(),
+    }
+}
+
+/// Places and drains replicas of one function, as long as what holds in the state of `draft` does.
+pub(super) fn assign(
+    draft: &Draft<'_>,
+    name: &FunctionName,
+    function: &Function,
+    place: Vec<Placement>,
+    drain: BTreeSet<ReplicaId>,
+) -> Action {
+    let nodes = place.iter().filter_map(|placement| {
+        let node = draft.state.node(placement.node)?;
+        let room = capacity::for_replicas(&node.facts);
+        // More where a replica starts beside the one that it replaces.
+        let requested = draft.requested(placement.node);
+        let relied = NodePrecondition {
+            epoch: node.epoch,
+            memory: room.memory.max(requested.memory),
+            cpu: room.cpu.max(requested.cpu),
+        };
+        Some((placement.node, relied))
+    });
+    Action::Assign {
+        relies_on: Preconditions {
+            functions: BTreeMap::from([(name.clone(), FunctionPrecondition::of(function))]),
+            nodes: nodes.collect(),
+        },
+        place,
+        drain,
+    }
+}
+
+/// Chooses the `number` most dispensable replicas: those that do not serve, then from the node that has the most of
+/// them, then from the one with the least free memory, the newest first.
+pub(super) fn choose(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
+    let mut left = replicas.clone();
+    let mut nodes: BTreeMap<NodeId, (u32, Memory)> = BTreeMap::new();
+    for (_, replica) in &left {
+        let node = nodes.entry(replica.node);
+        node.or_insert_with(|| (0, draft.free_memory(replica.node))).0 += 1;
+    }
+    let mut chosen = Vec::new();
+    for _ in 0..number.min(left.len()) {
+        let least = left.iter().enumerate().min_by_key(|(_, (id, replica))| {
+            let (of_node, free) = nodes.get(&replica.node).copied().unwrap_or_default();
+            (serving_rank(replica.phase), Reverse(of_node), free, Reverse(*id))
+        });
+        let Some((at, _)) = least else { break };
+        let (id, replica) = left.swap_remove(at);
+        if let Some((of_node, free)) = nodes.get_mut(&replica.node) {
+            *of_node -= 1;
+            *free = free.saturating_add(replica.memory);
+        }
+        chosen.push(id);
+    }
+    chosen
+}
+
+fn serving_rank(phase: Phase) -> u8 {
+    match phase {
+        Phase::Failing | Phase::Draining => 0,
+        Phase::Stopped => 1,
+        Phase::Starting => 2,
+        Phase::Frozen => 3,
+        Phase::Ready => 4,
+    }
+}

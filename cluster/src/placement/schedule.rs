@@ -1,0 +1,530 @@
+//! Chooses the node for one more replica.
+//!
+//! Filters the nodes that can run it, then ranks them, and keeps the reasons: a refusal that covers every node
+//! answers the user's next question.
+//!
+//! Not here: whether a replica is needed ([`mod@crate::placement::plan`]), starting it (the agent). The result is a proposal; if
+//! the state has changed meanwhile, `apply` refuses it and we plan again.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use api::{
+    Cpu, Devices, FunctionSpec, Memory, NodeId, Platform, ReplicaId,
+    images::{ImageFacts, built_in},
+    node::EngineKind,
+    source::Runtime,
+    spec::{Constraint, ConstraintKey},
+};
+
+use crate::{
+    placement::{
+        capacity::{self, Amounts},
+        occupancy::Occupancy,
+    },
+    state::{
+        Function, Node, NodePhase, Replica, State,
+        versions::{SOURCE, is_before},
+    },
+};
+
+/// The replica to place.
+#[derive(Clone, Copy, Debug)]
+pub struct PlacementRequest<'a> {
+    /// The spec to run.
+    pub spec: &'a FunctionSpec,
+    /// The image that its name refers to, where known.
+    pub image: Option<&'a ImageFacts>,
+}
+
+impl<'a> PlacementRequest<'a> {
+    /// The current version of `function`.
+    pub fn of(function: &'a Function) -> Self {
+        Self {
+            spec: &function.spec,
+            image: function.image.as_deref(),
+        }
+    }
+
+    /// This version of `function`, while any replica runs it.
+    pub fn of_version(function: &'a Function, version: u64) -> Option<Self> {
+        Some(Self {
+            spec: function.spec_of(version)?,
+            image: function.image_of(version).map(AsRef::as_ref),
+        })
+    }
+
+    fn is_built_in(self) -> bool {
+        built_in(&self.spec.image).is_some()
+    }
+
+    /// The image, if it was found.
+    fn found(self) -> Option<&'a ImageFacts> {
+        self.image.filter(|facts| facts.problem.is_none())
+    }
+}
+
+/// Why a node cannot take a replica. Prints as a sentence to follow the node's name and a colon.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// It does not report to the leader.
+    OutOfReach,
+    /// It was admitted, and has not reported yet.
+    Joining,
+    /// It is cordoned.
+    Cordoned,
+    /// Its machine was told to go off.
+    SwitchedOff,
+    /// It runs only built-in functions.
+    BuiltInOnly {
+        /// Its engine.
+        engine: EngineKind,
+        /// The requested image.
+        image: String,
+    },
+    /// Its program is older than what the function needs: source code in place of an image, or rules for its network.
+    Outdated {
+        /// Version of its program.
+        version: String,
+    },
+    /// It cannot run the image's platforms.
+    Platform {
+        /// The best platform that the node runs, if it reports any.
+        node: Option<Platform>,
+        /// The image's platforms.
+        image: Vec<Platform>,
+    },
+    /// Its memory pages are too large for the image's program.
+    PageSize {
+        /// The node's page size, in bytes.
+        node: u32,
+        /// The largest page size that the program supports, in bytes.
+        image: u32,
+    },
+    /// The image has not been looked up yet.
+    ImageUnknown,
+    /// The image was not found.
+    NoImage(String),
+    /// It does not satisfy a constraint.
+    Constraint(String),
+    /// It lacks devices that the function requests.
+    NoDevices {
+        /// Its engine.
+        engine: EngineKind,
+        /// The missing devices.
+        lacking: Devices,
+    },
+    /// No admin has permitted functions to use the requested devices there.
+    DevicesNotAllowed {
+        /// The node's name, for the command that permits it.
+        node: String,
+        /// The devices that are not permitted.
+        refused: Devices,
+        /// All devices that would have to be permitted.
+        wanted: Devices,
+    },
+    /// Not enough memory is left.
+    Memory {
+        /// The request of one replica.
+        wanted: Memory,
+        /// The node's unrequested memory.
+        free: Memory,
+        /// The node's memory for replicas.
+        of: Memory,
+    },
+    /// Not enough CPU is left.
+    Cpu {
+        /// The request of one replica.
+        wanted: Cpu,
+        /// The node's unrequested CPU.
+        free: Cpu,
+        /// The node's CPU for replicas.
+        of: Cpu,
+    },
+    /// Its programs use more memory than they should.
+    ShortOfMemory,
+    /// Nothing can be written to its card any more.
+    CardFailed,
+}
+
+impl Reason {
+    /// Whether the node lacks only room that other replicas have.
+    pub fn is_for_now(&self) -> bool {
+        match self {
+            Self::Memory { wanted, of, .. } => wanted <= of,
+            Self::Cpu { wanted, of, .. } => wanted <= of,
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OutOfReach => f.write_str("is unplugged or out of reach"),
+            Self::Joining => f.write_str("was admitted and has not reported yet"),
+            Self::Cordoned => f.write_str("is cordoned"),
+            Self::SwitchedOff => f.write_str("is switched off, or about to be"),
+            Self::BuiltInOnly { engine, image } => write!(
+                f,
+                "its engine ({engine}) runs only built-in functions, not {image}; install Docker on it, or use an \
+                 image of bramble/"
+            ),
+            Self::Outdated { version } => write!(
+                f,
+                "runs Bramble {version}, which is too old for this function; update it"
+            ),
+            Self::Platform { node, image } => {
+                let made_for = image
+                    .iter()
+                    .map(Platform::to_string)
+                    .collect::<Vec<_>>()
+                    .join(", ");
+                match node {
+                    Some(node) if matches!(node.architecture(), "arm" | "386") => write!(
+                        f,
+                        "this image has no {node}, which this 32-bit Pi needs; it is made for {made_for}"
+                    ),
+                    Some(node) => write!(
+                        f,
+                        "this image has no {node}, which this Pi needs; it is made for {made_for}"
+                    ),
+                    None => write!(f, "runs no containers; the image is made for {made_for}"),
+                }
+            }
+            Self::PageSize { node, image } => write!(
+                f,
+                "its memory pages have {} KiB, and the image's program is linked for {} KiB; link it with \
+                 -z max-page-size=65536, or start the node with a kernel of smaller pages (kernel=kernel8.img in \
+                 config.txt)",
+                node / 1024,
+                image / 1024
+            ),
+            Self::ImageUnknown => f.write_str("waits until the image is found"),
+            Self::NoImage(problem) => f.write_str(problem),
+            Self::Constraint(text) => write!(f, "does not match the constraint {text}"),
+            Self::NoDevices {
+                engine: EngineKind::Process,
+                lacking,
+            } => write!(
+                f,
+                "its engine (process) gives functions no devices, and the function asks for {lacking}; install Docker \
+                 on it"
+            ),
+            Self::NoDevices { lacking, .. } => {
+                write!(f, "has no {lacking}, which the function asks for")
+            }
+            Self::DevicesNotAllowed {
+                node,
+                refused,
+                wanted,
+            } => write!(
+                f,
+                "has {refused}, but functions may not use it; an admin allows it with `bramble nodes devices {node} --allow {}`",
+                wanted.typed()
+            ),
+            Self::Memory { wanted, free, of } => {
+                write!(f, "no memory left: {wanted} wanted, {free} of {of} free")
+            }
+            Self::Cpu { wanted, free, of } => {
+                write!(f, "no CPU left: {wanted} wanted, {free} of {of} free")
+            }
+            Self::ShortOfMemory => {
+                f.write_str("is short of memory, and takes no new replicas until some is free again")
+            }
+            Self::CardFailed => f.write_str(
+                "nothing can be written to its card any more; restart it, and replace the card if that does not help",
+            ),
+        }
+    }
+}
+
+/// The state, with the placements planned so far on top.
+#[derive(Debug)]
+pub struct Draft<'a> {
+    /// The state that the plan is based on.
+    pub state: &'a State,
+    requested: BTreeMap<NodeId, Amounts>,
+    short_of_memory: BTreeSet<NodeId>,
+    failed_cards: BTreeSet<NodeId>,
+    occupancy: BTreeMap<NodeId, Occupancy>,
+    all_start: bool,
+}
+
+impl<'a> Draft<'a> {
+    /// A draft without placements.
+    pub fn new(state: &'a State) -> Self {
+        Self {
+            state,
+            requested: capacity::requested(state),
+            short_of_memory: BTreeSet::new(),
+            failed_cards: BTreeSet::new(),
+            occupancy: BTreeMap::new(),
+            all_start: false,
+        }
+    }
+
+    /// The same, with nodes that take no new replicas because they are short of memory.
+    pub fn with_short_of_memory(self, nodes: BTreeSet<NodeId>) -> Self {
+        Self {
+            short_of_memory: nodes,
+            ..self
+        }
+    }
+
+    /// The same, with nodes where no replica can begin because their cards have failed.
+    pub fn with_failed_cards(self, nodes: BTreeSet<NodeId>) -> Self {
+        Self {
+            failed_cards: nodes,
+            ..self
+        }
+    }
+
+    /// The same, with what nodes have reported of their memory.
+    pub fn with_occupancy(self, occupancy: BTreeMap<NodeId, Occupancy>) -> Self {
+        Self { occupancy, ..self }
+    }
+
+    /// The same, at a time at which nodes that were shut down may be about to start.
+    pub fn while_all_start(self, all_start: bool) -> Self {
+        Self { all_start, ..self }
+    }
+
+    /// Whether `node` is off, and may be about to start again: then its replicas wait for it.
+    pub fn is_expected(&self, node: &Node) -> bool {
+        self.all_start && node.power.is_some() && node.phase == NodePhase::Down
+    }
+
+    /// Whether so much memory is free on `node` at present, and a tenth of all besides: more than its requests may tell.
+    pub fn has_available(&self, node: NodeId, memory: Memory) -> bool {
+        let all = self.state.node(node).map(|node| node.facts.memory);
+        let spare = Memory::from_bytes(all.unwrap_or_default().bytes() / 10);
+        self.occupancy
+            .get(&node)
+            .is_some_and(|its| its.available >= memory.saturating_add(spare))
+    }
+
+    /// What the newest replicas on `node`, planned ones included, may still take of its free memory.
+    pub fn unmeasured(&self, node: NodeId) -> Memory {
+        self.occupancy
+            .get(&node)
+            .map(|its| its.unmeasured)
+            .unwrap_or_default()
+    }
+
+    /// Whether `node` is short of memory.
+    pub fn is_short_of_memory(&self, node: NodeId) -> bool {
+        self.short_of_memory.contains(&node)
+    }
+
+    /// Whether the card of `node` has failed.
+    pub fn has_failed_card(&self, node: NodeId) -> bool {
+        self.failed_cards.contains(&node)
+    }
+
+    /// Total requests on `node`, including planned replicas.
+    pub fn requested(&self, node: NodeId) -> Amounts {
+        self.requested.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Unrequested memory of `node`.
+    pub fn free_memory(&self, node: NodeId) -> Memory {
+        let room = |node: &Node| capacity::for_replicas(&node.facts);
+        let room = self.state.node(node).map(room).unwrap_or_default();
+        room.minus(self.requested(node)).memory
+    }
+
+    /// Counts one more replica on `node`.
+    pub fn add(&mut self, node: NodeId, request: Amounts) {
+        let sum = self.requested.entry(node).or_default();
+        *sum = sum.plus(request);
+        if let Some(its) = self.occupancy.get_mut(&node) {
+            its.unmeasured = its.unmeasured.saturating_add(request.memory);
+        }
+    }
+
+    /// Chooses the node for one more replica of `wish`: among nodes that can run it, the one with the fewest replicas
+    /// of it (`counts`), then the most unrequested memory, then the lowest id, so that equal inputs give equal
+    /// answers.
+    ///
+    /// # Errors
+    /// The reason, for every node.
+    pub fn schedule(
+        &self,
+        wish: PlacementRequest<'_>,
+        counts: &BTreeMap<NodeId, u32>,
+    ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
+        let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
+        let able = self
+            .state
+            .nodes()
+            .iter()
+            .filter(|(id, node)| self.refusal(**id, node, wish).is_none());
+        let best = able.min_by_key(|(id, _)| (count(id), Reverse(self.free_memory(**id)), **id));
+        best.map(|(id, _)| *id).ok_or_else(|| self.refusals(wish))
+    }
+
+    /// The reason of every node that cannot take one more replica of `wish`.
+    pub fn refusals(&self, wish: PlacementRequest<'_>) -> BTreeMap<NodeId, Reason> {
+        let nodes = self.state.nodes().iter();
+        nodes
+            .filter_map(|(id, node)| Some((*id, self.refusal(*id, node, wish)?)))
+            .collect()
+    }
+
+    fn refusal(&self, id: NodeId, node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
+        closed(node)
+            .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
+            .or_else(|| unfit(node, wish))
+            .or_else(|| self.unguarded(node, wish.spec))
+            .or_else(|| not_found(wish))
+            .or_else(|| no_room(node, self.requested(id), capacity::request(wish.spec)))
+            .or_else(|| {
+                let is_refused = self.is_short_of_memory(id) && !self.replaces(id, wish.spec);
+                is_refused.then_some(Reason::ShortOfMemory)
+            })
+    }
+
+    /// Why `spec` would reach more on `node` than its namespace allows, if so: the node knows no such rules.
+    pub(crate) fn unguarded(&self, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
+        let is_old = is_before(&node.facts.version, SOURCE);
+        (is_old && self.state.egress(spec).is_some()).then(|| Reason::Outdated {
+            version: node.facts.version.clone(),
+        })
+    }
+
+    /// Whether a new replica of `spec` would take the place of an older version's on `node`: then it needs no more memory than
+    /// is in use, or even less.
+    fn replaces(&self, node: NodeId, spec: &FunctionSpec) -> bool {
+        let version = self.state.function(&spec.name).map(|function| function.version);
+        let is_older = |(_, replica): (ReplicaId, &Replica)| {
+            replica.function == spec.name && Some(replica.version) != version && !replica.is_draining()
+        };
+        self.state.replicas_on(node).any(is_older)
+    }
+}
+
+/// Why `node` takes no new replicas at all, if so.
+pub fn closed(node: &Node) -> Option<Reason> {
+    match node {
+        Node { awaited: true, .. } => Some(Reason::Joining),
+        Node { power: Some(_), .. } => Some(Reason::SwitchedOff),
+        Node {
+            phase: NodePhase::Down,
+            ..
+        } => Some(Reason::OutOfReach),
+        Node { cordoned: true, .. } => Some(Reason::Cordoned),
+        _ => None,
+    }
+}
+
+/// Why no node can run `wish` yet, if so: its image was not found.
+pub fn not_found(wish: PlacementRequest<'_>) -> Option<Reason> {
+    if wish.is_built_in() || wish.found().is_some() {
+        return None;
+    }
+    let problem = wish.image.and_then(|facts| facts.problem.clone());
+    Some(problem.map_or(Reason::ImageUnknown, Reason::NoImage))
+}
+
+/// Why `node` could not run `wish` even if it were empty, if so.
+pub fn unfit(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
+    let (facts, spec) = (&node.facts, wish.spec);
+    if facts.engine == EngineKind::Process && !wish.is_built_in() {
+        return Some(Reason::BuiltInOnly {
+            engine: facts.engine,
+            image: spec.image.clone(),
+        });
+    }
+    if Runtime::of_image(&spec.image).is_some() && is_before(&facts.version, SOURCE) {
+        return Some(Reason::Outdated {
+            version: facts.version.clone(),
+        });
+    }
+    if let Some(image) = wish.found() {
+        let Some((_, variant)) = image.variant_for(&facts.platforms) else {
+            return Some(Reason::Platform {
+                node: facts.platforms.first().cloned(),
+                image: image.variants.keys().cloned().collect(),
+            });
+        };
+        if let Some(largest) = variant.page_bytes.filter(|largest| *largest < facts.page_bytes) {
+            return Some(Reason::PageSize {
+                node: facts.page_bytes,
+                image: largest,
+            });
+        }
+    }
+    let unmet = spec
+        .constraints
+        .iter()
+        .find(|constraint| !meets(node, constraint));
+    unmet
+        .map(|constraint| Reason::Constraint(constraint.text.clone()))
+        .or_else(|| no_devices(node, wish))
+        .or_else(|| forbidden(node, wish))
+}
+
+fn no_devices(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
+    let lacking = wish.spec.devices().without(&node.facts.devices);
+    (!lacking.is_empty()).then_some(Reason::NoDevices {
+        engine: node.facts.engine,
+        lacking,
+    })
+}
+
+/// Why `wish` must not run on `node` though it could, if so: it requests devices that no admin has permitted.
+pub fn forbidden(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
+    let asked = wish.spec.devices();
+    let refused = asked.without(&node.devices_allowed);
+    (!refused.is_empty()).then(|| Reason::DevicesNotAllowed {
+        node: node.facts.name.clone(),
+        refused,
+        wanted: asked.either(&node.devices_allowed),
+    })
+}
+
+fn meets(node: &Node, constraint: &Constraint) -> bool {
+    let facts = &node.facts;
+    let value = constraint.value.as_str();
+    match constraint.key {
+        ConstraintKey::Arch => facts
+            .platforms
+            .iter()
+            .any(|platform| platform.architecture() == value),
+        ConstraintKey::Os => {
+            let os = |platform: &Platform| platform.to_string().split('/').next() == Some(value);
+            facts.platforms.iter().any(os)
+        }
+        ConstraintKey::Node => facts.name == value,
+        // A node's name consists of its board and the end of its id.
+        ConstraintKey::Board => facts
+            .name
+            .rsplit_once('-')
+            .is_some_and(|(board, _)| board == value),
+    }
+}
+
+/// Why `node`, whose replicas already request `requested`, has no room for `wanted` more, if so.
+pub fn no_room(node: &Node, requested: Amounts, wanted: Amounts) -> Option<Reason> {
+    let of = capacity::for_replicas(&node.facts);
+    let free = of.minus(requested);
+    if wanted.memory > free.memory {
+        return Some(Reason::Memory {
+            wanted: wanted.memory,
+            free: free.memory,
+            of: of.memory,
+        });
+    }
+    (wanted.cpu > free.cpu).then_some(Reason::Cpu {
+        wanted: wanted.cpu,
+        free: free.cpu,
+        of: of.cpu,
+    })
+}
+
+#[cfg(test)]
+mod tests;

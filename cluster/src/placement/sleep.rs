@@ -1,0 +1,184 @@
+//! Takes the replicas of functions away that nobody calls, where their labels or the bramble's setting allow it
+//! (docs/openfaas.md, "Sleep"). The next call starts one again ([`mod@crate::placement::plan`]).
+//!
+//! Not here: freezing a replica that is idle for a shorter while, which its node does by itself.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{FunctionName, sync::Phase};
+
+use crate::{
+    nodes::liveness::Moment,
+    state::{State, command::Action},
+};
+
+/// How long nobody has to have called a function whose memory other functions need.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// The calls of a function, as all gateways count them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Calls {
+    /// Those that have begun.
+    pub started: u64,
+    /// Those that have not ended.
+    pub under_way: u32,
+}
+
+/// Since when nobody has called each function that may sleep.
+#[derive(Clone, Debug, Default)]
+pub struct Idle(BTreeMap<FunctionName, Quiet>);
+
+#[derive(Clone, Debug)]
+struct Quiet {
+    since: Moment,
+    started: u64,
+    version: u64,
+    wanted: u32,
+}
+
+impl Idle {
+    /// Whether a function sleeps at the next look, if others find no room.
+    pub fn makes_room(&self, now: Moment) -> bool {
+        self.0.values().any(|quiet| now.since(quiet.since) >= IDLE)
+    }
+
+    /// The functions whose replicas are to be taken away now. `is_crowded` says that replicas of other functions find no room.
+    pub fn decide(
+        &mut self,
+        state: &State,
+        calls: &BTreeMap<FunctionName, Calls>,
+        is_crowded: bool,
+        now: Moment,
+    ) -> Vec<Action> {
+        self.0.retain(|name, _| state.function(name).is_some());
+        let mut actions = Vec::new();
+        for (name, function) in state.functions() {
+            let limit = state.idle_limit(&function.spec);
+            let limit = limit.filter(|_| state.wanted(function) > 0);
+            let Some(limit) = limit else {
+                self.0.remove(name);
+                continue;
+            };
+            let calls = calls.get(name).copied().unwrap_or_default();
+            let seen = Quiet {
+                since: now,
+                started: calls.started,
+                version: function.version,
+                wanted: function.wanted,
+            };
+            let quiet = self.0.entry(name.clone()).or_insert_with(|| seen.clone());
+            // Its image may take long to arrive.
+            let starts = state
+                .replicas_of(name)
+                .any(|(_, replica)| replica.phase == Phase::Starting);
+            let is_used = starts
+                || calls.under_way > 0
+                || quiet.started != seen.started
+                || quiet.version != seen.version
+                // A user wants more of them.
+                || quiet.wanted < seen.wanted;
+            let since = if is_used { now } else { quiet.since };
+            *quiet = Quiet { since, ..seen };
+            let idle = now.since(since);
+            if idle >= limit || is_crowded && idle >= IDLE.min(limit) {
+                let seconds = idle.as_secs();
+                let reason = match idle >= limit {
+                    true => format!("nobody has called it for {seconds} s"),
+                    false => format!("nobody has called it for {seconds} s, and others need its memory"),
+                };
+                actions.push(Action::ScaleFunction {
+                    name: name.clone(),
+                    replicas: 0,
+                    reason,
+                });
+            }
+        }
+        actions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{World, bramble, moment, name};
+
+    const MAY_SLEEP: &str =
+        r#"env,"labels":{"com.openfaas.scale.zero":"true","com.openfaas.scale.zero-duration":"5m"}"#;
+
+    fn deployed(function: &str) -> World {
+        bramble().nodes(1).deployed(function).reported(Phase::Ready)
+    }
+
+    /// What is decided after so many seconds, with so many calls begun until then.
+    fn decide(
+        idle: &mut Idle,
+        world: &World,
+        seconds: u64,
+        started: u64,
+        is_crowded: bool,
+    ) -> Option<String> {
+        let calls = Calls {
+            started,
+            under_way: 0,
+        };
+        let calls = [(name("env"), calls)].into();
+        let actions = idle.decide(&world.state, &calls, is_crowded, moment(seconds * 1000));
+        actions.into_iter().next().map(|action| match action {
+            Action::ScaleFunction {
+                replicas: 0, reason, ..
+            } => reason,
+            other => panic!("{other}"),
+        })
+    }
+
+    #[test]
+    fn a_function_sleeps_once_nobody_has_called_it_for_as_long_as_its_label_says() {
+        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
+        assert_eq!(decide(&mut idle, &world, 299, 1, false), None);
+        assert_eq!(decide(&mut idle, &world, 300, 2, false), None, "it was called");
+        assert_eq!(decide(&mut idle, &world, 599, 2, false), None);
+        let reason = decide(&mut idle, &world, 600, 2, false).unwrap();
+        assert_eq!(reason, "nobody has called it for 300 s");
+    }
+
+    #[test]
+    fn it_makes_room_for_others_earlier() {
+        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
+        let reason = decide(&mut idle, &world, 60, 1, true).unwrap();
+        assert!(reason.ends_with("others need its memory"), "{reason}");
+    }
+
+    #[test]
+    fn a_function_without_the_label_sleeps_where_the_bramble_lets_it() {
+        let set = Action::SetSleep { after_s: Some(60) };
+        let (mut idle, world) = (Idle::default(), deployed("env").does(set.clone()));
+        assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
+        assert_eq!(decide(&mut idle, &world, 59, 1, false), None);
+        assert!(decide(&mut idle, &world, 60, 1, false).is_some());
+
+        let opts_out = r#"env,"labels":{"com.openfaas.scale.zero":"false"}"#;
+        let (mut idle, world) = (Idle::default(), deployed(opts_out).does(set));
+        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
+        assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
+    }
+
+    #[test]
+    fn a_function_without_the_label_stays_as_one_that_works() {
+        let (mut idle, world) = (Idle::default(), deployed("env"));
+        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
+        assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
+
+        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        let calls = Calls {
+            started: 1,
+            under_way: 1,
+        };
+        for seconds in [0, 1_000_000] {
+            let calls = [(name("env"), calls)].into();
+            let actions = idle.decide(&world.state, &calls, false, moment(seconds * 1000));
+            assert!(actions.is_empty(), "a long call is never cut");
+        }
+    }
+}

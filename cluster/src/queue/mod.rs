@@ -1,0 +1,136 @@
+//! Calls that run later (`POST /async-function/…`): which there are, who is next, and when one is given up.
+//!
+//! ```text
+//! accepted ─► waiting ─► running ─┬─► done: gone
+//!                ▲                ├─► failed, to be tried again
+//!                └────────────────┤
+//!                                 └─► given up: kept until a user retries or deletes it
+//! ```
+//!
+//! The state knows the calls, and the controllers keep their requests in files: a snapshot would write each body again.
+//!
+//! Not here: the requests and their transport (`controller::queue`).
+
+pub(crate) mod apply;
+mod dispatcher;
+mod retry;
+mod settled;
+mod slots;
+#[cfg(test)]
+mod tests;
+pub mod topics;
+pub mod triggers;
+
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+
+use api::{FunctionName, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+
+pub use dispatcher::{CallbackSlot, Dispatcher, Figures};
+pub use retry::{Answer, RetryPolicy, Verdict};
+pub use settled::Settled;
+
+/// The queued calls.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Queue {
+    /// Number of the next call.
+    pub(crate) next: u64,
+    /// How often a user had calls tried again.
+    #[serde(default)]
+    pub(crate) retries: u64,
+    /// The calls, in batches as they were accepted, by the number of the first one.
+    pub(crate) batches: BTreeMap<u64, Arc<CallBatch>>,
+    /// When functions last ran by their schedules, or for messages.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) fired: BTreeMap<FunctionName, Timestamp>,
+    /// Functions that were restored, and whose queued calls are still to come: with the revision of the backup that has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) restoring: BTreeMap<FunctionName, Revision>,
+}
+
+/// Calls that were accepted together: their requests are in one file.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CallBatch {
+    /// Name of the file on the controllers.
+    pub file: String,
+    /// Its size.
+    pub bytes: u64,
+    /// When the calls were accepted.
+    pub at: Timestamp,
+    /// The calls, by number.
+    pub calls: BTreeMap<u64, QueuedCall>,
+}
+
+/// One queued call.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct QueuedCall {
+    /// Its `X-Call-Id`.
+    pub id: String,
+    /// The function.
+    pub function: FunctionName,
+    /// Why it was given up, if it was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<String>,
+}
+
+impl Queue {
+    /// The calls in order, each with its number and batch.
+    pub fn calls(&self) -> impl Iterator<Item = (u64, &QueuedCall, &CallBatch)> {
+        self.batches.values().flat_map(|batch| {
+            let calls = batch.calls.iter();
+            calls.map(|(number, call)| (*number, call, batch.as_ref()))
+        })
+    }
+
+    /// The call `number`, with its batch and its place in the batch's file.
+    pub fn call(&self, number: u64) -> Option<(&QueuedCall, &CallBatch, usize)> {
+        let (first, batch) = self.batches.range(..=number).next_back()?;
+        let place = usize::try_from(number - first).ok()?;
+        Some((batch.calls.get(&number)?, batch, place))
+    }
+
+    /// The names of all files with requests.
+    pub fn files(&self) -> impl Iterator<Item = &str> {
+        self.batches.values().map(|batch| batch.file.as_str())
+    }
+
+    /// When `function` last ran by its schedule, or for a message.
+    pub fn fired(&self, function: &FunctionName) -> Option<Timestamp> {
+        self.fired.get(function).copied()
+    }
+}
+
+impl CallBatch {
+    /// Returns each namespace in the batch, with the number of its calls and its part of the file's size. A batch has one namespace,
+    /// unless a version before 0.7 wrote it.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = (&str, u64, u64)> {
+        let mut counts = BTreeMap::<&str, u64>::new();
+        for call in self.calls.values() {
+            *counts.entry(call.function.namespace()).or_default() += 1;
+        }
+        let (bytes, all) = (self.bytes, self.calls.len() as u64);
+        counts
+            .into_iter()
+            .map(move |(namespace, calls)| (namespace, calls, bytes * calls / all))
+    }
+}
+
+/// Returns a reason or an event with its callback URL reduced to the origin. Versions before 0.7 stored the whole URL, whose user
+/// name, path and query may hold credentials.
+pub fn without_credentials(text: &str) -> Cow<'_, str> {
+    const BEFORE_URL: &str = "its result could not be sent to ";
+    let parts = || {
+        let (before, rest) = text.split_once(BEFORE_URL)?;
+        let (url, cause) = rest.split_once(": ")?;
+        let (scheme, rest) = url.split_once("://")?;
+        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let host = authority.rsplit('@').next()?;
+        let cause = if path.len() > 1 {
+            cause.replace(path, "that path")
+        } else {
+            cause.to_owned()
+        };
+        Some(format!("{before}{BEFORE_URL}{scheme}://{host}: {cause}"))
+    };
+    parts().map_or(Cow::Borrowed(text), Cow::Owned)
+}

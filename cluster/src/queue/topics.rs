@@ -1,0 +1,85 @@
+//! MQTT: what the leader subscribes to, and which functions a message runs (docs/decisions/0034-mqtt-subscriptions.md).
+//!
+//! A function names its topics in the annotation `topic`, as for OpenFaaS's connectors. Without the secret that holds a broker's
+//! address, they are left to a connector that runs elsewhere.
+//!
+//! All leaders share one persistent session at the broker. [`Record`] is what they hand on about it, and [`Session`] decides what
+//! the current leader does with it. Not here: the connection (`controller::queue::mqtt`).
+
+mod delivery;
+mod record;
+mod retained;
+mod session;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use api::{FunctionSpec, ids::DEFAULT_NAMESPACE, topic};
+
+use crate::{functions::secrets::SecretName, state::State};
+pub use delivery::Message;
+pub use record::Record;
+pub use session::{Session, Step};
+
+/// The secret with the broker's address.
+pub const BROKER: &str = "mqtt-broker";
+
+/// The secret with the broker's certificate, or that of its authority.
+pub const CERTIFICATE: &str = "mqtt-broker-ca";
+
+impl State {
+    /// The session at the MQTT broker, once a leader has recorded it.
+    pub fn mqtt(&self) -> Option<&Record> {
+        self.mqtt.as_deref()
+    }
+}
+
+/// Whether there is a broker.
+pub(crate) fn has_broker(state: &State) -> bool {
+    state
+        .secret(&SecretName::new(DEFAULT_NAMESPACE, BROKER))
+        .is_some()
+}
+
+/// Whether any function has a topic to subscribe to.
+pub fn are_wanted(state: &State) -> bool {
+    let mut functions = state.functions().values();
+    functions.any(|function| filters(&function.spec).next().is_some())
+}
+
+/// The topics of a function that are valid MQTT filters. A broker may disconnect a client that sends any other.
+fn filters(spec: &FunctionSpec) -> impl Iterator<Item = &str> {
+    spec.topics().filter(|filter| topic::check(filter).is_ok())
+}
+
+/// Leaves out the plain `filters` that another one covers, except those to `keep`. Each extra copy of a message would count against
+/// the broker's queue for the whole bramble.
+fn without_covered(mut filters: BTreeSet<String>, keep: &BTreeSet<String>) -> BTreeSet<String> {
+    let wide = filters
+        .iter()
+        .filter(|filter| !topic::is_shared(filter) && filter.contains(['+', '#']));
+    let wide: Vec<_> = wide.cloned().collect();
+    filters.retain(|filter| {
+        let covers = |other: &String| other != filter && topic::matches(other, filter);
+        topic::is_shared(filter) || keep.contains(filter) || !wide.iter().any(covers)
+    });
+    filters
+}
+
+/// Merges overlapping `filters`, so that a broker has no reason to send a message twice. Filters stay separate where the broker
+/// has refused their merged form.
+fn without_overlaps(filters: BTreeSet<String>, is_refused: impl Fn(&str) -> bool) -> BTreeSet<String> {
+    let mut disjoint = BTreeSet::<String>::new();
+    for mut filter in filters {
+        while let Some((other, merged)) = disjoint.iter().find_map(|other| {
+            let merged = topic::merge(&filter, other).filter(|merged| !is_refused(merged))?;
+            Some((other.clone(), merged))
+        }) {
+            disjoint.remove(&other);
+            filter = merged;
+        }
+        disjoint.insert(filter);
+    }
+    disjoint
+}

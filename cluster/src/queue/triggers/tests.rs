@@ -1,0 +1,260 @@
+use std::sync::Arc;
+
+use api::v1::Trigger;
+
+use super::*;
+use crate::{
+    Action, Command,
+    functions::secrets::{Sealed, SecretName},
+    state::command::Expect,
+    testing::{bramble, name, spec},
+};
+
+const NOON: &str = "2026-12-18T12:00:00Z";
+
+fn at(text: &str) -> Timestamp {
+    Timestamp::from_rfc3339(text).unwrap()
+}
+
+fn deploy(state: &mut State, now: &str, annotations: &str) {
+    let spec = spec(&format!(r#"bell,"annotations":{{{annotations}}}"#));
+    let expect = Expect::Any;
+    state.apply(Command::by_bramble(at(now), Action::PutFunction { spec, expect }));
+}
+
+/// A bramble whose function `bell` was deployed at noon.
+fn with_bell(annotations: &str) -> State {
+    let mut state = bramble().state;
+    let annotations = format!(r#""topic":"cron-function",{annotations}"#);
+    deploy(&mut state, "2026-12-18T12:00:00Z", &annotations);
+    state
+}
+
+/// Stores a function as version 0.6 did: unchecked, and without `standalone_schedule`.
+fn stored(annotations: &str) -> State {
+    let (mut state, mut spec) = (bramble().state, spec("bell"));
+    Arc::make_mut(&mut spec).annotations = serde_json::from_str(&format!("{{{annotations}}}")).unwrap();
+    let expect = Expect::Any;
+    state.apply(Command::by_bramble(
+        at(NOON),
+        Action::PutFunction { spec, expect },
+    ));
+    state
+}
+
+fn add_broker(state: &mut State) {
+    let secret = Action::PutSecret {
+        name: SecretName::new("openfaas-fn", "mqtt-broker"),
+        value: Sealed::default(),
+        expect: Expect::Any,
+    };
+    state.apply(Command::by_bramble(at(NOON), secret));
+}
+
+fn clock(now: &str) -> Clock<'static> {
+    Clock {
+        now: at(now),
+        zone: "UTC",
+        is_restored: false,
+    }
+}
+
+fn shown(state: &State, now: &str) -> Option<Trigger> {
+    let memory = Memory {
+        connection_error: Some("no broker".to_owned()),
+        ..Memory::default()
+    };
+    trigger(state, &memory, &name("bell"), clock(now))
+}
+
+fn runs(state: &mut State, now: &str) -> bool {
+    let due = due(state, &Memory::default(), at(now), "UTC").runs;
+    let action = Action::QueueCalls {
+        file: String::new(),
+        bytes: 0,
+        calls: Vec::new(),
+        fired: due.iter().cloned().collect(),
+    };
+    state.apply(Command::by_bramble(at(now), action));
+    !due.is_empty()
+}
+
+#[test]
+fn a_function_runs_once_each_time_its_schedule_says_so() {
+    let mut state = with_bell(r#""schedule":"*/5 * * * *""#);
+    assert!(!runs(&mut state, "2026-12-18T12:04:59Z"));
+    assert!(runs(&mut state, "2026-12-18T12:05:00Z"));
+    assert!(!runs(&mut state, "2026-12-18T12:05:01Z"));
+    let shown = shown(&state, "2026-12-18T12:05:01Z").unwrap();
+    assert_eq!(shown.last.as_deref(), Some("2026-12-18T12:05:00Z"));
+    assert_eq!(shown.next.as_deref(), Some("2026-12-18T12:10:00Z"));
+    assert!(runs(&mut state, "2026-12-18T12:10:07Z"), "a leader was replaced");
+}
+
+#[test]
+fn missed_runs_are_made_up_for_once_if_that_is_wanted() {
+    let (mut skips, mut makes_up) = (
+        with_bell(r#""schedule":"0 * * * *""#),
+        with_bell(r#""schedule":"0 * * * *","bramble.missed-runs":"once""#),
+    );
+    assert!(!runs(&mut skips, "2026-12-18T15:20:00Z"));
+    assert!(runs(&mut makes_up, "2026-12-18T15:20:00Z"));
+    assert!(!runs(&mut makes_up, "2026-12-18T15:20:01Z"));
+    assert!(runs(&mut skips, "2026-12-18T16:00:00Z"));
+}
+
+#[test]
+fn a_new_schedule_has_missed_nothing() {
+    let mut state = with_bell(r#""schedule":"0 13 * * *","bramble.missed-runs":"once""#);
+    assert!(runs(&mut state, "2026-12-18T13:00:00Z"));
+    let changed = r#""topic":"cron-function","schedule":"0 14 * * *","bramble.missed-runs":"once""#;
+    deploy(&mut state, "2026-12-18T18:00:00Z", changed);
+    assert!(!runs(&mut state, "2026-12-18T18:00:01Z"));
+    assert!(runs(&mut state, "2026-12-19T14:30:00Z"));
+}
+
+#[test]
+fn a_clock_that_was_never_set_rings_no_bell_and_still_counts_seconds() {
+    assert!(!runs(
+        &mut with_bell(r#""schedule":"* * * * *""#),
+        "1970-01-01T00:07:00Z"
+    ));
+    let mut every = with_bell(r#""schedule":"@every 10s""#);
+    assert!(runs(&mut every, "1970-01-01T00:07:00Z"), "the clock was set back");
+    assert!(!runs(&mut every, "1970-01-01T00:07:09Z"));
+    assert!(runs(&mut every, "1970-01-01T00:07:10Z"));
+
+    let mut both = with_bell(r#""schedule":"0 8 * * *; @every 10s""#);
+    assert!(runs(&mut both, "1970-01-01T00:07:00Z"));
+    let shown = shown(&both, "1970-01-01T00:07:00Z").unwrap();
+    assert_eq!(shown.next.as_deref(), Some("1970-01-01T00:07:10Z"));
+    assert!(shown.problem.unwrap().contains("the clock"));
+}
+
+#[test]
+fn after_years_that_never_were_a_function_runs_at_its_times_again() {
+    let mut state = with_bell(r#""schedule":"0 * * * *""#);
+    assert!(runs(&mut state, "2035-01-01T00:00:00Z"));
+    assert!(!runs(&mut state, "2026-12-18T15:20:00Z"));
+    assert!(runs(&mut state, "2026-12-18T16:00:00Z"));
+    assert!(!runs(&mut state, "2026-12-18T16:00:01Z"));
+}
+
+#[test]
+fn topics_are_a_connectors_until_there_is_a_broker() {
+    let mut state = bramble().state;
+    let now = "2026-12-18T12:00:00Z";
+    deploy(&mut state, now, r#""topic":"orders, garden/#""#);
+    let trigger = shown(&state, now).unwrap();
+    assert!(
+        trigger
+            .by
+            .starts_with("the topics orders, garden/# of a connector")
+    );
+    assert_eq!(trigger.problem, None);
+    assert!(trigger.notice.unwrap().contains("no MQTT broker"));
+    add_broker(&mut state);
+    let trigger = shown(&state, now).unwrap();
+    assert_eq!(trigger.by, "the MQTT topics orders, garden/#");
+    assert_eq!(trigger.problem.as_deref(), Some("no broker"));
+    deploy(&mut state, now, "");
+    assert_eq!(shown(&state, now), None);
+}
+
+#[test]
+fn delays_do_not_add_up_in_an_interval() {
+    let mut state = with_bell(r#""schedule":"@every 2s""#);
+    assert!(runs(&mut state, "2026-12-18T12:00:02.9Z"));
+    let next = due(&state, &Memory::default(), at("2026-12-18T12:00:03Z"), "UTC").next;
+    assert_eq!(next, Some(at("2026-12-18T12:00:04Z")));
+    assert!(runs(&mut state, "2026-12-18T12:00:04Z"));
+    assert!(runs(&mut state, "2026-12-18T12:00:31Z"));
+    assert!(
+        !runs(&mut state, "2026-12-18T12:00:32Z"),
+        "no burst after an outage"
+    );
+}
+
+#[test]
+fn a_stored_schedule_without_the_cron_topic_is_dormant_until_it_is_deployed_again() {
+    for topic in ["", r#""topic":"door","#, r#""topic":"com.openfaas.cron","#] {
+        let annotations = format!(r#"{topic}"schedule":"* * * * *""#);
+        let stored = stored(&annotations);
+        let mut restored = bramble().state;
+        let (revision, items) = (stored.revision(), crate::backup::items(&stored));
+        restored.apply(Command::by_bramble(at(NOON), Action::Restore { revision, items }));
+        for mut state in [stored, restored] {
+            assert!(!runs(&mut state, "2026-12-18T12:01:00Z"));
+            let dormant = shown(&state, NOON).unwrap();
+            assert!(dormant.problem.unwrap().contains("deploy the function again"));
+            assert_eq!(dormant.next, None);
+            deploy(&mut state, "2026-12-18T12:01:30Z", &annotations);
+            assert_eq!(shown(&state, "2026-12-18T12:01:30Z").unwrap().problem, None);
+            assert!(runs(&mut state, "2026-12-18T12:02:00Z"));
+        }
+    }
+}
+
+#[test]
+fn a_schedule_and_topics_are_shown_together() {
+    let mut state = stored(r#""topic":"cron-function,garden/x","schedule":"* * * * *""#);
+    add_broker(&mut state);
+    assert!(runs(&mut state, "2026-12-18T12:01:00Z"));
+    let by = shown(&state, NOON).unwrap().by;
+    assert_eq!(by, "the schedule * * * * *, and by the MQTT topic garden/x");
+}
+
+#[test]
+fn a_stored_trigger_that_can_never_fire_is_reported() {
+    for (annotations, cause) in [
+        (r#""topic":"cron-function""#, "needs the annotation schedule"),
+        (r#""topic":"cron-function","schedule":"0 0 31 2 *""#, "never runs"),
+        (r#""schedule":"at noon""#, "is not a schedule"),
+        (
+            r#""topic":"cron-function","schedule":"30 2 * 3 0L Europe/Berlin""#,
+            "daylight saving",
+        ),
+        (r#""topic":"a\tb""#, "contains a character"),
+        (r#""topic":"garden/#/dry""#, "matches nothing"),
+    ] {
+        let mut state = stored(annotations);
+        add_broker(&mut state);
+        let problem = shown(&state, NOON).unwrap().problem.unwrap();
+        assert!(problem.contains(cause), "{annotations}: {problem}");
+    }
+}
+
+#[test]
+fn a_restored_clock_is_reported_for_times_of_day() {
+    let clock = Clock {
+        is_restored: true,
+        ..clock(NOON)
+    };
+    let problem = |schedule| {
+        let shown = trigger(&with_bell(schedule), &Memory::default(), &name("bell"), clock);
+        shown.unwrap().problem
+    };
+    assert!(
+        problem(r#""schedule":"0 20 * * *""#)
+            .unwrap()
+            .contains("restored")
+    );
+    assert_eq!(problem(r#""schedule":"@every 5s""#), None);
+}
+
+#[test]
+fn a_refused_run_is_counted_once_and_the_schedule_continues() {
+    for schedule in [r#""schedule":"@every 1m""#, r#""schedule":"* * * * *""#] {
+        let (state, mut memory) = (with_bell(schedule), Memory::default());
+        for second in 0..150 {
+            let now = at(NOON).after(Duration::from_secs(second));
+            for (name, time) in due(&state, &memory, now, "UTC").runs {
+                memory.note_skipped(&state, &name, time, "full".to_owned());
+            }
+        }
+        let shown = trigger(&state, &memory, &name("bell"), clock("2026-12-18T12:02:30Z")).unwrap();
+        let dropped = shown.dropped.unwrap();
+        assert_eq!((dropped.count, dropped.reason.as_str()), (2, "full"));
+        assert_eq!(shown.next.as_deref(), Some("2026-12-18T12:03:00Z"));
+    }
+}

@@ -1,0 +1,4 @@
+//! Settings that apply to the whole bramble.
+
+pub(crate) mod apply;
+pub mod https;

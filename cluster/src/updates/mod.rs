@@ -1,0 +1,351 @@
+//! Updates of this program: which node gets a new version next, and when the update ends.
+//!
+//! One node after another, so that functions go on and a majority of the controllers stays: first the nodes without a controller,
+//! last the leader, after it handed over. A node reports a new version only once that has proved itself there; then it is the next
+//! one's turn, as soon as functions with several replicas would be served meanwhile. The first node that goes back ends the update.
+//! Nodes that are off get the version when they are back.
+//!
+//! A USB stick with a newer version is offered: nothing begins by itself.
+//!
+//! Not here: files, programs and restarts (the agent), carrying steps out (the controller).
+
+pub(crate) mod apply;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::{
+    FunctionName, NodeId,
+    updates::{UpdateOrder, Version},
+    v1,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    leader::memory::LeaderMemory,
+    nodes::{autopilot::Membership, liveness::Moment},
+    state::{
+        Node, NodePhase, State,
+        command::Action,
+        versions::{POWER, controllers_without, is_before},
+    },
+};
+
+/// How many nodes that have the file are named to one that needs it.
+const MAX_HOLDERS: usize = 4;
+
+/// How long after the start of the node before a turn may wait for functions. If all replicas of one came together on the next node
+/// meanwhile, they are spread again after a quiet minute.
+const SETTLE: Duration = Duration::from_secs(180);
+
+/// What is replicated about updates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Updates {
+    /// The latest update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latest: Option<Update>,
+    /// The address that is asked for newer versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+}
+
+impl Updates {
+    /// Whether there was never anything about updates.
+    pub(crate) fn is_unused(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The latest update, unless it was stopped: nodes with an older version get this one.
+    fn wanted(&self) -> Option<&Update> {
+        self.latest.as_ref().filter(|update| update.stopped.is_none())
+    }
+}
+
+/// One update of all nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Update {
+    /// Its number: the revision at which it began.
+    pub number: u64,
+    /// The version that nodes get.
+    pub version: Version,
+    /// The node that was given the file.
+    pub source: NodeId,
+    /// The node whose turn it is, or was last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<NodeId>,
+    /// Why no further node gets it: a sentence without a full stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<String>,
+}
+
+/// A change of what is replicated about updates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UpdateChange {
+    /// Bring a version to all nodes.
+    Start {
+        /// The version.
+        version: Version,
+        /// The node that has the file.
+        source: NodeId,
+    },
+    /// Let a node have its turn.
+    Turn {
+        /// Number of the update.
+        number: u64,
+        /// The node.
+        node: NodeId,
+    },
+    /// Let no further node have its turn.
+    Stop {
+        /// Number of the update.
+        number: u64,
+        /// Why: a sentence without a full stop.
+        reason: String,
+    },
+    /// Set the address that is asked for newer versions.
+    SetAddress {
+        /// The address; `None` forgets it.
+        address: Option<String>,
+    },
+}
+
+/// What the leader does next for an update.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpdateStep {
+    /// Propose this change.
+    Propose(UpdateChange),
+    /// Transfer leadership to this voter: the leader's own turn is next.
+    HandOver(NodeId),
+    /// Wait, for the reason in this sentence.
+    Wait(String),
+    /// Nothing: no update is under way, or all nodes that are up run its version.
+    Nothing,
+}
+
+/// The version that counts for a node: a new one does once it has proved itself.
+fn runs(node: &Node) -> Version {
+    Version::of(&node.facts.version)
+}
+
+fn is_up(state: &State, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
+}
+
+/// Whether a node is of a version before the first that updates itself.
+fn is_too_old(node: &Node) -> bool {
+    is_before(&node.facts.version, POWER)
+}
+
+/// A function with several replicas that nobody would serve while `node` starts anew.
+fn away_without(state: &State, node: NodeId) -> Option<&FunctionName> {
+    let serving = state
+        .replicas()
+        .values()
+        .filter(|replica| state.is_serving(replica));
+    let (here, elsewhere): (Vec<_>, Vec<_>) = serving.partition(|replica| replica.node == node);
+    let elsewhere: BTreeSet<&FunctionName> = elsewhere.into_iter().map(|replica| &replica.function).collect();
+    let has_several = |name: &FunctionName| state.function(name).is_some_and(|function| function.wanted > 1);
+    let mut here = here.into_iter().map(|replica| &replica.function);
+    here.find(|name| !elsewhere.contains(name) && has_several(name))
+}
+
+/// The next step of the leader at `now`.
+pub fn step(state: &State, memory: &LeaderMemory, members: &Membership, now: Moment) -> UpdateStep {
+    let Some(update) = state.updates().wanted() else {
+        return UpdateStep::Nothing;
+    };
+    let (number, version) = (update.number, update.version);
+    let turn = update.turn.and_then(|id| Some((id, state.node(id)?)));
+    if let Some((id, node)) = turn.filter(|(_, node)| runs(node) < version) {
+        let name = &node.facts.name;
+        let report = memory.update_report(id).filter(|report| report.number == number);
+        return match report {
+            _ if node.phase == NodePhase::Down => UpdateStep::Wait(format!(
+                "{name} starts again. If it stays silent, plug it in, or remove it: then the others go on."
+            )),
+            Some(report) if report.failed => UpdateStep::Propose(UpdateChange::Stop {
+                number,
+                reason: format!("{name} {}", report.words),
+            }),
+            Some(report) => UpdateStep::Wait(format!("{name} {}.", report.words)),
+            None => UpdateStep::Wait(format!("{name} gets it.")),
+        };
+    }
+    let nodes = state.nodes().iter().map(|(id, node)| (*id, node.as_ref()));
+    let next = nodes
+        .filter(|(_, node)| node.phase == NodePhase::Up && runs(node) < version && !is_too_old(node))
+        .min_by_key(|(id, node)| (*id == members.leader, node.controller, node.facts.name.clone()));
+    let Some((id, node)) = next else {
+        return UpdateStep::Nothing;
+    };
+    if let Some((before, _)) = turn
+        && now.since(memory.reports_since(before)) < SETTLE
+        && let Some(function) = away_without(state, id)
+    {
+        return UpdateStep::Wait(format!(
+            "{} waits until {function} is ready on another Pi, too.",
+            node.facts.name
+        ));
+    }
+    if members.voters.contains(&id) && members.voters.len() > 1 {
+        let others = members.voters.iter().copied();
+        let others: Vec<NodeId> = others
+            .filter(|voter| *voter != id && is_up(state, *voter))
+            .collect();
+        if members.voters_before.is_some() || others.len() * 2 <= members.voters.len() {
+            return UpdateStep::Wait(format!(
+                "{} waits until enough other controllers are on: changes need more than half of them. Plug them in, or remove them.",
+                node.facts.name
+            ));
+        }
+        if id == members.leader {
+            let heir = others.into_iter().find(|heir| members.caught_up.contains(heir));
+            let wait = || UpdateStep::Wait("Another controller is about to lead.".to_owned());
+            return heir.map_or_else(wait, UpdateStep::HandOver);
+        }
+    }
+    UpdateStep::Propose(UpdateChange::Turn { number, node: id })
+}
+
+/// Whether it makes sense to bring `version` to all nodes.
+///
+/// # Errors
+/// A sentence, if none of them would be newer afterwards, or one would be older.
+pub fn check(state: &State, version: Version) -> Result<(), String> {
+    let nodes = state.nodes().values();
+    let newest = nodes.max_by_key(|node| runs(node));
+    if let Some(node) = newest.filter(|node| runs(node) > version) {
+        return Err(format!(
+            "this is Bramble {version}, and {} runs {} already: choose a newer file",
+            node.facts.name,
+            runs(node)
+        ));
+    }
+    match state.nodes().values().all(|node| runs(node) == version) {
+        true => Err(format!(
+            "all Pis run Bramble {version} already: choose a newer file"
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Whether `version` is newer than what runs, and than what all nodes get anyway.
+fn is_news(state: &State, version: Version) -> bool {
+    let wanted = state.updates().wanted();
+    check(state, version).is_ok() && wanted.is_none_or(|update| update.version < version)
+}
+
+/// The newest version that a USB stick has for the bramble, and the node with the stick.
+pub fn on_stick(state: &State, memory: &LeaderMemory) -> Option<(Version, NodeId)> {
+    let up = state.nodes().keys().filter(|id| is_up(state, **id));
+    let found = up.filter_map(|id| Some((memory.update_on_stick(*id)?, *id)));
+    found.filter(|(version, _)| is_news(state, *version)).max()
+}
+
+fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
+    let node = state.node_name(node);
+    format!("bramble-{version}.update is on the USB stick in {node}.")
+}
+
+/// Has the activity list tell of the update on the USB stick in `node`, if there is one for the bramble.
+pub(crate) fn note_stick(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<Action> {
+    let version = memory.update_on_stick(node)?;
+    let sentence = stick_sentence(state, version, node);
+    let note = Action::NoteBackup {
+        text: format!("{sentence} To bring it to all Pis, open Settings, Updates."),
+        node: Some(node),
+        saved: false,
+    };
+    (is_news(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
+}
+
+/// The order for the node `to`, if it is its turn.
+pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
+    let update = state
+        .updates()
+        .wanted()
+        .filter(|update| update.turn == Some(to))?;
+    state.node(to).filter(|node| runs(node) < update.version)?;
+    let has_it = |(id, node): &(&NodeId, &std::sync::Arc<Node>)| {
+        **id != update.source && node.phase == NodePhase::Up && runs(node) == update.version
+    };
+    let others = state.nodes().iter().filter(has_it).map(|(id, _)| *id);
+    let holders = std::iter::once(update.source).chain(others);
+    Some(UpdateOrder {
+        number: update.number,
+        version: update.version.to_string(),
+        holders: holders.filter(|id| *id != to).take(MAX_HOLDERS).collect(),
+    })
+}
+
+/// Versions of all nodes at `now`, how the latest update goes, and what a USB stick offers.
+pub fn view(state: &State, memory: &LeaderMemory, members: &Membership, now: Moment) -> v1::Updates {
+    let updates = state.updates();
+    let next = step(state, memory, members, now);
+    let phase = match &updates.latest {
+        None => v1::UpdatePhase::None,
+        Some(update) if update.stopped.is_some() => v1::UpdatePhase::Stopped,
+        Some(_) if next == UpdateStep::Nothing => v1::UpdatePhase::Done,
+        Some(_) => v1::UpdatePhase::Running,
+    };
+    let mut nodes: Vec<_> = state.nodes().values().collect();
+    nodes.sort_by(|a, b| a.facts.name.cmp(&b.facts.name));
+    let nodes = nodes.into_iter().map(|node| v1::NodeVersion {
+        name: node.facts.name.clone(),
+        version: node.facts.version.clone(),
+    });
+    let latest = updates.latest.as_ref();
+    let on_stick = on_stick(state, memory);
+    let mut sentences = latest.map_or_else(Vec::new, |update| sentences(state, update, &next));
+    sentences.extend(on_stick.map(|(version, node)| stick_sentence(state, version, node)));
+    v1::Updates {
+        version: latest.map(|update| update.version.to_string()),
+        phase,
+        sentences,
+        nodes: nodes.collect(),
+        on_stick: on_stick.map(|(version, _)| version.to_string()),
+        address: updates.address.clone(),
+    }
+}
+
+/// How `update` goes, if `next` is next.
+fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<String> {
+    let older = state
+        .nodes()
+        .iter()
+        .filter(|(_, node)| runs(node) < update.version);
+    let (too_old, older): (Vec<_>, Vec<_>) = older.partition(|(_, node)| is_too_old(node));
+    let all = state.nodes().len();
+    let mut sentences = vec![format!(
+        "{} of {all} Pis run Bramble {} or later.",
+        all - older.len() - too_old.len(),
+        update.version
+    )];
+    if let UpdateStep::Wait(words) = next {
+        sentences.push(words.clone());
+    }
+    if let Some(reason) = &update.stopped {
+        sentences.push(format!("No further Pi gets it: {reason}."));
+    } else {
+        let off = older
+            .iter()
+            .filter(|(id, node)| node.phase == NodePhase::Down && update.turn != Some(**id));
+        let off: Vec<&str> = off.map(|(_, node)| node.facts.name.as_str()).collect();
+        if !off.is_empty() {
+            sentences.push(format!(
+                "Off, and updated when they are back: {}.",
+                off.join(", ")
+            ));
+        }
+    }
+    if !too_old.is_empty() {
+        let names: Vec<&str> = too_old.iter().map(|(_, node)| node.facts.name.as_str()).collect();
+        sentences.push(format!(
+            "Too old to update themselves: {}. Install the package there, or flash the card.",
+            names.join(", ")
+        ));
+    }
+    sentences
+}

@@ -1,0 +1,403 @@
+//! Answers of the APIs, made from the state and the leader's memory. A controller that does not lead answers too,
+//! with an empty memory.
+
+mod about;
+mod lessons;
+mod source;
+mod summary;
+mod why;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    FunctionName, NodeId, NodeVitals, Timestamp,
+    openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
+    sync::Phase,
+    v1,
+};
+
+use crate::{
+    leader::{memory::LeaderMemory, usage},
+    nodes::liveness::Moment,
+    placement::{
+        capacity,
+        schedule::{Draft, PlacementRequest, Reason},
+    },
+    state::{Event, Function, Node, NodePhase, Replica, State},
+};
+
+pub use about::about;
+pub use lessons::{lessons, owner};
+pub use source::{source, source_changes, source_version};
+pub use summary::function_summaries;
+
+/// Maximum number of events in a function's answer.
+const EVENTS_SHOWN: usize = 50;
+
+/// All functions of `namespace`, by name.
+pub fn function_statuses(state: &State, memory: &LeaderMemory, namespace: &str) -> Vec<FunctionStatus> {
+    let its = state
+        .functions()
+        .iter()
+        .filter(|(name, _)| name.namespace() == namespace);
+    its.map(|(name, function)| status(state, memory, name, function))
+        .collect()
+}
+
+/// The function `name`, as OpenFaaS clients see it.
+pub fn function_status(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<FunctionStatus> {
+    Some(status(state, memory, name, state.function(name)?))
+}
+
+fn status(state: &State, memory: &LeaderMemory, name: &FunctionName, function: &Function) -> FunctionStatus {
+    let ready = state
+        .replicas_of(name)
+        .filter(|(_, replica)| state.is_serving(replica))
+        .count();
+    let numbers = FunctionNumbers {
+        wanted: state.wanted(function),
+        ready: count(ready),
+        invocations: memory.totals.total(state, name),
+    };
+    FunctionStatus::new(&function.spec, function.created, numbers)
+}
+
+/// What the function `name` uses at present; `None` while none of its replicas was measured.
+pub fn function_usage(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<FunctionUsage> {
+    let used = usage::of_functions(state, memory).remove(name)?;
+    Some(FunctionUsage::new(used.cpu, used.memory))
+}
+
+/// The function `name`, with all details that OpenFaaS has no field for.
+pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<v1::Function> {
+    let function = state.function(name)?;
+    let placements = state.replicas_of(name).map(|(id, replica)| {
+        let report = memory.report(replica.node, id);
+        let said = report.filter(|report| report.phase == replica.phase);
+        v1::Placement {
+            replica: id,
+            node: state.node_name(replica.node),
+            node_id: replica.node,
+            phase: replica.phase,
+            reason: said.map_or_else(|| reason(state, replica), |report| report.reason.clone()),
+            restarts: replica.restarts,
+            version: replica.version,
+            address: report
+                .and_then(|report| report.address)
+                .map(|address| address.to_string()),
+            source: report.and_then(|report| report.source),
+        }
+    });
+    let about = state
+        .activity()
+        .rev()
+        .filter(|event| event.function.as_ref() == Some(name));
+    Some(v1::Function {
+        status: FunctionStatus {
+            usage: function_usage(state, memory, name),
+            ..status(state, memory, name, function)
+        },
+        version: function.version,
+        placements: placements.collect(),
+        refusals: refusals(state, memory, name, function),
+        sentences: sentences(state, memory, name),
+        why: why::why(state, memory, name, function),
+        events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
+        invocations_by_code: memory.ended_by_code(name, function),
+        trigger: None,
+        source: function.source.as_ref().map(|current| v1::SourceInUse {
+            runtime: current.source.runtime,
+            version: current.version,
+        }),
+    })
+}
+
+fn reason(state: &State, replica: &Replica) -> String {
+    match state.node(replica.node) {
+        Some(Node {
+            phase: NodePhase::Down,
+            power,
+            ..
+        }) => match power {
+            Some(_) => "its Pi is switched off".to_owned(),
+            None => "its Pi is unplugged or out of reach".to_owned(),
+        },
+        _ => replica.reason.clone(),
+    }
+}
+
+/// Replicas of the current version that are placed.
+fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
+    let up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
+    let placed = state.replicas_of(name).filter(|(_, replica)| {
+        replica.version == function.version && !replica.is_draining() && up(replica.node)
+    });
+    count(placed.count())
+}
+
+/// Why one more replica cannot be placed, if one is missing: the reasons of every node.
+fn unplaceable(
+    state: &State,
+    memory: &LeaderMemory,
+    name: &FunctionName,
+    function: &Function,
+) -> BTreeMap<NodeId, Reason> {
+    if placed(state, name, function) >= state.wanted(function) {
+        return BTreeMap::new();
+    }
+    let draft = Draft::new(state)
+        .with_short_of_memory(memory.short_of_memory())
+        .with_failed_cards(memory.failed_cards());
+    let mut refusals = draft.refusals(PlacementRequest::of(function));
+    if refusals.len() < state.nodes().len() {
+        // Some node has room: the next plan places it there.
+        refusals.clear();
+    }
+    refusals
+}
+
+/// The same, in words.
+fn refusals(
+    state: &State,
+    memory: &LeaderMemory,
+    name: &FunctionName,
+    function: &Function,
+) -> Vec<v1::Refusal> {
+    let refusal = |(node, reason): (&NodeId, &Reason)| v1::Refusal {
+        node: state.node_name(*node),
+        reason: reason.to_string(),
+    };
+    unplaceable(state, memory, name, function)
+        .iter()
+        .map(refusal)
+        .collect()
+}
+
+/// How long a replica has to have failed until invocations wait for it no longer: many that die once soon serve again.
+const FAILS_FOR_GOOD: Duration = Duration::from_secs(15);
+
+/// How long an update may take to stop replicas that are in its way.
+const UPDATES: Duration = Duration::from_secs(2);
+
+/// Why no replica of the function `name` is going to serve soon; `None` if one does, or may. `memory` is the leader's, `now`
+/// its time, and `wall` its clock.
+pub fn problem(
+    state: &State,
+    memory: &LeaderMemory,
+    name: &FunctionName,
+    now: Moment,
+    wall: Timestamp,
+) -> Option<String> {
+    let function = state.function(name)?;
+    if state.held_back(function).is_some() {
+        return Some(sentences(state, memory, name).join(" "));
+    }
+    let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
+    let mut running = state
+        .replicas_of(name)
+        .filter(|(_, replica)| is_up(replica.node) && !replica.is_draining());
+    let fails =
+        |replica: &Replica| replica.phase == Phase::Failing && wall.since(replica.since) >= FAILS_FOR_GOOD;
+    if running.any(|(_, replica)| !fails(replica)) {
+        return None;
+    }
+    if placed(state, name, function) == 0 {
+        let is_looked_up = function.lacks_image() && function.image.is_none();
+        let refused = unplaceable(state, memory, name, function);
+        let mut all = state.replicas().values();
+        let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
+            || wall.since(function.updated) < UPDATES
+            || memory.has_idle(now);
+        let is_soon = gets_room && refused.values().any(Reason::is_for_now);
+        if is_looked_up || refused.is_empty() || is_soon {
+            return None;
+        }
+    }
+    Some(sentences(state, memory, name).join(" "))
+}
+
+/// The status of the function `name`, in sentences for users.
+pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<String> {
+    let Some(function) = state.function(name) else {
+        return Vec::new();
+    };
+    let mut sentences = Vec::new();
+    let wanted = state.wanted(function);
+    if let Some(reason) = state.held_back(function) {
+        sentences.push(format!("It has no replicas: {reason}."));
+    } else if wanted == 0 {
+        sentences.push("It is scaled to zero: the next call starts a replica.".to_owned());
+    } else {
+        let ready = state
+            .replicas_of(name)
+            .filter(|(_, replica)| state.is_serving(replica))
+            .count();
+        let verb = if wanted == 1 { "replica is" } else { "replicas are" };
+        sentences.push(format!("{} of {wanted} {verb} ready.", count(ready).min(wanted)));
+    }
+    for (_, replica) in state
+        .replicas_of(name)
+        .filter(|(_, replica)| replica.phase == Phase::Failing)
+    {
+        let because = if replica.reason.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", replica.reason)
+        };
+        sentences.push(format!(
+            "One fails on {}{because}.",
+            state.node_name(replica.node)
+        ));
+    }
+    let old = state
+        .replicas_of(name)
+        .filter(|(_, r)| r.version != function.version && !r.is_draining())
+        .count();
+    if old > 0 {
+        sentences.push(format!("{old} still run an older version."));
+    }
+    if let Some(typed) = function.spec.too_small_memory_limit() {
+        let least = api::spec::MIN_MEMORY_LIMIT;
+        sentences.push(format!(
+            "Its memory limit is raised from {typed} to {least}, the minimum that Docker allows."
+        ));
+    }
+    if function.lacks_image() && !state.nodes().is_empty() {
+        sentences.push(
+            match function.image.as_ref().and_then(|facts| facts.problem.as_ref()) {
+                Some(problem) => format!("It waits for its image: {problem}."),
+                None => "Its image is being looked up.".to_owned(),
+            },
+        );
+        return sentences;
+    }
+    let refusals = unplaceable(state, memory, name, function);
+    if !refusals.is_empty() {
+        let missing = wanted - placed(state, name, function);
+        sentences.push(format!(
+            "{missing} cannot be placed. {}",
+            no_room(state, &refusals)
+        ));
+    } else if wanted > 0 && state.nodes().is_empty() {
+        sentences.push("None can be placed: the bramble has no Pi.".to_owned());
+    }
+    sentences
+}
+
+/// Why no node has room: in one sentence if all lack memory, else node by node.
+fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> String {
+    let lack = |reason: &Reason| match reason {
+        Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),
+        _ => None,
+    };
+    let lacks: Option<Vec<_>> = refusals.values().map(lack).collect();
+    if let Some((free, wanted)) = lacks.into_iter().flatten().max() {
+        return format!(
+            "No Pi has {wanted} of memory free; the most is {free}. Ask for less memory, or run fewer replicas."
+        );
+    }
+    let each = |(node, reason): (&NodeId, &Reason)| format!("{}: {reason}", state.node_name(*node));
+    format!("{}.", refusals.iter().map(each).collect::<Vec<_>>().join("; "))
+}
+
+/// All nodes, by name.
+pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
+    let requested = capacity::requested(state);
+    let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
+        let facts = &node.facts;
+        let vitals = memory.vitals(*id).filter(|_| node.phase == NodePhase::Up);
+        let mut problems = vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default();
+        // A controller that does not run has a warning of its own, which names the cause.
+        let runs = problems
+            .iter()
+            .all(|it| it.code != api::sensors::CONTROLLER_STOPPED);
+        if vitals.is_some() && runs && memory.stuck.contains(id) {
+            problems.insert(0, crate::nodes::autopilot::Progress::warning());
+        }
+        v1::Node {
+            name: facts.name.clone(),
+            id: *id,
+            board: facts.board.clone(),
+            phase: match node.phase {
+                NodePhase::Down if node.awaited => v1::NodePhase::Joining,
+                NodePhase::Down => v1::NodePhase::Down,
+                NodePhase::Up if node.cordoned => v1::NodePhase::Cordoned,
+                NodePhase::Up => v1::NodePhase::Up,
+            },
+            leader: state.leader() == Some(*id),
+            controller: node.controller,
+            votes: memory.has_vote(*id),
+            keep_on: memory.is_needed(state, *id),
+            wish: node.wish.word().to_owned(),
+            cordoned: node.cordoned,
+            power: node.power.map(|order| order.action),
+            memory_bytes: facts.memory.bytes(),
+            memory_requested_bytes: requested.get(id).map_or(0, |sum| sum.memory.bytes()),
+            memory_for_replicas_bytes: capacity::for_replicas(facts).memory.bytes(),
+            memory_available_bytes: vitals.map(|vitals| vitals.memory_available.bytes()),
+            cores: facts.cpu.millis() / 1000,
+            load: vitals.map(|vitals| vitals.load),
+            temperature_c: vitals.and_then(|vitals| vitals.temperature_c),
+            disk_free_bytes: vitals.map(|vitals| vitals.disk_free_bytes),
+            uptime_seconds: vitals.map(|vitals| vitals.uptime_s),
+            platform: facts
+                .platforms
+                .first()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            platforms: facts.platforms.iter().map(ToString::to_string).collect(),
+            os: facts.os.clone(),
+            engine: facts.engine.to_string(),
+            address: facts.address.to_string(),
+            version: facts.version.clone(),
+            replicas: count(state.replicas_on(*id).count()),
+            warnings: vitals
+                .map(|vitals| warnings(&problems, vitals))
+                .unwrap_or_default(),
+            problems,
+            sensors: vitals.map(|vitals| vitals.sensors.clone()),
+            replaces: state
+                .formerly(*id, facts)
+                .filter(|_| node.phase == NodePhase::Up)
+                .map(|(_, old)| old.facts.name.clone()),
+            light: memory.light(*id).filter(|_| node.phase == NodePhase::Up).cloned(),
+            serial: facts.serial.clone(),
+            details: facts.details.clone(),
+            page_bytes: facts.page_bytes,
+            devices: facts.devices.clone(),
+            devices_allowed: node.devices_allowed.clone(),
+        }
+    };
+    let mut nodes: Vec<_> = state.nodes().iter().map(view).collect();
+    nodes.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+    nodes
+}
+
+/// All warnings of a node, in sentences.
+fn warnings(problems: &[api::sensors::Warning], vitals: &NodeVitals) -> Vec<String> {
+    let machine = problems.iter().map(ToString::to_string);
+    machine.chain(vitals.warnings.iter().cloned()).collect()
+}
+
+/// The activity list, newest first.
+pub fn events(state: &State) -> Vec<v1::Event> {
+    state.activity().rev().map(|one| event(state, one)).collect()
+}
+
+fn event(state: &State, event: &Event) -> v1::Event {
+    let node = event.node.and_then(|id| state.node(id));
+    v1::Event {
+        time: event.time.to_rfc3339(),
+        actor: event.actor.to_string(),
+        function: event.function.as_ref().map(ToString::to_string),
+        node: node.map(|node| node.facts.name.clone()),
+        text: crate::queue::without_credentials(&event.text).into_owned(),
+    }
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests;
