@@ -2,5 +2,5 @@
 
 pub use crate::{
     backup::fuzz::{read_backup, seal_backup},
-    builds::fuzz::rewrite_dockerfile,
+    functions::builds::fuzz::rewrite_dockerfile,
 };

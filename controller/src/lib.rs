@@ -30,43 +30,23 @@
 //!
 //! What other crates await is boxed, so that it is compiled once, here, and not into each program that contains a controller.
 
-mod attempts;
-pub mod auth;
+pub mod access;
 mod backup;
-mod builds;
-mod card_password;
-mod change;
-mod clock;
-mod code_rate_limiter;
-mod connection;
-mod founding;
+mod functions;
 #[doc(hidden)]
 pub mod fuzz;
 mod http;
-mod https;
-mod images;
 mod kv;
+mod leader;
 mod lessons;
-mod live;
-mod meetings;
-mod members;
-mod metrics;
+mod nodes;
 mod outbound;
+mod placement;
 mod queue;
 pub mod raft;
-mod reconciler;
-mod recovery;
-mod registry;
-mod secrets;
 mod settings;
-mod shares;
-mod show;
-mod source;
-mod standstill;
-mod sync_server;
 mod updates;
-mod vault;
-mod waiting_nodes;
+mod views;
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
@@ -86,7 +66,7 @@ use axum::{
     body::{Body, Bytes, to_bytes},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, Command, Recovery, State, views};
+use cluster::{Action, Command, Recovery, State};
 use futures_util::FutureExt as _;
 use gateway::Gateway;
 use tokio::sync::watch;
@@ -94,33 +74,33 @@ use tokio_util::sync::CancellationToken;
 use transport::Client;
 use zeroize::Zeroizing;
 
-pub use auth::{Auth, AuthError, SESSION_COOKIE, SessionToken, cookies, is_browser};
-pub use vault::VaultError;
+pub use access::auth::{Auth, AuthError, SESSION_COOKIE, SessionToken, cookies, is_browser};
+pub use leader::vault::VaultError;
 
-pub use card_password::CARD_PASSWORD_PATH;
-pub use code_rate_limiter::Visitor;
-pub use founding::Founding;
-pub use https::HTTPS_PORT;
+pub use access::card_password::CARD_PASSWORD_PATH;
+pub use access::code_rate_limiter::Visitor;
 pub use kv::{KV_ANSWER, KV_PREFIX};
-pub use metrics::PORT as METRICS_PORT;
+pub use nodes::founding::Founding;
+pub use nodes::recovery::RECOVER_PATH;
 pub use queue::{CALLER, UNKNOWN_CALLER};
-pub use recovery::RECOVER_PATH;
-pub use show::Plugs;
+pub use settings::https::HTTPS_PORT;
+pub use views::metrics::PORT as METRICS_PORT;
+pub use views::show::Plugs;
 
-use builds::{turns::BuildTurns, upload::UploadRoom};
-use clock::Clock;
-use code_rate_limiter::CodeRateLimiter;
+use access::code_rate_limiter::CodeRateLimiter;
+use functions::builds::{turns::BuildTurns, upload::UploadRoom};
 use kv::KeyValueStore;
+use leader::clock::Clock;
+use leader::sync_server::SyncServer;
+use leader::vault::Vault;
 use lessons::Joins;
-use live::Live;
-use meetings::Meetings;
+use nodes::meetings::Meetings;
+use nodes::waiting_nodes::WaitingNodes;
 use queue::CallQueue;
 use raft::{
     BoxFuture, InitializeError, Leadership, OpenError, Peers, ProposeError, Raft, RaftConfig, Timings,
 };
-use sync_server::SyncServer;
-use vault::Vault;
-use waiting_nodes::WaitingNodes;
+use views::live::Live;
 
 /// Path prefix of calls between controllers on the node-to-node port; the name of the call follows.
 pub const RAFT_PREFIX: &str = "/v1/raft/";
@@ -165,7 +145,7 @@ pub enum ControllerError {
     Found(#[from] ProposeError),
     /// The admin's password cannot be hashed.
     #[error("failed to set the admin's password")]
-    Password(#[from] auth::PasswordError),
+    Password(#[from] access::auth::PasswordError),
     /// The leader sent what only a newer version of this program understands.
     #[error("{0}")]
     Outdated(String),
@@ -213,9 +193,9 @@ pub struct Controller {
     pub(crate) gateway: Gateway,
     pub(crate) queue: CallQueue,
     pub(crate) kv: KeyValueStore,
-    pub(crate) claims: shares::PendingClaims,
+    pub(crate) claims: access::shares::PendingClaims,
     /// The log streams that users have open.
-    pub(crate) log_streams: shares::Permits,
+    pub(crate) log_streams: access::shares::Permits,
     pub(crate) build_turns: BuildTurns,
     /// Pupils who join at this moment.
     pub(crate) joins: Joins,
@@ -279,8 +259,8 @@ impl Controller {
             gateway: config.gateway.clone(),
             queue: CallQueue::new(config.queue_dir.clone()),
             kv: KeyValueStore::new(),
-            claims: shares::PendingClaims::default(),
-            log_streams: shares::Permits::new(http::MAX_LOG_STREAMS),
+            claims: access::shares::PendingClaims::default(),
+            log_streams: access::shares::Permits::new(http::MAX_LOG_STREAMS),
             build_turns: BuildTurns::default(),
             joins: Joins::default(),
             upload_room: UploadRoom::default(),
@@ -304,13 +284,13 @@ impl Controller {
         let ended = tokio::select! {
             ended = async {
                 tokio::try_join!(
-                    Box::pin(founding::run(self, &self.config, &stop)),
-                    always(reconciler::run(&self.sync_server, &self.raft, self.clock, stop.clone())),
-                    always(images::resolver::run(self.clone(), stop.clone())),
-                    always(secrets::keep_key(self, &stop)),
-                    always(members::run(self, &stop)),
-                    always(standstill::run(self, &stop)),
-                    always(standstill::ask_around(self, &stop)),
+                    Box::pin(nodes::founding::run(self, &self.config, &stop)),
+                    always(leader::reconciler::run(&self.sync_server, &self.raft, self.clock, stop.clone())),
+                    always(functions::images::resolver::run(self.clone(), stop.clone())),
+                    always(functions::secrets::keep_key(self, &stop)),
+                    always(nodes::members::run(self, &stop)),
+                    always(nodes::standstill::run(self, &stop)),
+                    always(nodes::standstill::ask_around(self, &stop)),
                     always(queue::run(self, &stop).map(|()| queue_ended.cancel())),
                     always(kv::run(self, &queue_ended)),
                     always(updates::run(self, &stop)),
@@ -453,26 +433,27 @@ impl Controller {
             let (now, wall) = (self.clock.now(), self.clock.wall());
             let function = function.parse().ok();
             let (state, memory) = (self.state(), self.sync_server.memory());
-            let problem = function.and_then(|name| views::problem(&state, &memory, &name, now, wall));
+            let problem =
+                function.and_then(|name| cluster::views::problem(&state, &memory, &name, now, wall));
             return problem.map_or_else(
                 || StatusCode::NO_CONTENT.into_response(),
                 IntoResponse::into_response,
             );
         }
         if path == KEY_PATH {
-            return secrets::hand_over(self, from);
+            return functions::secrets::hand_over(self, from);
         }
         if path == SECRETS_PATH {
-            return secrets::answer(self, from, request.into_body()).await;
+            return functions::secrets::answer(self, from, request.into_body()).await;
         }
         if path == CARD_PASSWORD_PATH {
-            return card_password::answer(self, from, request.into_body()).await;
+            return access::card_password::answer(self, from, request.into_body()).await;
         }
         if path == CERTIFICATES_PATH {
-            return https::answer(self, request.into_body()).await;
+            return settings::https::answer(self, request.into_body()).await;
         }
         if path == SOURCE_PATH {
-            return source::answer(self, from, request.into_body()).await;
+            return functions::source::answer(self, from, request.into_body()).await;
         }
         if path == BACKUP_PATH {
             return backup::stick::answer(self, from, request).await;
@@ -483,7 +464,7 @@ impl Controller {
         if path.starts_with(KV_PREFIX) {
             return kv::http::answer(self, from, request).await;
         }
-        let request = match images::node::answer(self, from, request).await {
+        let request = match functions::images::node::answer(self, from, request).await {
             Ok(answer) => return answer,
             Err(request) => request,
         };

@@ -1,4 +1,4 @@
-//! What the state holds for HTTPS. Keys are sealed, and opaque here (`controller::https`).
+//! What the state holds for HTTPS. Keys are sealed, and opaque here (`controller::settings::https`).
 
 use serde::{Deserialize, Serialize};
 

@@ -21,7 +21,7 @@ use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::vault::{self, VaultError};
+use crate::leader::vault::{self, VaultError};
 
 /// Most bytes of the content in one piece: what is in memory at once, beside a line.
 const PIECE: usize = 64 << 10;

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Controller, VaultError,
-    auth::SignedIn,
+    access::auth::SignedIn,
     http::{ApiError, V1Error, read},
 };
 

@@ -20,7 +20,7 @@ use super::{
     file::{PassphraseKey, Sealer},
     stick,
 };
-use crate::{Controller, VaultError, https::GIVEN_PURPOSE, queue};
+use crate::{Controller, VaultError, queue, settings::https::GIVEN_PURPOSE};
 
 /// Pieces that wait for whoever takes the backup.
 const WAITING: usize = 4;

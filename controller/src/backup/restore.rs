@@ -27,7 +27,7 @@ use super::{
     file::{BadBackup, Content, Head, PassphraseKey},
     stick,
 };
-use crate::{Controller, VaultError, http::ApiError, https::GIVEN_PURPOSE};
+use crate::{Controller, VaultError, http::ApiError, settings::https::GIVEN_PURPOSE};
 
 /// Longest file: the requests of a full queue, and a full state beside them.
 const MAX_BYTES: u64 = 512 << 20;

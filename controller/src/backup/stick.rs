@@ -14,7 +14,7 @@ use http::{Method, Request, StatusCode};
 use zeroize::Zeroizing;
 
 use super::file::PassphraseKey;
-use crate::{Controller, VaultError, secrets::read_request};
+use crate::{Controller, VaultError, functions::secrets::read_request};
 
 /// What the key of these backups is sealed for.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";

@@ -14,7 +14,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use crate::{
     VaultError,
-    auth::{AuthError, is_browser},
+    access::auth::{AuthError, is_browser},
     backup::BadBackup,
     raft::ProposeError,
 };

@@ -12,7 +12,7 @@ use cluster::access::permissions::Denied;
 use tokio::sync::watch;
 
 use super::{error::ApiError, route::Access};
-use crate::{auth::Auth, builds::http::SIGNATURE};
+use crate::{access::auth::Auth, functions::builds::http::SIGNATURE};
 
 /// Who may use one route.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub(super) struct RouteGuard {
     pub(super) access: Access,
 }
 
-/// Passes on requests of users who may use the route, with [`SignedIn`](crate::auth::SignedIn) in their extensions, and signed
+/// Passes on requests of users who may use the route, with [`SignedIn`](crate::access::auth::SignedIn) in their extensions, and signed
 /// ones where these count.
 pub(super) async fn guard(State(gate): State<RouteGuard>, mut request: Request, next: Next) -> Response {
     if matches!(gate.access, Access::OrSigned(_)) && request.headers().contains_key(SIGNATURE) {

@@ -9,26 +9,10 @@
 //! Not here: invocations (the gateway), the portal's pages (`web`).
 
 mod common_headers;
-mod error;
-mod events;
-mod fit;
-mod gateway;
+pub(crate) mod error;
 mod guard;
-mod namespaces;
-mod nodes;
 mod openapi;
-mod openfaas;
-mod power;
 mod route;
-mod sessions;
-mod sleep;
-mod source;
-mod standstill;
-mod store;
-mod templates;
-mod tokens;
-mod users;
-mod v1;
 
 use axum::{
     Router,
@@ -38,12 +22,19 @@ use axum::{
 use cluster::access::permissions::Permission;
 use http::StatusCode;
 
+pub(crate) use crate::functions::openfaas::logs::MAX_LOG_STREAMS;
+pub(crate) use crate::nodes::http::read;
 pub(crate) use error::{ApiError, V1Error};
-pub(crate) use nodes::read;
-pub(crate) use openfaas::logs::MAX_LOG_STREAMS;
 
 use crate::{
-    Controller, backup, builds, https, images, kv, lessons, metrics, queue, recovery, settings, updates,
+    Controller, backup,
+    functions::{builds, images},
+    kv, lessons,
+    nodes::recovery,
+    queue,
+    settings::{self, https},
+    updates,
+    views::{metrics, show},
 };
 use route::{
     Access::{OrEmpty, OrSigned, Public, SignedIn},
@@ -57,61 +48,61 @@ pub(crate) fn routes() -> Vec<Route> {
 
     vec![
         // Clients test a password with this one, also an invoker's.
-        get("/system/functions", OrEmpty(ViewFunctions), openfaas::functions::list),
-        post("/system/functions", ChangeFunctions, openfaas::functions::create),
-        put("/system/functions", ChangeFunctions, openfaas::functions::update),
-        delete("/system/functions", ChangeFunctions, openfaas::functions::remove),
-        get("/system/function/{name}", ViewFunctions, openfaas::functions::status),
-        post("/system/scale-function/{name}", ChangeFunctions, openfaas::scale::scale),
-        post("/system/alert", ChangeFunctions, openfaas::alert::alert),
-        get("/system/namespaces", ViewFunctions, openfaas::namespaces::list),
-        post("/system/namespaces", ChangeNamespaces, openfaas::namespaces::create),
-        get("/system/namespaces/{name}", ViewFunctions, openfaas::namespaces::show),
-        post("/system/namespaces/{name}", ChangeNamespaces, openfaas::namespaces::create_named),
-        put("/system/namespaces/{name}", ChangeNamespaces, openfaas::namespaces::update),
-        delete("/system/namespaces/{name}", ChangeNamespaces, openfaas::namespaces::remove),
+        get("/system/functions", OrEmpty(ViewFunctions), crate::functions::openfaas::functions::list),
+        post("/system/functions", ChangeFunctions, crate::functions::openfaas::functions::create),
+        put("/system/functions", ChangeFunctions, crate::functions::openfaas::functions::update),
+        delete("/system/functions", ChangeFunctions, crate::functions::openfaas::functions::remove),
+        get("/system/function/{name}", ViewFunctions, crate::functions::openfaas::functions::status),
+        post("/system/scale-function/{name}", ChangeFunctions, crate::placement::scale::scale),
+        post("/system/alert", ChangeFunctions, crate::placement::alert::alert),
+        get("/system/namespaces", ViewFunctions, crate::access::namespaces::openfaas::list),
+        post("/system/namespaces", ChangeNamespaces, crate::access::namespaces::openfaas::create),
+        get("/system/namespaces/{name}", ViewFunctions, crate::access::namespaces::openfaas::show),
+        post("/system/namespaces/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::create_named),
+        put("/system/namespaces/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::update),
+        delete("/system/namespaces/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::remove),
         // As official clients write it.
-        post("/system/namespace/", ChangeNamespaces, openfaas::namespaces::create),
-        get("/system/namespace/{name}", ViewFunctions, openfaas::namespaces::show),
-        post("/system/namespace/{name}", ChangeNamespaces, openfaas::namespaces::create_named),
-        put("/system/namespace/{name}", ChangeNamespaces, openfaas::namespaces::update),
-        delete("/system/namespace/{name}", ChangeNamespaces, openfaas::namespaces::remove),
-        get("/system/secrets", ViewFunctions, openfaas::secrets::list).max_body(openfaas::secrets::MAX_BODY_BYTES),
-        post("/system/secrets", ChangeFunctions, openfaas::secrets::create).max_body(openfaas::secrets::MAX_BODY_BYTES),
-        put("/system/secrets", ChangeFunctions, openfaas::secrets::update).max_body(openfaas::secrets::MAX_BODY_BYTES),
-        delete("/system/secrets", ChangeFunctions, openfaas::secrets::remove).max_body(openfaas::secrets::MAX_BODY_BYTES),
-        get("/system/logs", ViewFunctions, openfaas::logs::logs),
-        get("/system/info", ViewInfo, openfaas::info::info),
+        post("/system/namespace/", ChangeNamespaces, crate::access::namespaces::openfaas::create),
+        get("/system/namespace/{name}", ViewFunctions, crate::access::namespaces::openfaas::show),
+        post("/system/namespace/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::create_named),
+        put("/system/namespace/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::update),
+        delete("/system/namespace/{name}", ChangeNamespaces, crate::access::namespaces::openfaas::remove),
+        get("/system/secrets", ViewFunctions, crate::functions::openfaas::secrets::list).max_body(crate::functions::openfaas::secrets::MAX_BODY_BYTES),
+        post("/system/secrets", ChangeFunctions, crate::functions::openfaas::secrets::create).max_body(crate::functions::openfaas::secrets::MAX_BODY_BYTES),
+        put("/system/secrets", ChangeFunctions, crate::functions::openfaas::secrets::update).max_body(crate::functions::openfaas::secrets::MAX_BODY_BYTES),
+        delete("/system/secrets", ChangeFunctions, crate::functions::openfaas::secrets::remove).max_body(crate::functions::openfaas::secrets::MAX_BODY_BYTES),
+        get("/system/logs", ViewFunctions, crate::functions::openfaas::logs::logs),
+        get("/system/info", ViewInfo, crate::functions::openfaas::info::info),
 
-        get("/api/v1/nodes", ViewNodes, v1::nodes),
-        get("/api/v1/nodes/{name}", ViewNodes, v1::node),
-        delete("/api/v1/nodes/{name}", ChangeNodes, nodes::remove),
-        get("/api/v1/nodes/{name}/history", ViewNodes, v1::node_history),
-        put("/api/v1/nodes/{name}/name", ChangeNodes, nodes::rename),
-        post("/api/v1/nodes/{name}/replace", ChangeNodes, nodes::replace),
-        post("/api/v1/nodes/{name}/cordon", ChangeNodes, nodes::cordon),
-        post("/api/v1/nodes/{name}/uncordon", ChangeNodes, nodes::uncordon),
-        post("/api/v1/nodes/{name}/drain", ChangeNodes, power::drain),
-        post("/api/v1/nodes/{name}/power", ChangeNodes, power::one),
-        post("/api/v1/power", ChangeNodes, power::all),
-        put("/api/v1/nodes/{name}/controller", ChangeNodes, nodes::set_controller_preference),
-        put("/api/v1/nodes/{name}/devices", ChangeNodes, nodes::allow_devices),
-        post("/api/v1/nodes/{name}/identify", ChangeNodes, nodes::identify),
-        get("/api/v1/meetings", ViewNodes, nodes::meetings),
-        post("/api/v1/dissolve", ChangeNodes, nodes::dissolve),
+        get("/api/v1/nodes", ViewNodes, crate::views::v1::nodes),
+        get("/api/v1/nodes/{name}", ViewNodes, crate::views::v1::node),
+        delete("/api/v1/nodes/{name}", ChangeNodes, crate::nodes::http::remove),
+        get("/api/v1/nodes/{name}/history", ViewNodes, crate::views::v1::node_history),
+        put("/api/v1/nodes/{name}/name", ChangeNodes, crate::nodes::http::rename),
+        post("/api/v1/nodes/{name}/replace", ChangeNodes, crate::nodes::http::replace),
+        post("/api/v1/nodes/{name}/cordon", ChangeNodes, crate::nodes::http::cordon),
+        post("/api/v1/nodes/{name}/uncordon", ChangeNodes, crate::nodes::http::uncordon),
+        post("/api/v1/nodes/{name}/drain", ChangeNodes, crate::nodes::power::drain),
+        post("/api/v1/nodes/{name}/power", ChangeNodes, crate::nodes::power::one),
+        post("/api/v1/power", ChangeNodes, crate::nodes::power::all),
+        put("/api/v1/nodes/{name}/controller", ChangeNodes, crate::nodes::http::set_controller_preference),
+        put("/api/v1/nodes/{name}/devices", ChangeNodes, crate::nodes::http::allow_devices),
+        post("/api/v1/nodes/{name}/identify", ChangeNodes, crate::nodes::http::identify),
+        get("/api/v1/meetings", ViewNodes, crate::nodes::http::meetings),
+        post("/api/v1/dissolve", ChangeNodes, crate::nodes::http::dissolve),
         post(recovery::RECOVER_PATH, ChangeNodes, recovery::recover),
-        get("/api/v1/lights", ViewNodes, nodes::lights),
-        put("/api/v1/lights", ChangeNodes, nodes::set_lights),
-        get("/api/v1/waiting", ViewNodes, nodes::waiting),
-        post("/api/v1/waiting/admit", ChangeNodes, nodes::admit_all),
-        post("/api/v1/waiting/{id}/admit", ChangeNodes, nodes::admit),
-        post("/api/v1/waiting/{id}/replace", ChangeNodes, nodes::admit_in_place),
-        post("/api/v1/waiting/{id}/refuse", ChangeNodes, nodes::refuse),
-        post("/api/v1/waiting/{id}/identify", ChangeNodes, nodes::identify_waiting),
-        get("/api/v1/controllers", ViewNodes, nodes::controllers),
-        put("/api/v1/controllers", ChangeNodes, nodes::set_controller_count),
-        get("/api/v1/gateway", ViewNodes, gateway::show),
-        put("/api/v1/gateway", ChangeNodes, gateway::change),
+        get("/api/v1/lights", ViewNodes, crate::nodes::http::lights),
+        put("/api/v1/lights", ChangeNodes, crate::nodes::http::set_lights),
+        get("/api/v1/waiting", ViewNodes, crate::nodes::http::waiting),
+        post("/api/v1/waiting/admit", ChangeNodes, crate::nodes::http::admit_all),
+        post("/api/v1/waiting/{id}/admit", ChangeNodes, crate::nodes::http::admit),
+        post("/api/v1/waiting/{id}/replace", ChangeNodes, crate::nodes::http::admit_in_place),
+        post("/api/v1/waiting/{id}/refuse", ChangeNodes, crate::nodes::http::refuse),
+        post("/api/v1/waiting/{id}/identify", ChangeNodes, crate::nodes::http::identify_waiting),
+        get("/api/v1/controllers", ViewNodes, crate::nodes::http::controllers),
+        put("/api/v1/controllers", ChangeNodes, crate::nodes::http::set_controller_count),
+        get("/api/v1/gateway", ViewNodes, settings::gateway::show),
+        put("/api/v1/gateway", ChangeNodes, settings::gateway::change),
         get("/api/v1/name", ViewNodes, settings::name),
         put("/api/v1/name", ChangeNodes, settings::set_name),
         get("/api/v1/time-zone", ViewNodes, settings::time_zone),
@@ -129,55 +120,55 @@ pub(crate) fn routes() -> Vec<Route> {
         put("/api/v1/updates/address", ChangeNodes, updates::http::set_address),
         post("/api/v1/updates/fetch", ChangeNodes, updates::http::fetch),
         post("/api/v1/updates/stick", ChangeNodes, updates::http::from_stick),
-        get("/api/v1/leader", Public, v1::leader),
+        get("/api/v1/leader", Public, crate::views::v1::leader),
         get("/api/v1/metrics/targets", ViewNodes, metrics::targets),
         post("/api/v1/backup", ChangeNodes, backup::http::make),
         post("/api/v1/restore", ChangeNodes, backup::http::restore),
         get("/api/v1/backup/settings", ChangeNodes, backup::http::settings),
         put("/api/v1/backup/settings", ChangeNodes, backup::http::change_settings),
 
-        post("/api/v1/first-visit", Public, nodes::first_visit),
-        get("/api/v1/session", SignedIn, v1::session),
-        put("/api/v1/session/password", SignedIn, users::change_own_password),
-        get("/api/v1/sessions", SignedIn, sessions::list),
-        delete("/api/v1/sessions/{id}", SignedIn, sessions::end),
-        get("/api/v1/tokens", SignedIn, tokens::list),
-        post("/api/v1/tokens", SignedIn, tokens::create),
-        delete("/api/v1/tokens/{id}", SignedIn, tokens::remove),
-        get("/api/v1/users", ChangeUsers, users::list),
-        post("/api/v1/users", ChangeUsers, users::create),
-        put("/api/v1/users/{name}", ChangeUsers, users::change),
-        delete("/api/v1/users/{name}", ChangeUsers, users::remove),
+        post("/api/v1/first-visit", Public, crate::nodes::http::first_visit),
+        get("/api/v1/session", SignedIn, crate::views::v1::session),
+        put("/api/v1/session/password", SignedIn, crate::access::users::change_own_password),
+        get("/api/v1/sessions", SignedIn, crate::access::sessions::list),
+        delete("/api/v1/sessions/{id}", SignedIn, crate::access::sessions::end),
+        get("/api/v1/tokens", SignedIn, crate::access::tokens::list),
+        post("/api/v1/tokens", SignedIn, crate::access::tokens::create),
+        delete("/api/v1/tokens/{id}", SignedIn, crate::access::tokens::remove),
+        get("/api/v1/users", ChangeUsers, crate::access::users::list),
+        post("/api/v1/users", ChangeUsers, crate::access::users::create),
+        put("/api/v1/users/{name}", ChangeUsers, crate::access::users::change),
+        delete("/api/v1/users/{name}", ChangeUsers, crate::access::users::remove),
 
-        get("/api/v1/functions", ViewFunctions, v1::functions),
-        get("/api/v1/functions/{namespace}/{name}", ViewFunctions, v1::function),
-        get("/api/v1/functions/{namespace}/{name}/history", ViewFunctions, v1::function_history),
-        get("/api/v1/functions/{namespace}/{name}/source", ViewFunctions, source::show),
-        put("/api/v1/functions/{namespace}/{name}/source", ChangeFunctions, source::save),
-        get("/api/v1/functions/{namespace}/{name}/source/{version}", ViewFunctions, source::version),
-        get("/api/v1/functions/{namespace}/{name}/source/{version}/changes", ViewFunctions, source::changes),
+        get("/api/v1/functions", ViewFunctions, crate::views::v1::functions),
+        get("/api/v1/functions/{namespace}/{name}", ViewFunctions, crate::views::v1::function),
+        get("/api/v1/functions/{namespace}/{name}/history", ViewFunctions, crate::views::v1::function_history),
+        get("/api/v1/functions/{namespace}/{name}/source", ViewFunctions, crate::functions::source::http::show),
+        put("/api/v1/functions/{namespace}/{name}/source", ChangeFunctions, crate::functions::source::http::save),
+        get("/api/v1/functions/{namespace}/{name}/source/{version}", ViewFunctions, crate::functions::source::http::version),
+        get("/api/v1/functions/{namespace}/{name}/source/{version}/changes", ViewFunctions, crate::functions::source::http::changes),
         get("/api/v1/functions/{namespace}/{name}/kv", ViewFunctions, kv::http::list),
         delete("/api/v1/functions/{namespace}/{name}/kv", ChangeFunctions, kv::http::clear),
         get("/api/v1/functions/{namespace}/{name}/kv/{*key}", ViewFunctions, kv::http::show),
         delete("/api/v1/functions/{namespace}/{name}/kv/{*key}", ChangeFunctions, kv::http::delete),
-        post("/api/v1/fit", ChangeFunctions, fit::fit),
-        post("/api/v1/stack", ChangeFunctions, fit::stack).max_body(fit::MAX_STACK_BYTES),
-        get("/api/v1/secrets", ViewFunctions, openfaas::secrets::in_use),
-        get("/api/v1/sleep", ViewFunctions, sleep::show),
-        put("/api/v1/sleep", ChangeFunctions, sleep::change),
+        post("/api/v1/fit", ChangeFunctions, crate::placement::fit::fit),
+        post("/api/v1/stack", ChangeFunctions, crate::placement::fit::stack).max_body(crate::placement::fit::MAX_STACK_BYTES),
+        get("/api/v1/secrets", ViewFunctions, crate::functions::openfaas::secrets::in_use),
+        get("/api/v1/sleep", ViewFunctions, crate::placement::sleep::show),
+        put("/api/v1/sleep", ChangeFunctions, crate::placement::sleep::change),
         // These show functions too: every role that may see nodes may see functions.
-        get("/api/v1/activity", ViewNodes, v1::activity),
-        get("/api/v1/events", ViewNodes, events::events),
-        get("/api/v1/show", ViewNodes, events::show),
-        get("/api/v1/show/{code}", Public, events::show_to_guest),
-        get("/api/v1/show-link", Teach, crate::show::link::show),
-        post("/api/v1/show-link", Teach, crate::show::link::make),
-        delete("/api/v1/show-link", Teach, crate::show::link::withdraw),
-        put("/api/v1/plugs", ChangeNodes, crate::show::plugs::set),
+        get("/api/v1/activity", ViewNodes, crate::views::v1::activity),
+        get("/api/v1/events", ViewNodes, crate::views::events::events),
+        get("/api/v1/show", ViewNodes, crate::views::events::show),
+        get("/api/v1/show/{code}", Public, crate::views::events::show_to_guest),
+        get("/api/v1/show-link", Teach, show::link::show),
+        post("/api/v1/show-link", Teach, show::link::make),
+        delete("/api/v1/show-link", Teach, show::link::withdraw),
+        put("/api/v1/plugs", ChangeNodes, show::plugs::set),
 
-        get("/api/v1/namespaces", ViewFunctions, namespaces::list),
-        get("/api/v1/namespaces/{name}", ViewFunctions, namespaces::show),
-        put("/api/v1/namespaces/{name}", ChangeNamespaces, namespaces::change),
+        get("/api/v1/namespaces", ViewFunctions, crate::access::namespaces::list),
+        get("/api/v1/namespaces/{name}", ViewFunctions, crate::access::namespaces::show),
+        put("/api/v1/namespaces/{name}", ChangeNamespaces, crate::access::namespaces::change),
 
         get("/api/v1/images", ViewFunctions, images::http::list),
         post("/api/v1/images", ChangeFunctions, images::http::push),
@@ -205,11 +196,11 @@ pub(crate) fn routes() -> Vec<Route> {
         get("/join", Public, lessons::join::page),
 
         get("/openapi.json", Public, openapi::document),
-        get("/store.json", Public, store::store),
-        get("/store/icons/{file}", Public, store::icon),
-        get("/templates.json", Public, templates::list),
-        get("/templates/bramble.git/info/refs", Public, templates::refs),
-        post("/templates/bramble.git/git-upload-pack", Public, templates::fetch),
+        get("/store.json", Public, crate::functions::store::store),
+        get("/store/icons/{file}", Public, crate::functions::store::icon),
+        get("/templates.json", Public, crate::functions::templates::list),
+        get("/templates/bramble.git/info/refs", Public, crate::functions::templates::refs),
+        post("/templates/bramble.git/git-upload-pack", Public, crate::functions::templates::fetch),
         get("/healthz", Public, || async { "OK" }),
         get("/", Public, || async { Redirect::temporary("/ui/") }),
         get("/ui", Public, || async { Redirect::temporary("/ui/") }),
@@ -218,7 +209,10 @@ pub(crate) fn routes() -> Vec<Route> {
 
 /// The management API, with `portal` for the paths below `/ui/`.
 pub(crate) fn router(controller: Controller, portal: Router) -> Router {
-    let tell = from_fn_with_state(controller.sync_server.clone(), standstill::tell);
+    let tell = from_fn_with_state(
+        controller.sync_server.clone(),
+        crate::nodes::standstill::http::tell,
+    );
     route::router(routes(), &controller)
         .with_state(controller)
         .merge(portal)

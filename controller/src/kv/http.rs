@@ -18,7 +18,7 @@ use percent_encoding::percent_decode_str;
 use super::{KV_ANSWER, KV_PREFIX, KvError};
 use crate::{
     Controller,
-    auth::SignedIn,
+    access::auth::SignedIn,
     http::{ApiError, V1Error},
 };
 

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     Controller,
-    auth::SignedIn,
+    access::auth::SignedIn,
     http::{ApiError, V1Error, read},
 };
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Controller, Visitor,
-    auth::{AuthError, is_same_origin},
+    access::auth::{AuthError, is_same_origin},
     http::{ApiError, V1Error, read},
 };
 

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use super::requests::StoredRequest;
 use crate::{
     Controller,
-    auth::SignedIn,
+    access::auth::SignedIn,
     http::{ApiError, V1Error},
 };
 

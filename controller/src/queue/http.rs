@@ -19,7 +19,7 @@ use super::{
     intake::{QueueError, stored_id},
     requests::StoredRequest,
 };
-use crate::{Controller, Visitor, auth::SignedIn, http::ApiError, outbound::origin};
+use crate::{Controller, Visitor, access::auth::SignedIn, http::ApiError, outbound::origin};
 
 /// Longest body of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;

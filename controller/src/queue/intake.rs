@@ -27,9 +27,9 @@ use tracing::warn;
 use super::requests::{StoredRequest, to_file};
 use crate::{
     Controller,
+    access::shares::{Permit, Permits},
     http::ApiError,
     raft::ProposeError,
-    shares::{Permit, Permits},
 };
 
 /// How many calls and bytes are stored together; a longer request is stored alone.

@@ -34,7 +34,7 @@ use std::{
 use cluster::queue::{Dispatcher, triggers};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Controller, shares::Permits};
+use crate::{Controller, access::shares::Permits};
 use files::Files;
 use intake::Intake;
 

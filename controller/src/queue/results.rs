@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::{
     Controller,
-    shares::{Permit, Permits},
+    access::shares::{Permit, Permits},
 };
 
 /// Longest result that is sent to a callback; a longer one is reported as status 413.

@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use crate::{
     Controller,
-    auth::SignedIn,
+    access::auth::SignedIn,
     http::{ApiError, V1Error, read},
     outbound::{FetchError, open},
 };

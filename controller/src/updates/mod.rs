@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 use transport::BoxError;
 
-use crate::{Controller, http::ApiError, images::push::upload};
+use crate::{Controller, functions::images::push::upload, http::ApiError};
 
 /// Time between steps.
 const LOOK: Duration = Duration::from_secs(1);

@@ -13,11 +13,9 @@ use http::HeaderMap;
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, transform::RecursiveTransform};
 use serde_json::{Map, Value, json};
 
-use super::{
-    route::{Access, Route},
-    store::origin,
-};
+use super::route::{Access, Route};
 use crate::SESSION_COOKIE;
+use crate::functions::store::origin;
 use call::Call;
 use words::{GROUPS, Words};
 

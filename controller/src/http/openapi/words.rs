@@ -177,7 +177,7 @@ pub(super) const GROUPS: &[(&str, &str, &[Words])] = &[
         says("GET /api/v1/show-link", "Show the code of the projector's read-only link"),
         says("POST /api/v1/show-link", "Make a read-only link, in place of the one before"),
         says("DELETE /api/v1/show-link", "Withdraw the read-only link"),
-        tells("PUT /api/v1/plugs", "Pull the plug of one of the demo's Pis, or put it back in", |call| call.takes::<crate::show::plugs::Plug>()),
+        tells("PUT /api/v1/plugs", "Pull the plug of one of the demo's Pis, or put it back in", |call| call.takes::<crate::views::show::plugs::Plug>()),
         tells("GET /api/v1/events", "Follow Pis, functions and events as the portal does", |call| call.gives_text("text/event-stream")),
         says("GET /api/v1/gateway", "Show time limits, and how the bramble is reached from outside"),
         tells("PUT /api/v1/gateway", "Set time limits, and how the bramble is reached from outside", |call| call.takes::<GatewaySettings>()),

@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 use super::*;
 use crate::{
     ControllerConfig,
-    auth::{SessionToken, new_token},
+    access::auth::{SessionToken, new_token},
     http::routes,
     raft::{BoxFuture, Peers},
 };

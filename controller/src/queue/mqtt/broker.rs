@@ -11,7 +11,7 @@ use tokio::{
 };
 
 use super::packets::{DISCONNECT, PING, Received, Version, Welcome, acknowledgement};
-use crate::connection::{self, Stream, Trust, connect};
+use crate::outbound::connection::{self, Stream, Trust, connect};
 
 /// How long a broker may take to let a client in, or to accept a packet.
 const PATIENCE: Duration = Duration::from_secs(8);

@@ -1,0 +1,297 @@
+//! Authentication of users.
+//!
+//! Here: reading credentials from a request (`credentials`), passwords (`remembered`: argon2id once, then a keyed MAC
+//! in memory), the portal's sessions (`sessions`) with the names of browsers (`client`), and [`Auth`], which combines them with
+//! tokens.
+//!
+//! Not here: users' permissions (`cluster::access::permissions`), and the permission that each route needs (`http`).
+
+mod client;
+mod credentials;
+mod remembered;
+mod sessions;
+
+use std::{sync::Arc, time::Duration};
+
+use api::{SessionId, v1};
+use cluster::{
+    Action, Refusal,
+    access::{
+        permissions::Role,
+        tokens::{self, Unusable},
+    },
+    state::Token,
+};
+use http::{HeaderMap, Method};
+use tokio::sync::Mutex;
+use transport::join::as_it_looks;
+use zeroize::Zeroizing;
+
+pub(crate) use credentials::is_same_origin;
+pub use credentials::{SESSION_COOKIE, cookies, is_browser};
+pub use remembered::PasswordError;
+pub use sessions::SessionToken;
+
+use credentials::Credentials;
+use remembered::PasswordCheck;
+use sessions::Sessions;
+
+use crate::{
+    leader::{clock::Clock, sync_server::SyncServer},
+    raft::{ProposeError, Raft},
+};
+
+/// How soon a streaming response ends after its session did.
+const ASK_AGAIN: Duration = Duration::from_secs(5);
+
+/// Authenticates requests. Clones share everything.
+#[derive(Clone, Debug)]
+pub struct Auth {
+    sync_server: SyncServer,
+    passwords: Arc<PasswordCheck>,
+    sessions: Sessions,
+    /// Held while a user is changed, because each change writes the whole user and must not undo another one; and while a session or
+    /// a token begins, because a new password has to end those that began with the old one.
+    pub(crate) changing: Arc<Mutex<()>>,
+}
+
+/// Why a request is not authenticated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    /// No credentials, or wrong ones.
+    #[error("invalid credentials")]
+    Invalid,
+    /// The token is right, but does not count at present.
+    #[error(transparent)]
+    Token(#[from] Unusable),
+    /// The session is valid, but the request was made by a page of another origin.
+    #[error("this request was refused because it came from a page of another origin")]
+    CrossOrigin,
+    /// Too many passwords are being checked at this moment.
+    #[error("too many sign-ins at once: try again in a few seconds")]
+    Busy,
+    /// There is no leader at this moment.
+    #[error("the bramble is choosing a new leader: try again in a few seconds")]
+    NoLeader,
+}
+
+/// A new token, with which a program signs in.
+pub(crate) fn new_token() -> String {
+    v1::token(&sessions::random())
+}
+
+/// An authenticated user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignedIn {
+    /// The user's name.
+    pub user: String,
+}
+
+impl Auth {
+    /// Authenticates against the users in the state.
+    pub(crate) fn new(sync_server: SyncServer, raft: Raft, clock: Clock) -> Self {
+        Self {
+            sync_server: sync_server.clone(),
+            passwords: Arc::default(),
+            sessions: Sessions {
+                sync_server,
+                raft,
+                clock,
+                provisional: Arc::default(),
+            },
+            changing: Arc::default(),
+        }
+    }
+
+    fn password_hash(&self, user: &str) -> Option<String> {
+        let state = self.sync_server.state();
+        let state = state.borrow();
+        let hash = state.users().get(user).map(|user| user.password_hash.clone());
+        hash.filter(|hash| !hash.is_empty())
+    }
+
+    fn role(&self, user: &str) -> Option<Role> {
+        let state = self.sync_server.state();
+        let state = state.borrow();
+        state.users().get(user).map(|user| user.role)
+    }
+
+    /// Returns the user who sent a request with these headers. For a request that changes something, a session counts
+    /// only if the request comes from the portal's own pages.
+    ///
+    /// # Errors
+    /// [`AuthError`] if the credentials identify no user.
+    pub async fn identify(&self, method: &Method, headers: &HeaderMap) -> Result<SignedIn, AuthError> {
+        match Credentials::read(headers) {
+            Some(Credentials::Basic { user, password }) if v1::is_token(&password) => {
+                self.check_token(&password, Some(&user))
+            }
+            Some(Credentials::Basic { user, password }) => self.check_password(user, password).await,
+            Some(Credentials::Bearer(token)) => self.check_token(&token, None),
+            Some(Credentials::Session(token)) => {
+                let user = self.sessions.user(&token)?;
+                if !method.is_safe() && !is_same_origin(headers) {
+                    return Err(AuthError::CrossOrigin);
+                }
+                Ok(SignedIn { user })
+            }
+            None => Err(AuthError::Invalid),
+        }
+    }
+
+    /// Returns when a request with these headers would no longer be authenticated, or its user has another role: streaming
+    /// responses have to end then.
+    pub async fn until_signed_out(&self, headers: &HeaderMap) {
+        let mut at_first = None;
+        loop {
+            match self.identify(&Method::GET, headers).await {
+                Ok(SignedIn { user }) => {
+                    let role = self.role(&user);
+                    if *at_first.get_or_insert(role) != role {
+                        return;
+                    }
+                }
+                // Neither says that the credentials are invalid.
+                Err(AuthError::Busy | AuthError::NoLeader) => {}
+                Err(_) => return,
+            }
+            tokio::time::sleep(ASK_AGAIN).await;
+        }
+    }
+
+    /// The error for credentials that are wrong as far as this controller knows: it may have missed a user, a new password or a
+    /// token.
+    fn unknown(&self) -> AuthError {
+        match self.sessions.raft.leadership().borrow().leader {
+            None if !self.sync_server.standstill.is_on() => AuthError::NoLeader,
+            _ => AuthError::Invalid,
+        }
+    }
+
+    fn token(&self, text: &str) -> Option<Arc<Token>> {
+        let state = self.sync_server.state();
+        let state = state.borrow();
+        state.tokens().get(&SessionId::from_token(text)).cloned()
+    }
+
+    /// The user of a token; with `user`, only if it is theirs.
+    fn check_token(&self, text: &str, user: Option<&str>) -> Result<SignedIn, AuthError> {
+        let token = self.token(text);
+        let token = token.filter(|token| user.is_none_or(|user| user == token.user));
+        let token = token.ok_or_else(|| self.unknown())?;
+        tokens::check(&token, self.sessions.clock.wall())?;
+        Ok(SignedIn {
+            user: token.user.clone(),
+        })
+    }
+
+    /// The token that a request with these headers was made with.
+    pub(crate) fn token_in(&self, headers: &HeaderMap) -> Option<Arc<Token>> {
+        match Credentials::read(headers)? {
+            Credentials::Basic { password, .. } => self.token(&password),
+            Credentials::Bearer(token) => self.token(&token),
+            Credentials::Session(_) => None,
+        }
+    }
+
+    /// The session that a request with these headers was made in.
+    pub(crate) fn session_in(&self, headers: &HeaderMap) -> Option<SessionId> {
+        match Credentials::read(headers)? {
+            Credentials::Session(token) => Some(SessionId::from_token(&token)),
+            _ => None,
+        }
+    }
+
+    /// The hash of a new password.
+    pub(crate) async fn hash(&self, password: String) -> Result<String, AuthError> {
+        let hash = self.passwords.hash(move || password::hash(&password)).await;
+        hash.map_err(|_| AuthError::Busy)
+    }
+
+    /// The same with this salt, so that equal passwords have equal hashes.
+    pub(crate) async fn hash_with_salt(&self, password: String, salt: [u8; 32]) -> Result<String, AuthError> {
+        let hash = self
+            .passwords
+            .hash(move || password::hash_with_salt(&password, &salt));
+        hash.await.map_err(|_| AuthError::Busy)
+    }
+
+    /// The key that a passphrase makes with this salt; passphrases that look alike make the same.
+    pub(crate) async fn key(
+        &self,
+        passphrase: &str,
+        salt: [u8; 16],
+    ) -> Result<Zeroizing<[u8; 32]>, AuthError> {
+        let passphrase = Zeroizing::new(as_it_looks(passphrase.trim()));
+        let key = self.passwords.hash(move || password::key(&passphrase, &salt));
+        key.await.map(Zeroizing::new).map_err(|_| AuthError::Busy)
+    }
+
+    pub(crate) async fn check_password(&self, user: String, password: String) -> Result<SignedIn, AuthError> {
+        let hash = self.password_hash(&user);
+        match self.passwords.check(&user, password, hash).await {
+            Ok(true) => Ok(SignedIn { user }),
+            Ok(false) => Err(self.unknown()),
+            Err(PasswordError::Busy | PasswordError::Hash(_)) => Err(AuthError::Busy),
+        }
+    }
+
+    /// Opens a session for a user with the right password, in the browser that sent these headers. It survives changes of the
+    /// leader, and lasts until it is closed or has been unused for a school day; one that begins while nobody can lead ends with that.
+    ///
+    /// # Errors
+    /// [`AuthError`] if the password is wrong, or there is no leader at the moment.
+    pub async fn sign_in(
+        &self,
+        user: String,
+        password: String,
+        headers: &HeaderMap,
+    ) -> Result<SessionToken, AuthError> {
+        let SignedIn { user } = self.check_password(user, password.clone()).await?;
+        let _no_change = self.changing.lock().await;
+        // It may have been changed before that.
+        let SignedIn { user } = self.check_password(user, password).await?;
+        match self.open_session(&user, headers).await {
+            Err(AuthError::NoLeader) => self.sessions.open_provisional(user).ok_or(AuthError::NoLeader),
+            opened => opened,
+        }
+    }
+
+    /// The same for a user who has proved otherwise who they are.
+    pub(crate) async fn open_session(
+        &self,
+        user: &str,
+        headers: &HeaderMap,
+    ) -> Result<SessionToken, AuthError> {
+        let user = user.to_owned();
+        let open = |id, client| Action::OpenSession { id, user, client };
+        let opened = self.open_session_by(headers, open).await;
+        // A refusal: the user has just been removed.
+        opened
+            .map_err(|_| AuthError::NoLeader)?
+            .map_err(|_| AuthError::Invalid)
+    }
+
+    /// Opens a session by the action that is made for its id, and for the name of the program that sent `headers`.
+    pub(crate) async fn open_session_by(
+        &self,
+        headers: &HeaderMap,
+        make: impl FnOnce(SessionId, Option<String>) -> Action,
+    ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
+        self.sessions.open(client::name(headers), make).await
+    }
+
+    /// Ends the session in these headers, if any.
+    ///
+    /// # Errors
+    /// [`AuthError::NoLeader`] if the session stays open because there is no leader at the moment.
+    pub async fn sign_out(&self, headers: &HeaderMap) -> Result<(), AuthError> {
+        match Credentials::read(headers) {
+            Some(Credentials::Session(token)) => {
+                let ended = self.sessions.end(&token).await;
+                ended.map_err(|_| AuthError::NoLeader)
+            }
+            _ => Ok(()),
+        }
+    }
+}

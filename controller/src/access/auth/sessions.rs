@@ -1,0 +1,156 @@
+//! Sessions of the portal: opaque random tokens, of which only hashes are in the state.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use api::SessionId;
+use base64::Engine as _;
+use cluster::{
+    Action, Command, Moment, Outcome, Refusal,
+    access::sessions,
+    state::versions::{SOURCE, controllers_before},
+};
+
+use super::{AuthError, SESSION_COOKIE};
+use crate::{
+    leader::{clock::Clock, sync_server::SyncServer},
+    raft::{ProposeError, Raft},
+};
+
+/// Most sessions that begin here during a standstill: a class.
+const MAX_PROVISIONAL: usize = 64;
+
+/// 32 random bytes as text.
+pub(super) fn random() -> String {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("the kernel has random numbers");
+    base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// The token of a new session: sent to the browser as a cookie, and stored nowhere else.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SessionToken(String);
+
+impl SessionToken {
+    /// The header `Set-Cookie` that signs a browser in.
+    pub fn cookie(&self) -> String {
+        format!("{SESSION_COOKIE}={}; Path=/; HttpOnly; SameSite=Strict", self.0)
+    }
+}
+
+impl std::fmt::Debug for SessionToken {
+    /// Omits the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SessionToken(…)")
+    }
+}
+
+/// All sessions of the bramble.
+#[derive(Clone, Debug)]
+pub(super) struct Sessions {
+    pub(super) sync_server: SyncServer,
+    pub(super) raft: Raft,
+    pub(super) clock: Clock,
+    /// Sessions that began during a standstill, with its beginning and their users. Only this controller knows them, and they end with
+    /// it: somebody may have been removed, or given another password, where this controller could not hear of it.
+    pub(super) provisional: Arc<Mutex<BTreeMap<SessionId, (Moment, String)>>>,
+}
+
+impl Sessions {
+    /// Opens a session in the program `client` by the action that is made for its id, and closes some that have been unused for long.
+    pub(super) async fn open(
+        &self,
+        client: String,
+        make: impl FnOnce(SessionId, Option<String>) -> Action,
+    ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
+        let state = self.sync_server.state().borrow().clone();
+        let unused = self
+            .sync_server
+            .memory()
+            .sessions
+            .make_room(&state, self.clock.now());
+        // Earlier versions of this program know no names of clients.
+        let client = controllers_before(&state, SOURCE).is_empty().then_some(client);
+        drop(state);
+        if !unused.is_empty() {
+            self.close(unused).await?;
+        }
+        let token = SessionToken(random());
+        let id = SessionId::from_token(&token.0);
+        let outcome = self.propose(make(id, client)).await?;
+        self.sync_server.memory().sessions.opened(id, self.clock.now());
+        Ok(outcome.into_result().map(|_| token))
+    }
+
+    fn provisional(&self) -> MutexGuard<'_, BTreeMap<SessionId, (Moment, String)>> {
+        self.provisional.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens a session for `user` that lasts as long as the present standstill; `None` if there is none.
+    pub(super) fn open_provisional(&self, user: String) -> Option<SessionToken> {
+        let began = self.sync_server.standstill.noticed()?.since;
+        let token = SessionToken(random());
+        let mut provisional = self.provisional();
+        provisional.retain(|_, (its, _)| *its == began);
+        if provisional.len() >= MAX_PROVISIONAL {
+            provisional.pop_first();
+        }
+        provisional.insert(SessionId::from_token(&token.0), (began, user));
+        Some(token)
+    }
+
+    /// The user of the session with this token. Only a leader can tell for sure that there is none; while nobody can lead, what this
+    /// controller knows has to do.
+    pub(super) fn user(&self, token: &str) -> Result<String, AuthError> {
+        // Cloned before the memory is locked: a task that waits to write the state would keep others from both.
+        let state = self.sync_server.state().borrow().clone();
+        let id = SessionId::from_token(token);
+        let leads = self.raft.leadership().borrow().is_me;
+        let user = match leads {
+            true => {
+                let mut memory = self.sync_server.memory();
+                let user = memory.sessions.user(&state, id, self.clock.now());
+                user.map(str::to_owned)
+            }
+            false => sessions::signed_in(&state, id).map(str::to_owned),
+        };
+        if let Some(user) = user {
+            return Ok(user);
+        }
+        match self.sync_server.standstill.noticed() {
+            Some(noticed) => {
+                let provisional = self.provisional();
+                let found = provisional.get(&id).filter(|(began, _)| *began == noticed.since);
+                found.map(|(_, user)| user.clone()).ok_or(AuthError::Invalid)
+            }
+            None if leads => Err(AuthError::Invalid),
+            None => Err(AuthError::NoLeader),
+        }
+    }
+
+    /// Ends the session with this token.
+    pub(super) async fn end(&self, token: &str) -> Result<(), ProposeError> {
+        let id = SessionId::from_token(token);
+        self.provisional().remove(&id);
+        if !self.sync_server.state().borrow().sessions().contains_key(&id) {
+            return Ok(());
+        }
+        self.close([id].into()).await
+    }
+
+    async fn close(&self, ids: BTreeSet<SessionId>) -> Result<(), ProposeError> {
+        self.propose(Action::CloseSessions { ids }).await.map(|_| ())
+    }
+
+    async fn propose(&self, action: Action) -> Result<Outcome, ProposeError> {
+        let command = Command::by_bramble(self.clock.wall(), action);
+        tokio::select! {
+            biased;
+            // Nobody who signs in is kept waiting for what cannot be.
+            () = self.sync_server.standstill.begun() => Err(ProposeError::NoLeader),
+            outcome = self.raft.propose(command) => outcome,
+        }
+    }
+}

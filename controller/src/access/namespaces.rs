@@ -1,0 +1,134 @@
+//! `/api/v1/namespaces`: quota and use of a namespace, and what its functions reach.
+//!
+//! Not here: creating, listing and removing namespaces, which OpenFaaS clients do ([`openfaas`]).
+
+pub(crate) mod openfaas;
+
+use api::{ids::is_dns_label, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    Action,
+    access::{
+        namespaces::Namespace,
+        shares::{self, Overview},
+    },
+    state::{command::Expect, versions::controllers_without},
+    views,
+};
+use http::StatusCode;
+
+use crate::{Controller, access::auth::SignedIn};
+use crate::{
+    http::{ApiError, V1Error},
+    nodes::http::read,
+};
+
+/// The namespace `name`.
+///
+/// # Errors
+/// 404 if there is none.
+pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, ApiError> {
+    let found = state.namespace(name).map(|found| (*found).clone());
+    found.ok_or_else(|| ApiError::not_found(format!("there is no namespace {name}")))
+}
+
+/// Stores a namespace for `user`.
+pub(crate) async fn put(
+    controller: &Controller,
+    user: &str,
+    name: String,
+    namespace: Namespace,
+    expect: Expect,
+) -> Result<(), ApiError> {
+    if !is_dns_label(&name) {
+        return Err(ApiError::bad_request(format!(
+            "`{name}` cannot be the name of a namespace: use 1 to 63 lowercase letters, digits or `-`, beginning and ending with a \
+             letter or digit"
+        )));
+    }
+    let action = Action::PutNamespace {
+        name,
+        namespace,
+        expect,
+    };
+    controller.change(user, action).await?;
+    Ok(())
+}
+
+fn view(state: &cluster::State, overview: &Overview, name: String, found: Namespace) -> v1::Namespace {
+    v1::Namespace {
+        quota: found.quota.into(),
+        used: state.used(&name).into(),
+        shares: overview.shares(&name),
+        egress: found.egress,
+        egress_allowed: found.egress_allowed,
+        pupil: views::owner(state, &name),
+        name,
+    }
+}
+
+/// GET `/api/v1/namespaces`: all of them, by name.
+pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Namespace>> {
+    let state = controller.state();
+    let (all, overview) = (state.namespaces().into_iter(), Overview::of(&state));
+    Json(
+        all.map(|(name, found)| view(&state, &overview, name, (*found).clone()))
+            .collect(),
+    )
+}
+
+/// GET `/api/v1/namespaces/{name}`: its limits, and what its functions take.
+pub(crate) async fn show(
+    State(controller): State<Controller>,
+    Path(name): Path<String>,
+) -> Result<Json<v1::Namespace>, V1Error> {
+    let state = controller.state();
+    let found = existing(&state, &name)?;
+    Ok(Json(view(&state, &Overview::of(&state), name, found)))
+}
+
+/// PUT `/api/v1/namespaces/{name}`: changes its limits, or what its functions reach.
+pub(crate) async fn change(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::ChangeNamespace {
+        quota,
+        shares: changed_shares,
+        egress,
+        egress_allowed,
+    } = read(&body)?;
+    let mut before = existing(&controller.state(), &name)?;
+    for (resource, amount) in changed_shares {
+        let Some(amount) = amount else {
+            before.shares.remove(&resource);
+            continue;
+        };
+        let share = amount.value().map_err(ApiError::bad_request)?;
+        shares::check(resource, share).map_err(ApiError::bad_request)?;
+        before.shares.insert(resource, share);
+    }
+    let namespace = Namespace {
+        quota: quota.map_or(before.quota, Into::into),
+        egress: egress.unwrap_or(before.egress),
+        egress_allowed: egress_allowed.unwrap_or(before.egress_allowed),
+        ..before
+    };
+    let change = Action::ChangeNamespace {
+        name: name.clone(),
+        namespace: namespace.clone(),
+    };
+    let is_known = controllers_without(&controller.state(), &change).is_empty();
+    if is_known {
+        controller.change(&user, change).await?;
+    } else {
+        put(&controller, &user, name, namespace, Expect::Present).await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,134 @@
+//! `/api/v1/tokens`: with which programs sign in. Users see and remove their own, admins everybody's.
+
+use api::{SessionId, Timestamp, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{Action, access::tokens, state::Token};
+use http::{HeaderMap, Method, StatusCode};
+
+use super::sessions::may_see;
+use crate::{
+    Controller,
+    access::auth::{SignedIn, new_token},
+};
+use crate::{
+    http::{ApiError, V1Error},
+    nodes::http::read,
+};
+
+/// Longest name, in characters.
+const MAX_NAME: usize = 63;
+
+/// Longest time until a token's end, in days.
+const MAX_DAYS: u32 = 3650;
+
+/// GET `/api/v1/tokens`: tokens, without what they are themselves.
+pub(crate) async fn list(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Json<Vec<v1::Token>> {
+    let (state, now) = (controller.state(), controller.clock.wall());
+    let tokens = state.tokens().iter();
+    let tokens = tokens.filter(|(_, token)| may_see(&state, &user, &token.user));
+    let tokens = tokens.map(|(id, token)| v1::Token {
+        id: *id,
+        user: token.user.clone(),
+        name: token.name.clone(),
+        created: token.created.to_rfc3339(),
+        expires: token.expires.map(Timestamp::to_rfc3339),
+        problem: tokens::check(token, now).err().map(|problem| problem.to_string()),
+    });
+    Json(tokens.collect())
+}
+
+/// POST `/api/v1/tokens`: creates a token, which is in this answer and nowhere else.
+pub(crate) async fn create(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<(StatusCode, Json<v1::CreatedToken>), V1Error> {
+    let v1::NewToken { name, days } = read(&body)?;
+    let name = name.trim().to_owned();
+    if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
+        let words = "name says what the token is for, in 1 to 63 characters";
+        return Err(ApiError::bad_request(words).into());
+    }
+    let created = controller.clock.wall();
+    let asked = days.map(|days| end(created, days)).transpose()?;
+    // Whoever finds a token could otherwise keep what it opens.
+    let present = controller.auth.token_in(&headers);
+    let expires = asked
+        .into_iter()
+        .chain(present.and_then(|token| token.expires))
+        .min();
+    let text = new_token();
+    let id = SessionId::from_token(&text);
+    let token = Token {
+        user: user.clone(),
+        name,
+        created,
+        expires,
+    };
+    let _no_change = controller.auth.changing.lock().await;
+    // Before that, the password may have been changed.
+    let still = controller.auth.identify(&Method::GET, &headers).await;
+    still.map_err(|error| ApiError::from_auth(error, &headers))?;
+    controller.change(&user, Action::PutToken { id, token }).await?;
+    let created = v1::CreatedToken {
+        token: text,
+        id,
+        expires: expires.map(Timestamp::to_rfc3339),
+    };
+    Ok((StatusCode::CREATED, Json(created)))
+}
+
+fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
+    if !(1..=MAX_DAYS).contains(&days) {
+        return Err(ApiError::bad_request(format!(
+            "days must be a number from 1 to {MAX_DAYS}, or absent for a token without an end"
+        )));
+    }
+    tokens::end(now, days).ok_or_else(|| {
+        ApiError::conflict(
+            "the clock of the Pi that leads is not set yet, so a token's end cannot be reckoned: connect it to the Internet, or \
+             create a token without an end",
+        )
+    })
+}
+
+/// DELETE `/api/v1/tokens/{id}`: removes a token.
+pub(crate) async fn remove(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(id): Path<SessionId>,
+) -> Result<StatusCode, V1Error> {
+    let state = controller.state();
+    let token = state.tokens().get(&id);
+    if !token.is_some_and(|token| may_see(&state, &user, &token.user)) {
+        return Err(ApiError::not_found("there is no such token").into());
+    }
+    drop(state);
+    let ids = [id].into();
+    controller.change(&user, Action::RemoveTokens { ids }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_end_needs_a_clock_and_a_number_of_days() {
+        let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
+        assert_eq!(end(now, 30).unwrap().to_rfc3339(), "2026-12-31T12:00:00Z");
+        let status = |now, days| end(now, days).unwrap_err().into_parts().0;
+        for days in [0, MAX_DAYS + 1] {
+            assert_eq!(status(now, days), StatusCode::BAD_REQUEST, "{days}");
+        }
+        assert_eq!(status(Timestamp::default(), 30), StatusCode::CONFLICT);
+    }
+}

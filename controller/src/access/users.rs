@@ -1,0 +1,259 @@
+//! `/api/v1/users`: users, their roles and passwords.
+
+use std::collections::BTreeSet;
+
+use api::v1;
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+    response::{IntoResponse, Response},
+};
+use cluster::{
+    Action, Refusal,
+    access::permissions::Role,
+    state::{User, command::Expect},
+};
+use http::{HeaderMap, StatusCode, header};
+
+use crate::{
+    Controller,
+    access::auth::{AuthError, SignedIn},
+};
+use crate::{
+    http::{ApiError, V1Error},
+    nodes::http::read,
+};
+
+/// Longest name, in characters.
+const MAX_NAME: usize = 63;
+
+const ROLES: [Role; 4] = [Role::Admin, Role::Deployer, Role::Invoker, Role::Viewer];
+
+/// Parses a role.
+fn role(text: &str) -> Result<Role, ApiError> {
+    let found = ROLES.into_iter().find(|role| role.to_string() == text);
+    found.ok_or_else(|| {
+        let words = format!("role must be admin, deployer, invoker or viewer, not `{text}`");
+        ApiError::bad_request(words)
+    })
+}
+
+/// Checks the name of a new user. It is a part of URLs, of Basic authentication, and of what the activity list tells.
+fn check_name(name: &str) -> Result<(), ApiError> {
+    let is_letter = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+    let is_allowed = |letter: u8| is_letter(letter) || matches!(letter, b'.' | b'-' | b'_' | b'@');
+    let is_name = (1..=MAX_NAME).contains(&name.len())
+        && name.bytes().all(is_allowed)
+        && name.bytes().next().is_some_and(is_letter);
+    if !is_name {
+        let words =
+            "a user's name has lower case letters, digits, and . - _ @ behind the first one, at most 63";
+        return Err(ApiError::bad_request(words));
+    }
+    match name == "bramble" {
+        true => Err(ApiError::bad_request(
+            "bramble is what the activity list calls the bramble itself: choose another name",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Checks and hashes a new password.
+async fn hash(controller: &Controller, headers: &HeaderMap, password: String) -> Result<String, ApiError> {
+    password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.to_string()))?;
+    let hash = controller.auth.hash(password).await;
+    hash.map_err(|error| ApiError::from_auth(error, headers))
+}
+
+/// Changes an existing user, by what `change` does to them. The caller holds `auth.changing`.
+async fn save(
+    controller: &Controller,
+    by: &str,
+    name: &str,
+    change: impl FnOnce(&mut User),
+) -> Result<(), ApiError> {
+    let user = controller.state().users().get(name).cloned();
+    let mut user = user.ok_or_else(|| Refusal::NoSuchUser(name.to_owned()))?;
+    change(&mut user);
+    let action = Action::SaveUser {
+        name: name.to_owned(),
+        user,
+        expect: Expect::Present,
+    };
+    controller.change(by, action).await.map(drop)
+}
+
+/// GET `/api/v1/users`: every user.
+pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::User>> {
+    let state = controller.state();
+    let user = |(name, user): (&String, &User)| v1::User {
+        name: name.clone(),
+        role: user.role.to_string(),
+        namespaces: user.namespaces.clone(),
+        has_password: !user.password_hash.is_empty(),
+    };
+    Json(state.users().iter().map(user).collect())
+}
+
+/// POST `/api/v1/users`: adds a user.
+pub(crate) async fn create(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let new: v1::NewUser = read(&body)?;
+    check_name(&new.name)?;
+    let role = role(&new.role)?;
+    check_namespaces(role, new.namespaces.as_ref())?;
+    if controller.state().users().contains_key(&new.name) {
+        return Err(Refusal::UserExists(new.name).into());
+    }
+    let user = User {
+        password_hash: hash(&controller, &headers, new.password).await?,
+        role,
+        namespaces: new.namespaces,
+    };
+    let action = Action::SaveUser {
+        name: new.name,
+        user,
+        expect: Expect::Absent,
+    };
+    controller.change(&who.user, action).await?;
+    Ok(StatusCode::CREATED)
+}
+
+/// Namespaces for another role would have no effect, which nobody means.
+fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result<(), ApiError> {
+    match namespaces {
+        Some(_) if role != Role::Deployer => Err(ApiError::bad_request(format!(
+            "only a deployer has namespaces; the role is {role}"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// PUT `/api/v1/users/{name}`: changes a user's password, role or namespaces.
+pub(crate) async fn change(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let change: v1::UserChange = read(&body)?;
+    let new_role = change.role.as_deref().map(role).transpose()?;
+    let state = controller.state();
+    let present = state.users().get(&name).map(|user| user.role);
+    let present = present.ok_or_else(|| Refusal::NoSuchUser(name.clone()))?;
+    drop(state);
+    let namespaces = change.namespaces;
+    check_namespaces(
+        new_role.unwrap_or(present),
+        namespaces.as_ref().and_then(Option::as_ref),
+    )?;
+    let new_hash = match change.password {
+        Some(password) => Some(hash(&controller, &headers, password).await?),
+        None => None,
+    };
+    let change = |user: &mut User| {
+        user.role = new_role.unwrap_or(user.role);
+        if let Some(hash) = new_hash {
+            user.password_hash = hash;
+        }
+        if let Some(namespaces) = namespaces {
+            user.namespaces = namespaces;
+        }
+    };
+    let _no_other_change = controller.auth.changing.lock().await;
+    save(&controller, &who.user, &name, change).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// DELETE `/api/v1/users/{name}`: removes a user, with their sessions and tokens.
+pub(crate) async fn remove(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    controller.change(&who.user, Action::RemoveUser { name }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Checks the password that `user` wants to change.
+async fn check_old(
+    controller: &Controller,
+    headers: &HeaderMap,
+    user: &str,
+    old: &str,
+) -> Result<(), ApiError> {
+    let checked = controller.auth.check_password(user.to_owned(), old.to_owned());
+    match checked.await {
+        Ok(_) => Ok(()),
+        // Not 401 or 403: the user is signed in, and may do this.
+        Err(AuthError::Invalid) => Err(ApiError::bad_request(
+            "the old password is wrong: nothing was changed",
+        )),
+        Err(error) => Err(ApiError::from_auth(error, headers)),
+    }
+}
+
+/// PUT `/api/v1/session/password`: users change their own password. It ends their sessions and tokens; one who is signed in to the
+/// portal stays signed in there, in a new session.
+pub(crate) async fn change_own_password(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, V1Error> {
+    let v1::NewPassword { old, new } = read(&body)?;
+    check_old(&controller, &headers, &user, &old).await?;
+    let hash = hash(&controller, &headers, new).await?;
+    let _no_other_change = controller.auth.changing.lock().await;
+    // Somebody else may have changed it before that.
+    check_old(&controller, &headers, &user, &old).await?;
+    save(&controller, &user, &user, |user| user.password_hash = hash).await?;
+    let session = match controller.auth.session_in(&headers) {
+        // Without a leader, the user has to sign in again: the password is changed all the same.
+        Some(_) => controller.auth.open_session(&user, &headers).await.ok(),
+        None => None,
+    };
+    let cookie = session.map(|session| [(header::SET_COOKIE, session.cookie())]);
+    Ok((StatusCode::NO_CONTENT, cookie, ()).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_one_that_can_be_typed_anywhere() {
+        for good in ["zoe", "zoe.miller", "ci-2", "zoe_m@school"] {
+            assert!(check_name(good).is_ok(), "{good}");
+        }
+        for bad in [
+            "",
+            "Zoe",
+            "zoë",
+            "a b",
+            "a:b",
+            "../x",
+            "-zoe",
+            "bramble",
+            &"a".repeat(64),
+        ] {
+            assert!(check_name(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_role_is_written_as_it_is_shown() {
+        for known in ROLES {
+            assert_eq!(role(&known.to_string()).unwrap(), known);
+        }
+        let (status, words) = role("teacher").unwrap_err().into_parts();
+        assert_eq!(status, StatusCode::BAD_REQUEST);
+        assert!(words.contains("`teacher`"), "{words}");
+    }
+}

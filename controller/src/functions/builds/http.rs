@@ -1,0 +1,246 @@
+//! `POST /build` and `GET /publickey`: the protocol of OpenFaaS's remote builder (docs/building.md).
+//!
+//! A request is made by a user, or signed with the payload secret, which `faas-cli` and the bramble both have.
+
+use std::{collections::VecDeque, convert::Infallible};
+
+use api::{ids::DEFAULT_NAMESPACE, text::unhex};
+use axum::{
+    Extension, Json,
+    body::Body,
+    extract::State,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use cluster::functions::secrets::{PAYLOAD, SecretName};
+use futures_util::{StreamExt, stream};
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use http::{HeaderMap, HeaderName, StatusCode, header};
+use serde::Serialize;
+use sha2::Sha256;
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::spawn_blocking,
+};
+use zeroize::Zeroizing;
+
+use super::{NO_SECRETS, build};
+use crate::{Controller, access::auth::SignedIn, functions::images::http::may_change_images, http::ApiError};
+
+/// The header in which a request without a user has its signature.
+pub(crate) const SIGNATURE: HeaderName = HeaderName::from_static("x-build-signature");
+
+/// Lines of the log that wait for the client.
+const LINES: usize = 64;
+
+/// How much of a log is kept for a client that does not read it line by line: the end, where the reason of a failure is.
+const MAX_LOG_BYTES: usize = 1 << 20;
+
+/// A line of the answer, as OpenFaaS's SDKs read it.
+#[derive(Debug, Default, Serialize)]
+struct BuildResult {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    log: Vec<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    image: String,
+    status: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    error: String,
+}
+
+impl From<Result<String, String>> for BuildResult {
+    fn from(built: Result<String, String>) -> Self {
+        match built {
+            Ok(image) => Self {
+                image,
+                status: "success",
+                ..Self::default()
+            },
+            Err(error) => Self {
+                error,
+                status: "failed",
+                ..Self::default()
+            },
+        }
+    }
+}
+
+/// POST `/build`: builds an image, and sends its log line by line if the client can read that. Clients show what is in such
+/// an answer only, so all but a missing right is told there.
+pub(crate) async fn post(
+    State(controller): State<Controller>,
+    who: Option<Extension<SignedIn>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    // Before the body is read, and the nodes work.
+    let secret = match &who {
+        Some(Extension(who)) => {
+            may_change_images(&controller, &who.user)?;
+            None
+        }
+        None => Some(payload_secret(&controller)?),
+    };
+    // All signed requests count as one user. No user can have an empty name.
+    let owner = who.as_ref().map_or("", |Extension(who)| &who.user);
+    let archive = controller.upload_room.receive(owner, &headers, body).await?;
+    if let Some(secret) = secret {
+        let (headers, archive) = (headers.clone(), archive.clone());
+        // Tens of megabytes keep a Pi busy for a second.
+        let is_signed = spawn_blocking(move || is_signed(&headers, &secret, &archive)).await;
+        if !is_signed.unwrap_or(false) {
+            return Err(unsigned(
+                "the signature is wrong: the client has another payload secret",
+            ));
+        }
+    }
+    // Only now: a request that is slow, or refused, holds up nobody.
+    let turn = controller.build_turns.next(owner).await?;
+    let user = who.map(|Extension(who)| who.user);
+    let (log, mut lines) = mpsc::channel(LINES);
+    let (end, ended) = oneshot::channel();
+    tokio::spawn(async move {
+        let _turn = turn;
+        tokio::select! {
+            built = build(&controller, user.as_deref(), archive, &log) => {
+                _ = end.send(BuildResult::from(built));
+            }
+            // The client is gone, and with this the nodes stop.
+            () = log.closed() => {}
+        }
+    });
+    let ended = async {
+        ended
+            .await
+            .unwrap_or_else(|_| BuildResult::from(Err("it was interrupted".to_owned())))
+    };
+    let accepts = headers
+        .get(header::ACCEPT)
+        .and_then(|accept| accept.to_str().ok());
+    if accepts.is_some_and(|accept| accept.contains("x-ndjson")) {
+        let log = stream::unfold(lines, |mut lines| async {
+            let log = vec![lines.recv().await?];
+            let result = BuildResult {
+                log,
+                status: "in_progress",
+                ..BuildResult::default()
+            };
+            Some((result, lines))
+        });
+        let results = log.chain(stream::once(ended));
+        let text = results.map(|result| {
+            let mut line = serde_json::to_vec(&result).expect("plain texts");
+            line.push(b'\n');
+            Ok::<_, Infallible>(Bytes::from(line))
+        });
+        let kind = [(header::CONTENT_TYPE, "application/x-ndjson")];
+        return Ok((kind, Body::from_stream(text)).into_response());
+    }
+    let log = end_of(&mut lines).await;
+    let result = ended.await;
+    // Clients that read no lines look at the status first.
+    let status = match result.error.is_empty() {
+        true => StatusCode::OK,
+        false => StatusCode::UNPROCESSABLE_ENTITY,
+    };
+    Ok((status, Json(BuildResult { log, ..result })).into_response())
+}
+
+/// The last lines of a log, once it ends.
+async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
+    let (mut log, mut bytes) = (VecDeque::new(), 0);
+    while let Some(line) = lines.recv().await {
+        bytes += line.len();
+        log.push_back(line);
+        while bytes > MAX_LOG_BYTES {
+            bytes -= log.pop_front().map_or(bytes, |line: String| line.len());
+        }
+    }
+    log.into()
+}
+
+/// GET `/publickey`: the key for secrets of a build. `faas-cli` asks for it if a function has some, and shows the answer.
+pub(crate) async fn public_key() -> ApiError {
+    ApiError::with_status(StatusCode::NOT_IMPLEMENTED, NO_SECRETS)
+}
+
+fn unsigned(words: &str) -> ApiError {
+    ApiError::with_status(StatusCode::UNAUTHORIZED, words)
+}
+
+fn payload_secret(controller: &Controller) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+    let name = SecretName::new(DEFAULT_NAMESPACE, PAYLOAD);
+    let secret = controller.vault.open(&controller.state(), &name);
+    secret
+        .map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
+        .ok_or_else(|| {
+            unsigned(
+                "this bramble has no payload secret: create it with `bramble secret create payload-secret --from-file FILE`, \
+                 and give the same file to the client",
+            )
+        })
+}
+
+/// Whether the signature is that of `archive` with `secret`: `sha256=` and the HMAC in hexadecimal.
+fn is_signed(headers: &HeaderMap, secret: &[u8], archive: &[u8]) -> bool {
+    let signature = headers
+        .get(SIGNATURE)
+        .and_then(|signature| signature.to_str().ok());
+    let signature = signature.and_then(|signature| unhex(signature.strip_prefix("sha256=")?));
+    // As clients do with their file.
+    let secret = secret.trim_ascii();
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of any length");
+    mac.update(archive);
+    !secret.is_empty() && signature.is_some_and(|signature| mac.verify_slice(&signature).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_is_that_of_the_whole_request_with_the_same_secret() {
+        // echo -n hello | openssl dgst -sha256 -hmac s3cret
+        let signature = "sha256=e5a01537481fa0b2c697f787c7aff885412cf0760d08e08502259b39d2d6ae68";
+        let headers = |signature: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(SIGNATURE, signature.parse().unwrap());
+            headers
+        };
+        let signed = headers(signature);
+        assert!(is_signed(&signed, b"s3cret\n", b"hello"));
+        assert!(!is_signed(&signed, b"s3cret", b"hello!"));
+        assert!(!is_signed(&signed, b"other", b"hello"));
+        for wrong in ["", "sha256=", "sha256=00", &signature[7..], &signature[..70]] {
+            assert!(!is_signed(&headers(wrong), b"s3cret", b"hello"), "{wrong}");
+        }
+        assert!(!is_signed(&HeaderMap::new(), b"s3cret", b"hello"));
+    }
+
+    #[tokio::test]
+    async fn of_a_log_without_end_the_last_lines_are_kept() {
+        let (log, mut lines) = mpsc::channel(1);
+        let said = tokio::spawn(async move {
+            for number in 0..300 {
+                log.send(format!("{number:08192}")).await.unwrap();
+            }
+        });
+        let kept = end_of(&mut lines).await;
+        said.await.unwrap();
+        assert_eq!(kept.len(), MAX_LOG_BYTES / 8192);
+        assert!(kept.last().unwrap().ends_with("0299"));
+    }
+
+    #[test]
+    fn a_result_is_written_as_clients_read_it() {
+        let text = |result: BuildResult| serde_json::to_string(&result).unwrap();
+        assert_eq!(
+            text(BuildResult::from(Ok("hello:latest".to_owned()))),
+            r#"{"image":"hello:latest","status":"success"}"#
+        );
+        assert_eq!(
+            text(BuildResult::from(Err("no room".to_owned()))),
+            r#"{"status":"failed","error":"no room"}"#
+        );
+    }
+}

@@ -1,0 +1,205 @@
+//! Builds images for users, on the nodes themselves: `faas-cli` takes a bramble for a remote builder.
+//!
+//! ```text
+//!   request ─► http (who may), upload ─► archive ─► dockerfile (pure) ─► the nodes that cluster::functions::images chooses
+//!   lines of the log ◄─────────────────────────────────────────────────── each builds for its own platform
+//! ```
+//!
+//! The result stays on the nodes that built it, and is known by its name like an image that a user pushed.
+//!
+//! Not here: Docker's builder (the agent), how images get to other nodes ([`crate::functions::images`]).
+
+mod archive;
+mod directories;
+mod dockerfile;
+pub(crate) mod fuzz;
+pub(crate) mod http;
+mod stages;
+pub(crate) mod turns;
+pub(crate) mod upload;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::Arc,
+};
+
+use ::http::{Request, StatusCode};
+use api::{
+    NodeId, Platform,
+    builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
+    images::built_in,
+    versioned::{decode, encode},
+};
+use bytes::Bytes;
+use cluster::{
+    Action,
+    functions::{images, secrets::PAYLOAD},
+};
+use futures_util::{StreamExt, TryStreamExt, stream, stream::BoxStream};
+use http_body::Frame;
+use http_body_util::{BodyExt, StreamBody};
+use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio_util::{
+    codec::{FramedRead, LinesCodec},
+    io::StreamReader,
+};
+use tracing::info;
+use transport::{BoxError, Peer};
+
+use crate::Controller;
+use archive::BuildRequest;
+use dockerfile::platform_arg;
+
+/// Why a build cannot use secrets.
+const NO_SECRETS: &str = "secrets for builds need BuildKit, which a bramble does without: leave them out, and bring private \
+                          packages in the function's folder";
+
+/// Added to the log of a build that may have failed because root owns its working directory.
+const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
+                            set USER to a name or number without variables, or create the directory with RUN mkdir and chown.";
+
+/// Longest line of a node: a line of the log with each byte escaped, or the facts of an image.
+const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
+
+/// Has nodes build the image in `archive`, a request of `user` or a signed one, and sends the lines of their log to `log`.
+/// Returns the image's name, under which functions can be deployed from then on.
+async fn build(
+    controller: &Controller,
+    user: Option<&str>,
+    archive: Bytes,
+    log: &mpsc::Sender<String>,
+) -> Result<String, String> {
+    let request = spawn_blocking(move || BuildRequest::read(&archive))
+        .await
+        .map_err(|error| error.to_string())??;
+    let image = request.image.clone();
+    let builders = {
+        let names: BTreeSet<String> = request
+            .dockerfile
+            .images
+            .iter()
+            .chain([&image])
+            .cloned()
+            .collect();
+        let build = images::PlannedBuild {
+            platforms: &request.platforms,
+            names: &names,
+            context_bytes: request.context.iter().map(|piece| piece.len() as u64).sum(),
+        };
+        images::builders(&controller.state(), &controller.sync_server.memory(), build)?
+    };
+    for missing in request.platforms.iter().filter(|it| !builders.contains_key(*it)) {
+        say(
+            log,
+            format!("no node has {missing}: the image is not built for it"),
+        )
+        .await;
+    }
+    let mut news = stream::SelectAll::new();
+    for (platform, node) in &builders {
+        let node = *node;
+        let name = controller.state().node_name(node);
+        say(log, format!("{name} builds {image} for {platform}")).await;
+        // Lines of several nodes are told apart.
+        let prefix = match builders.len() {
+            1 => String::new(),
+            _ => format!("{platform}: "),
+        };
+        let order = order(&request, platform);
+        let said = on_node(controller.clone(), node, &order, request.context.clone());
+        news.push(
+            said.map(move |news| (node, name.clone(), prefix.clone(), news))
+                .boxed(),
+        );
+    }
+    let may_lack_workdir_owner = request.dockerfile.may_lack_workdir_owner;
+    let mut was_denied = false;
+    // Released as soon as the nodes have it.
+    drop(request);
+    let mut built = BTreeMap::new();
+    while let Some((node, name, prefix, news)) = news.next().await {
+        match news.map_err(|error| format!("{name}: {error}"))? {
+            BuildNews::Log(line) => {
+                was_denied = !line.starts_with("Step ") && (was_denied || is_denial(&line));
+                say(log, format!("{prefix}{line}")).await;
+            }
+            BuildNews::Built(held) => _ = built.insert(node, held),
+            BuildNews::Failed(why) => {
+                if was_denied && may_lack_workdir_owner {
+                    say(log, WORKDIR_HINT.to_owned()).await;
+                }
+                return Err(format!("{name}: {why}"));
+            }
+        }
+    }
+    if built.len() < builders.len() {
+        return Err("a node stopped in the middle of it; try again".to_owned());
+    }
+    let facts = images::built(&controller.state(), &built, controller.clock.wall());
+    let action = Action::PutImage {
+        name: image.clone(),
+        facts: Arc::new(facts),
+    };
+    let known = match user {
+        Some(user) => controller.change(user, action).await,
+        None => controller.change_as(PAYLOAD, action).await,
+    };
+    known.map_err(|error| error.into_parts().1)?;
+    info!(image, user, "built an image");
+    Ok(image)
+}
+
+/// Whether a line of the log reports missing file permissions.
+fn is_denial(line: &str) -> bool {
+    line.contains("EACCES") || line.to_lowercase().contains("permission denied")
+}
+
+async fn say(log: &mpsc::Sender<String>, line: String) {
+    // Nobody reads it any more: the build is about to be dropped.
+    _ = log.send(line).await;
+}
+
+/// What a node that builds for `platform` has to know.
+fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
+    let dockerfile = &request.dockerfile;
+    let own = dockerfile.platform_args.iter();
+    let own = own.map(|name| ((*name).to_owned(), platform_arg(name, platform)));
+    let built_in = dockerfile.images.iter().filter(|image| built_in(image).is_some());
+    BuildOrder {
+        name: request.image.clone(),
+        // Those of the user take precedence.
+        args: own.chain(request.args.clone()).collect(),
+        built_in: built_in.cloned().collect(),
+    }
+}
+
+/// Has `node` build; dropping what it says cancels the build.
+fn on_node(
+    controller: Controller,
+    node: NodeId,
+    order: &BuildOrder,
+    context: Vec<Bytes>,
+) -> BoxStream<'static, Result<BuildNews, String>> {
+    let line = Bytes::from([encode(order), b"\n".to_vec()].concat());
+    let pieces = stream::iter([line].into_iter().chain(context));
+    let body = StreamBody::new(pieces.map(|piece| Ok::<_, BoxError>(Frame::data(piece))));
+    let answer = async move {
+        let address = controller.address(node).ok_or("it was removed")?;
+        let request = Request::post(BUILD_PATH)
+            .body(transport::Body::other(body))
+            .expect("a constant path");
+        let answer = controller.bulk.request(Peer { id: node, address }, request).await;
+        let answer = answer.map_err(|error| error.to_string())?;
+        match answer.status() {
+            StatusCode::OK => {}
+            StatusCode::NOT_FOUND => return Err("its version cannot build images: update it".to_owned()),
+            status => return Err(format!("it refuses to build ({status})")),
+        }
+        let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
+        let lines = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
+        let lines = FramedRead::new(StreamReader::new(bytes), lines).map_err(|error| error.to_string());
+        Ok(lines.and_then(|line| async move { decode(line.as_bytes()).map_err(|error| error.to_string()) }))
+    };
+    stream::once(answer).try_flatten().boxed()
+}

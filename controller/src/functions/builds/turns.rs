@@ -1,0 +1,120 @@
+//! Decides whose build runs next.
+//!
+//! One build runs at a time: memory and cards are small, and a second build would only slow the first one down. Users take turns, so
+//! a long list of one user's builds delays another user by one build at most.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use http::StatusCode;
+use tokio::{
+    sync::{Mutex as Line, OwnedMutexGuard},
+    time::timeout,
+};
+
+use crate::{
+    access::shares::{Permit, Permits},
+    http::ApiError,
+};
+
+/// How long a request waits for earlier builds: longer than one build may run.
+const PATIENCE: Duration = Duration::from_secs(3 * 3600);
+
+/// Most builds that are running or waiting, for one user and in total.
+const PER_USER: usize = 16;
+const TOTAL: usize = 64;
+
+/// The builds that are running or waiting. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct BuildTurns {
+    places: Permits,
+    /// Each user's own line. Only the build at its head waits in the common line.
+    users: Arc<Mutex<BTreeMap<String, Weak<Line<()>>>>>,
+    common: Arc<Line<()>>,
+}
+
+/// The right to build, until it is dropped.
+#[derive(Debug)]
+pub(super) struct Turn {
+    _common: OwnedMutexGuard<()>,
+    _own: OwnedMutexGuard<()>,
+    _place: Permit,
+}
+
+impl Default for BuildTurns {
+    fn default() -> Self {
+        Self {
+            places: Permits::new(TOTAL),
+            users: Arc::default(),
+            common: Arc::default(),
+        }
+    }
+}
+
+impl BuildTurns {
+    /// Waits for the next turn of `user`.
+    pub(super) async fn next(&self, user: &str) -> Result<Turn, ApiError> {
+        let refuse = |message| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message);
+        let place = self.places.take(user, 1, PER_USER).ok_or_else(|| {
+            refuse(format!(
+                "too many builds are waiting ({PER_USER} per user, {TOTAL} in total): try again when some have finished"
+            ))
+        })?;
+        let turn = async {
+            let own = self.line_of(user).lock_owned().await;
+            Turn {
+                _common: Arc::clone(&self.common).lock_owned().await,
+                _own: own,
+                _place: place,
+            }
+        };
+        let late = |_| refuse("other builds are under way: try again later".to_owned());
+        timeout(PATIENCE, turn).await.map_err(late)
+    }
+
+    fn line_of(&self, user: &str) -> Arc<Line<()>> {
+        let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
+        users.retain(|_, line| line.strong_count() > 0);
+        let line = users.get(user).and_then(Weak::upgrade).unwrap_or_default();
+        users.insert(user.to_owned(), Arc::downgrade(&line));
+        line
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_second_build_waits_for_the_first_but_not_for_ever() {
+        let turns = BuildTurns::default();
+        let first = turns.next("ada").await.unwrap();
+        turns.next("ben").await.unwrap_err();
+        let mut second = std::pin::pin!(turns.next("ada"));
+        timeout(PATIENCE / 2, &mut second).await.unwrap_err();
+        drop(first);
+        assert!(second.await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn users_take_turns_and_each_has_a_limited_number_of_waiting_builds() {
+        let turns = BuildTurns::default();
+        let running = turns.next("ada").await.unwrap();
+        let mut waiting: Vec<_> = (1..PER_USER).map(|_| Box::pin(turns.next("ada"))).collect();
+        assert!(waiting.iter_mut().all(|turn| turn.now_or_never().is_none()));
+        let (status, message) = turns.next("ada").await.unwrap_err().into_parts();
+        assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);
+        assert!(message.contains("16 per user"), "{message}");
+
+        let mut ben = Box::pin(turns.next("ben"));
+        assert!(ben.as_mut().now_or_never().is_none());
+        drop(running);
+        assert!(waiting.iter_mut().all(|turn| turn.now_or_never().is_none()));
+        assert!(ben.await.is_ok());
+    }
+}

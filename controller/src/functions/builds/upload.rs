@@ -1,0 +1,168 @@
+//! Receives requests for builds, each in one piece of memory. All of them together take no more than a small Pi can spare.
+//!
+//! Not here: who may build, and whose turn it is ([`super::http`]).
+
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::{Bytes, BytesMut};
+use http::{HeaderMap, StatusCode, header};
+use http_body_util::BodyExt;
+use tokio::time::timeout;
+
+use crate::{
+    access::shares::{Permit, Permits},
+    http::ApiError,
+};
+
+/// Longest request.
+const MAX_BYTES: usize = 64 << 20;
+
+/// Memory for one user's requests, from their arrival until the nodes have them: the longest one, and some ordinary ones beside it.
+const USER_BYTES: usize = MAX_BYTES + (32 << 20);
+
+/// The same for all users: one who uses all of theirs leaves room for the ordinary requests of others.
+const ROOM_BYTES: usize = USER_BYTES + (32 << 20);
+
+/// Time limit for the arrival of a request, on a slow wireless network.
+const UPLOAD_LIMIT: Duration = Duration::from_secs(300);
+
+/// The memory for requests; a permit for each byte.
+#[derive(Clone, Debug)]
+pub(crate) struct UploadRoom(Permits);
+
+impl Default for UploadRoom {
+    fn default() -> Self {
+        Self(Permits::new(ROOM_BYTES))
+    }
+}
+
+/// A request, with the room that it takes until the last piece of it is dropped.
+struct Upload {
+    bytes: BytesMut,
+    _room: Permit,
+}
+
+impl AsRef<[u8]> for Upload {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl UploadRoom {
+    /// Receives a request's body; refuses it at once if there is no room for it.
+    pub(super) async fn receive(
+        &self,
+        user: &str,
+        headers: &HeaderMap,
+        mut body: Body,
+    ) -> Result<Bytes, ApiError> {
+        let too_long = || {
+            let words = format!(
+                "a function's folder may have {} MB: leave out what the build can fetch, such as node_modules",
+                MAX_BYTES >> 20
+            );
+            ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words)
+        };
+        let length = headers.get(header::CONTENT_LENGTH);
+        let length = length.and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
+        let most = length.unwrap_or(MAX_BYTES);
+        if most > MAX_BYTES {
+            return Err(too_long());
+        }
+        let mut room = self.0.take(user, most, USER_BYTES).ok_or_else(|| {
+            ApiError::with_status(
+                StatusCode::TOO_MANY_REQUESTS,
+                "other builds have taken the memory for this one: try again in a few minutes",
+            )
+        })?;
+        let mut bytes = BytesMut::with_capacity(length.unwrap_or_default());
+        let all = async {
+            while let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|_| ApiError::bad_request("the request broke off"))?;
+                let piece = frame.into_data().unwrap_or_default();
+                if bytes.len() + piece.len() > most {
+                    return Err(too_long());
+                }
+                bytes.extend_from_slice(&piece);
+            }
+            Ok(())
+        };
+        let slow =
+            || ApiError::with_status(StatusCode::REQUEST_TIMEOUT, "the request took too long to arrive");
+        timeout(UPLOAD_LIMIT, all).await.map_err(|_| slow())??;
+        // One whose length was not known took room for the longest.
+        room.shrink_to(bytes.len());
+        Ok(Bytes::from_owner(Upload { bytes, _room: room }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use futures_util::{FutureExt, stream};
+
+    use super::*;
+
+    fn of_length(bytes: usize) -> HeaderMap {
+        HeaderMap::from_iter([(header::CONTENT_LENGTH, bytes.into())])
+    }
+
+    fn status(received: Result<Bytes, ApiError>) -> StatusCode {
+        received.unwrap_err().into_parts().0
+    }
+
+    #[tokio::test]
+    async fn beside_a_long_request_there_is_room_for_ordinary_ones_and_another_long_one_is_refused_at_once() {
+        let room = UploadRoom::default();
+        let long = of_length(MAX_BYTES);
+        let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
+        let mut arriving = Box::pin(room.receive("ada", &long, endless));
+        assert!(arriving.as_mut().now_or_never().is_none());
+
+        let ordinary = room
+            .receive("ada", &of_length(5), Body::from("hello"))
+            .await
+            .unwrap();
+        assert_eq!(ordinary, "hello");
+        let refused = room.receive("ada", &long, Body::from("hello")).await;
+        assert_eq!(status(refused), StatusCode::TOO_MANY_REQUESTS);
+
+        drop(arriving);
+        assert!(room.receive("ada", &long, Body::from("hello")).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_request_takes_room_for_what_it_brought_until_its_last_piece_is_dropped() {
+        let room = UploadRoom::default();
+        let of_unknown_length = room.receive("ada", &HeaderMap::new(), Body::from("hello")).await;
+        let piece = of_unknown_length.unwrap().slice(1..2);
+        let has_room = |bytes| room.0.take("ada", bytes, USER_BYTES).is_some();
+        assert!(has_room(USER_BYTES - 5) && !has_room(USER_BYTES - 4));
+        drop(piece);
+        assert!(has_room(USER_BYTES));
+    }
+
+    #[tokio::test]
+    async fn one_users_uploads_leave_room_for_another_user() {
+        let room = UploadRoom::default();
+        let _all = room.0.take("ada", USER_BYTES, USER_BYTES).unwrap();
+        let refused = room.receive("ada", &of_length(5), Body::from("hello")).await;
+        assert_eq!(status(refused), StatusCode::TOO_MANY_REQUESTS);
+        assert!(
+            room.receive("ben", &of_length(5), Body::from("hello"))
+                .await
+                .is_ok()
+        );
+    }
+
+    #[tokio::test]
+    async fn a_request_that_is_too_long_is_refused_before_it_is_sent() {
+        let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
+        let refused = UploadRoom::default()
+            .receive("ada", &of_length(MAX_BYTES + 1), endless)
+            .await;
+        assert_eq!(status(refused), StatusCode::PAYLOAD_TOO_LARGE);
+    }
+}

@@ -1,0 +1,373 @@
+//! Resolves the images of functions before their replicas are placed.
+//!
+//! Level-triggered: each pass covers all functions whose image is not resolved. What the bramble itself knows costs
+//! nothing and is checked every second; registries are asked at growing intervals.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use api::{
+    FunctionName,
+    images::{ImageFacts, Reference},
+};
+use cluster::{
+    Action, State,
+    functions::images::{Meaning, from_registries, learned, meaning},
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, MissedTickBehavior, interval},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::credentials;
+use crate::{
+    Controller,
+    functions::registry::{RegistryError, look_up},
+};
+
+/// Time between passes without a change.
+const TICK: Duration = Duration::from_secs(1);
+
+/// How long a new leader waits for nodes to report their images before it asks a registry for an image that one of
+/// them may have built.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Maximum number of concurrent requests to registries: more would only slow each other down on a school's line.
+const AT_ONCE: usize = 4;
+
+/// Pause after the first failed request, and the longest pause.
+const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
+
+/// Longest pause granted to a registry that requests one: Docker Hub counts by six hours.
+const LONGEST_WISH: Duration = Duration::from_secs(6 * 3600);
+
+/// A function and its version.
+type Wanted = (FunctionName, u64);
+
+/// The state of the look-up of one image.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    /// Number of attempts.
+    times: u32,
+    /// Earliest time of the next attempt; `None` while one is under way.
+    next: Option<Instant>,
+}
+
+/// A registry as it is asked: its name, and whether with credentials, which have a limit of their own.
+type Asked = (String, bool);
+
+/// Registries that asked for a pause, with their names in words and the end of the pause.
+#[derive(Default)]
+struct Pauses(BTreeMap<Asked, (String, Instant)>);
+
+impl Pauses {
+    /// What the registry would answer at `now`, while its pause lasts.
+    fn refusal(&mut self, asked: &Asked, now: Instant) -> Option<RegistryError> {
+        self.0.retain(|_, (_, until)| *until > now);
+        let (registry, until) = self.0.get(asked)?;
+        Some(RegistryError::TooMany {
+            registry: registry.clone(),
+            pause: Some(*until - now),
+        })
+    }
+
+    /// Begins a pause if the registry answered at `now` that it wants one.
+    fn heed(&mut self, asked: Asked, error: &RegistryError, now: Instant) {
+        let RegistryError::TooMany {
+            registry,
+            pause: Some(pause),
+        } = error
+        else {
+            return;
+        };
+        let until = now + (*pause).min(LONGEST_WISH);
+        self.0.entry(asked).or_insert_with(|| (registry.clone(), until));
+    }
+}
+
+/// The result of a look-up.
+struct LookupResult {
+    wanted: Wanted,
+    asked: Asked,
+    reference: Reference,
+    otherwise: Option<ImageFacts>,
+    result: Result<ImageFacts, RegistryError>,
+}
+
+/// Runs until `stop`; active only while this controller leads.
+pub(crate) async fn run(controller: Controller, stop: CancellationToken) {
+    let mut resolver = Resolver {
+        controller,
+        attempts: BTreeMap::new(),
+        pauses: Pauses::default(),
+        asking: JoinSet::new(),
+        leads_since: None,
+        learned_at: None,
+    };
+    let mut state = resolver.controller.raft.watch();
+    let mut tick = interval(TICK);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            _ = tick.tick() => {}
+            changed = state.changed() => if changed.is_err() { return },
+            Some(answer) = resolver.asking.join_next() => {
+                // Aborted if another controller leads by now.
+                if let Ok(answer) = answer {
+                    resolver.take(answer).await;
+                }
+            }
+        }
+        let seen = state.borrow_and_update().clone();
+        let actions = resolver.look(&seen);
+        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        drop(seen);
+        for action in actions {
+            resolver.controller.sync_server.propose(action).await;
+        }
+    }
+}
+
+struct Resolver {
+    controller: Controller,
+    attempts: BTreeMap<Wanted, Attempt>,
+    pauses: Pauses,
+    asking: JoinSet<LookupResult>,
+    leads_since: Option<Instant>,
+    /// State revision and count of image reports at the last check for news on pinned images.
+    learned_at: Option<(u64, u64)>,
+}
+
+impl Resolver {
+    /// One pass over the whole state; returns the actions to propose.
+    fn look(&mut self, state: &State) -> Vec<Action> {
+        if !self.controller.raft.leadership().borrow().is_me {
+            self.leads_since = None;
+            self.attempts.clear();
+            self.asking.abort_all();
+            return Vec::new();
+        }
+        let now = Instant::now();
+        let settled = now.duration_since(*self.leads_since.get_or_insert(now)) >= PATIENCE;
+        let lacking: BTreeMap<Wanted, &str> = state
+            .functions()
+            .iter()
+            .filter(|(_, function)| function.lacks_image())
+            .map(|(name, function)| ((name.clone(), function.version), function.spec.image.as_str()))
+            .collect();
+        self.attempts.retain(|wanted, _| lacking.contains_key(wanted));
+        let mut actions = self.news(state);
+        for (wanted, image) in lacking {
+            let at = self.controller.clock.wall();
+            let found = meaning(state, &self.controller.sync_server.memory(), image, at);
+            match found {
+                Meaning::Found(facts) => actions.extend(pin(state, &wanted, facts)),
+                Meaning::Nothing(problem) => {
+                    actions.extend(pin(state, &wanted, ImageFacts::nowhere(problem, at)));
+                }
+                Meaning::Ask { early: true, .. } if !settled => {}
+                Meaning::Ask {
+                    reference, otherwise, ..
+                } => self.ask(state, wanted, reference, otherwise, now),
+            }
+        }
+        actions
+    }
+
+    /// Facts that nodes found out about images that are already pinned.
+    fn news(&mut self, state: &State) -> Vec<Action> {
+        let memory = self.controller.sync_server.memory();
+        let at = (state.revision().0, memory.holdings_heard());
+        if self.learned_at.replace(at) == Some(at) {
+            return Vec::new();
+        }
+        learned(state, &memory)
+    }
+
+    /// Starts a look-up if one is due.
+    fn ask(
+        &mut self,
+        state: &State,
+        wanted: Wanted,
+        reference: Reference,
+        otherwise: Option<ImageFacts>,
+        now: Instant,
+    ) {
+        let before = self.attempts.get(&wanted).copied();
+        let due = before.is_none_or(|before| before.next.is_some_and(|next| now >= next));
+        if !due || self.asking.len() >= AT_ONCE {
+            return;
+        }
+        let times = before.map_or(1, |before| before.times.saturating_add(1));
+        self.attempts
+            .insert(wanted.clone(), Attempt { times, next: None });
+        if times == 1 {
+            info!(image = %reference, "asking its registry");
+        }
+        let known = from_registries(state);
+        let credentials = credentials::of(&self.controller.vault, state, &wanted.0, &reference);
+        let at = self.controller.clock.wall();
+        let asked = (reference.registry().to_owned(), credentials.is_some());
+        let refusal = self.pauses.refusal(&asked, now);
+        self.asking.spawn(async move {
+            let result = match refusal {
+                Some(refusal) => Err(refusal),
+                None => look_up(&reference, &known, credentials.as_ref(), at).await,
+            };
+            LookupResult {
+                wanted,
+                asked,
+                reference,
+                otherwise,
+                result,
+            }
+        });
+    }
+
+    async fn take(&mut self, answer: LookupResult) {
+        let LookupResult {
+            wanted,
+            asked,
+            reference,
+            otherwise,
+            result,
+        } = answer;
+        if let Err(error) = &result {
+            self.pauses.heed(asked, error, Instant::now());
+        }
+        if let Some(attempt) = self.attempts.get_mut(&wanted) {
+            attempt.next = Some(Instant::now() + pause(attempt.times - 1, result.as_ref().err()));
+        }
+        let at = self.controller.clock.wall();
+        let facts = match (result, otherwise) {
+            (Ok(facts), _) if facts.variants.is_empty() => {
+                ImageFacts::nowhere(format!("{reference} names no platform that it runs on"), at)
+            }
+            (Ok(facts), _) => facts,
+            (Err(error), Some(known)) => {
+                info!(image = %reference, %error, "using the image that a node fetched before");
+                known
+            }
+            (Err(error), None) => ImageFacts::nowhere(problem(&reference, &error), at),
+        };
+        let state = self.controller.state();
+        if let Some(action) = pin(&state, &wanted, facts) {
+            self.controller.sync_server.propose(action).await;
+        }
+    }
+}
+
+/// Pause before the next attempt, given the number of earlier ones and the last `error`.
+fn pause(before: u32, error: Option<&RegistryError>) -> Duration {
+    let wish = match error {
+        Some(RegistryError::TooMany { pause, .. }) => pause.unwrap_or_default().min(LONGEST_WISH),
+        _ => Duration::ZERO,
+    };
+    RETRY.0.saturating_mul(1 << before.min(16)).min(RETRY.1).max(wish)
+}
+
+/// The message for an image that was not found, with a remedy.
+fn problem(reference: &Reference, error: &RegistryError) -> String {
+    let cure = match error {
+        RegistryError::Unreachable { .. } => {
+            format!("send it from your computer with `bramble image push {reference}`")
+        }
+        RegistryError::NotFound { .. } => {
+            format!("check its name and tag, or send it with `bramble image push {reference}`")
+        }
+        RegistryError::Denied { .. } => format!(
+            "check its name, or keep credentials for {} in a secret named {}",
+            reference.registry(),
+            credentials::SECRET
+        ),
+        RegistryError::TooMany { .. } => format!(
+            "the lookup is repeated as soon as the registry allows it; until then send the image with `bramble image push {reference}`"
+        ),
+        RegistryError::Strange { .. } => format!("try `bramble image push {reference}`"),
+    };
+    format!("no node holds {reference}, and {error}; {cure}")
+}
+
+/// The action that stores `facts`, unless the state has them already.
+fn pin(state: &State, wanted: &Wanted, facts: ImageFacts) -> Option<Action> {
+    let (name, version) = wanted;
+    let function = state
+        .function(name)
+        .filter(|function| function.version == *version)?;
+    let known = function.image.as_ref().map(|facts| &facts.problem);
+    if facts.problem.is_some() && known == Some(&facts.problem) {
+        return None;
+    }
+    Some(Action::PinImage {
+        function: name.clone(),
+        version: *version,
+        facts: Arc::new(facts),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_grow_to_two_minutes() {
+        let seconds: Vec<u64> = (0..8).map(|before| pause(before, None).as_secs()).collect();
+        assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 120, 120]);
+        assert_eq!(pause(u32::MAX, None), RETRY.1);
+    }
+
+    #[test]
+    fn a_registry_is_left_alone_for_as_long_as_it_wants() {
+        let after = |before, seconds: Option<u64>| {
+            let error = RegistryError::TooMany {
+                registry: "Docker Hub".to_owned(),
+                pause: seconds.map(Duration::from_secs),
+            };
+            pause(before, Some(&error)).as_secs()
+        };
+        assert_eq!(after(0, Some(900)), 900);
+        assert_eq!(after(7, Some(5)), 120);
+        assert_eq!(after(0, None), 2);
+        assert_eq!(after(0, Some(u64::MAX)), 6 * 3600);
+    }
+
+    #[test]
+    fn a_registry_that_wants_a_pause_is_asked_for_no_other_image_either() {
+        let (now, second) = (Instant::now(), Duration::from_secs(1));
+        let docker_hub = |with_credentials| ("docker.io".to_owned(), with_credentials);
+        let wants = |seconds| RegistryError::TooMany {
+            registry: "Docker Hub".to_owned(),
+            pause: Some(second * seconds),
+        };
+        let left = |pauses: &mut Pauses, asked: (String, bool), now| match pauses.refusal(&asked, now) {
+            Some(RegistryError::TooMany { pause, .. }) => pause,
+            _ => None,
+        };
+        let mut pauses = Pauses::default();
+        pauses.heed(docker_hub(false), &wants(60), now);
+        let later = now + 20 * second;
+        assert_eq!(left(&mut pauses, docker_hub(false), later), Some(40 * second));
+        for other in [docker_hub(true), ("ghcr.io".to_owned(), false)] {
+            assert_eq!(left(&mut pauses, other, later), None);
+        }
+        // Other images that were asked for at the same time do not prolong it.
+        pauses.heed(docker_hub(false), &wants(60), later);
+        assert_eq!(left(&mut pauses, docker_hub(false), now + 60 * second), None);
+    }
+
+    #[test]
+    fn a_problem_names_the_cure() {
+        let reference: Reference = "ghcr.io/x/y:1".parse().unwrap();
+        let error = RegistryError::Unreachable {
+            registry: "ghcr.io".to_owned(),
+            reason: "no answer".to_owned(),
+        };
+        assert_eq!(
+            problem(&reference, &error),
+            "no node holds ghcr.io/x/y:1, and ghcr.io cannot be reached (no answer); send it from your computer with \
+             `bramble image push ghcr.io/x/y:1`"
+        );
+    }
+}

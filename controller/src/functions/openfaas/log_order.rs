@@ -1,0 +1,108 @@
+//! Sorts log lines of several replicas by the time at which they were written. Pure: time is passed in.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::{Duration, Instant},
+};
+
+use api::Timestamp;
+
+/// How long a line waits for earlier ones that may still arrive.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+/// Maximum size of the waiting lines, in bytes: beyond that, order is given up rather than memory.
+const MAX_BYTES: usize = 4 << 20;
+
+/// Sort key of a line: when it was written, and for equal times the order of arrival.
+type Place = (Timestamp, u64);
+
+/// Lines that wait for earlier ones.
+#[derive(Debug, Default)]
+pub(crate) struct Ordered {
+    lines: BTreeMap<Place, String>,
+    /// Arrival times, the oldest first. Entries of lines that are gone are skipped when they reach the front.
+    came: VecDeque<(Instant, Place)>,
+    count: u64,
+    bytes: usize,
+}
+
+impl Ordered {
+    /// Takes a line that was `written` at that time and arrived `now`.
+    pub(crate) fn put(&mut self, line: String, written: Timestamp, now: Instant) {
+        let place = (written, self.count);
+        self.count += 1;
+        self.bytes += line.len();
+        self.lines.insert(place, line);
+        self.came.push_back((now, place));
+    }
+
+    /// When the next line has waited long enough; `None` if there is none.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        let (came, _) = self.came.front()?;
+        Some(*came + PATIENCE)
+    }
+
+    /// Whether the waiting lines exceed the limit.
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes > MAX_BYTES
+    }
+
+    /// Takes the line that was written first.
+    pub(crate) fn first(&mut self) -> Option<String> {
+        let (_, line) = self.lines.pop_first()?;
+        self.bytes -= line.len();
+        while let Some((_, place)) = self.came.front()
+            && !self.lines.contains_key(place)
+        {
+            self.came.pop_front();
+        }
+        Some(line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Timestamp {
+        Timestamp::from_millis(ms)
+    }
+
+    #[test]
+    fn lines_come_out_as_they_were_written_and_those_of_one_moment_as_they_came() {
+        let mut ordered = Ordered::default();
+        let now = Instant::now();
+        for (line, written) in [("c", 3), ("a", 1), ("d1", 4), ("d2", 4), ("b", 2)] {
+            ordered.put(line.to_owned(), at(written), now);
+        }
+        let lines: Vec<_> = std::iter::from_fn(|| ordered.first()).collect();
+        assert_eq!(lines, ["a", "b", "c", "d1", "d2"]);
+        assert_eq!((ordered.due(), ordered.bytes), (None, 0));
+    }
+
+    #[test]
+    fn a_line_waits_as_long_as_earlier_ones_may_take_and_not_longer() {
+        let mut ordered = Ordered::default();
+        let began = Instant::now();
+        let later = began + Duration::from_millis(100);
+        ordered.put("second".to_owned(), at(2), began);
+        ordered.put("first".to_owned(), at(1), later);
+        assert_eq!(ordered.due(), Some(began + PATIENCE));
+        assert_eq!(ordered.first().as_deref(), Some("first"));
+        assert_eq!(ordered.due(), Some(began + PATIENCE));
+        assert_eq!(ordered.first().as_deref(), Some("second"));
+    }
+
+    #[test]
+    fn what_waits_is_bounded() {
+        let mut ordered = Ordered::default();
+        let mut written = 0;
+        while !ordered.is_full() {
+            written += 1;
+            ordered.put("x".repeat(1 << 16), at(written), Instant::now());
+        }
+        assert!(written <= 65, "{written}");
+        ordered.first();
+        assert!(!ordered.is_full());
+    }
+}

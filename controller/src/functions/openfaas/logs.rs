@@ -1,0 +1,316 @@
+//! GET `/system/logs`: log lines of a function's replicas, collected from their nodes (docs/openfaas.md).
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::{Duration, Instant},
+};
+
+use api::{
+    FunctionName, NodeId, ReplicaId, Timestamp,
+    logs::{LOGS_PATH, LogsRequest, MAX_LINE_BYTES},
+    versioned::encode,
+};
+use axum::{
+    Extension,
+    body::{Body, Bytes},
+    extract::{RawQuery, State},
+    response::{IntoResponse, Response},
+};
+use cluster::state::NodePhase;
+use futures_util::{
+    Stream, StreamExt, TryStreamExt,
+    stream::{self, BoxStream, SelectAll},
+};
+use http::{HeaderMap, Request, StatusCode, header};
+use http_body_util::BodyExt;
+use serde::Deserialize;
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep_until};
+use tokio_util::{
+    codec::{FramedRead, LinesCodec},
+    io::StreamReader,
+};
+use transport::Peer;
+
+use super::log_order::Ordered;
+use crate::{Controller, access::auth::SignedIn, http::ApiError};
+
+/// Longest line of JSON: a log line of maximum length with every character escaped, and the other fields.
+const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
+
+/// How soon a following client gets lines of nodes that are new or have come back.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// Most open log streams, for one user and in total. Each one keeps a stream open to every node.
+const STREAMS_PER_USER: usize = 64;
+pub(crate) const MAX_LOG_STREAMS: usize = 512;
+
+/// Reads the query of `/system/logs`. If a parameter is repeated, the last one counts, as upstream.
+fn read(query: &str) -> Result<LogsRequest, ApiError> {
+    let (mut name, mut namespace) = (String::new(), String::new());
+    let (mut instance, mut tail, mut since, mut follow) = (None, None, None, false);
+    let mut history = true;
+    for (key, value) in form_urlencoded::parse(query.as_bytes()) {
+        match key.as_ref() {
+            "name" => name = value.into_owned(),
+            "namespace" => namespace = value.into_owned(),
+            "instance" => {
+                let replica = || value.parse::<ReplicaId>();
+                let wrong = |_| ApiError::bad_request("instance is not the name of a replica such as r12");
+                instance = (!value.is_empty()).then(replica).transpose().map_err(wrong)?;
+            }
+            "tail" => {
+                let lines = value.parse::<i64>();
+                let lines =
+                    lines.map_err(|_| ApiError::bad_request("tail is not a number of lines such as 20"))?;
+                tail = u32::try_from(lines).ok().filter(|lines| *lines > 0);
+            }
+            "since" if value.is_empty() => since = None,
+            "since" => {
+                let wrong =
+                    || ApiError::bad_request("since is not a time such as 2026-11-21T10:20:30Z (RFC 3339)");
+                since = Some(Timestamp::from_rfc3339(&value).ok_or_else(wrong)?);
+            }
+            "follow" => follow = is_true(&value),
+            // Our own parameter: no value of `tail` means none, since clients send 0 for all.
+            "history" => history = is_true(&value),
+            _ => {}
+        }
+    }
+    if name.is_empty() {
+        return Err(ApiError::bad_request("name is missing: which function's logs?"));
+    }
+    let function = FunctionName::new(&name, &namespace);
+    let function = function.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    Ok(LogsRequest {
+        function,
+        instance,
+        tail: if history { tail } else { Some(0) },
+        since,
+        follow,
+    })
+}
+
+/// Parses a boolean as Go does, in which official clients are written.
+fn is_true(value: &str) -> bool {
+    matches!(value, "1" | "t" | "T" | "true" | "TRUE" | "True")
+}
+
+/// Streams the lines of all replicas, one JSON object per line, in the order in which they were written as far as the
+/// nodes' clocks agree.
+pub(crate) async fn logs(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let wanted = read(&query.unwrap_or_default())?;
+    let state = controller.state();
+    if state.function(&wanted.function).is_none() {
+        return Err(ApiError::not_found(format!(
+            "function {} not found",
+            wanted.function
+        )));
+    }
+    drop(state);
+    let permit = controller.log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
+        let message = format!(
+            "too many logs are open ({STREAMS_PER_USER} per user, {MAX_LOG_STREAMS} in total): close some and try again"
+        );
+        ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
+    })?;
+    let ended = {
+        let controller = controller.clone();
+        async move {
+            let _permit = permit;
+            let closing = controller.live.closing();
+            tokio::select! {
+                () = closing.cancelled() => {}
+                () = controller.auth.until_signed_out(&headers) => {}
+            }
+        }
+    };
+    let gathering = LogCollector::new(controller, wanted);
+    let lines = stream::unfold(gathering, |mut gathering| async {
+        let line = gathering.next().await?;
+        Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), gathering))
+    });
+    Ok((
+        [(header::CONTENT_TYPE, "application/x-ndjson")],
+        Body::from_stream(lines.take_until(ended)),
+    )
+        .into_response())
+}
+
+/// Collects the lines of all nodes.
+struct LogCollector {
+    controller: Controller,
+    wanted: LogsRequest,
+    open: SelectAll<BoxStream<'static, NodeLines>>,
+    /// Nodes with an open stream; unless the client follows, also those whose stream has ended.
+    asked: BTreeSet<NodeId>,
+    /// The time of the last line received from each node, by the node's own clock.
+    heard: BTreeMap<NodeId, Timestamp>,
+    /// Lines that wait for earlier ones of other replicas.
+    waiting: Ordered,
+    look: Interval,
+    first: bool,
+}
+
+/// An item from a node's stream.
+enum NodeLines {
+    Line(NodeId, String),
+    End(NodeId),
+}
+
+/// The fields of a line by which it is sorted.
+#[derive(Deserialize)]
+struct Written<'a> {
+    timestamp: &'a str,
+}
+
+impl LogCollector {
+    fn new(controller: Controller, wanted: LogsRequest) -> Self {
+        let mut look = interval(LOOK);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut gathering = Self {
+            controller,
+            wanted,
+            open: SelectAll::new(),
+            asked: BTreeSet::new(),
+            heard: BTreeMap::new(),
+            waiting: Ordered::default(),
+            look,
+            first: true,
+        };
+        gathering.ask();
+        gathering
+    }
+
+    /// Opens a stream from every node that is up and has none: not only from those that have a replica now. A
+    /// followed function may move, and a failed replica may be gone from the state while its last lines are still
+    /// there.
+    fn ask(&mut self) {
+        let state = self.controller.state();
+        let up = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Up);
+        for (id, node) in up {
+            if !self.asked.insert(*id) {
+                continue;
+            }
+            let mut wanted = self.wanted.clone();
+            if !self.first {
+                // Skip lines that were received already.
+                let after = |last: &Timestamp| last.after(Duration::from_millis(1));
+                let heard = self.heard.get(id).map(after);
+                wanted.since = heard.or(wanted.since);
+                // A client that wants no earlier lines wants none from any node.
+                wanted.tail = wanted.tail.filter(|tail| *tail == 0 && heard.is_none());
+            }
+            let peer = Peer {
+                id: *id,
+                address: node.facts.address,
+            };
+            let (controller, question) = (self.controller.clone(), Bytes::from(encode(&wanted)));
+            let id = *id;
+            let lines = stream::once(async move { lines_of(&controller, peer, question).await })
+                .flatten()
+                .map(move |line| NodeLines::Line(id, line));
+            self.open
+                .push(lines.chain(stream::iter([NodeLines::End(id)])).boxed());
+        }
+        self.first = false;
+    }
+
+    /// The next line; `None` after the last one.
+    async fn next(&mut self) -> Option<String> {
+        let follows = self.wanted.follow;
+        loop {
+            let due = self.waiting.due().filter(|_| follows);
+            if self.waiting.is_full() || due.is_some_and(|due| due <= Instant::now()) {
+                return self.waiting.first();
+            }
+            let heard = tokio::select! {
+                Some(heard) = self.open.next(), if !self.open.is_empty() => heard,
+                () = sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => continue,
+                _ = self.look.tick(), if follows => {
+                    self.ask();
+                    continue;
+                }
+                // All streams have ended.
+                else => return self.waiting.first(),
+            };
+            match heard {
+                NodeLines::Line(id, line) => {
+                    let written = serde_json::from_str(&line).ok();
+                    let written = written
+                        .and_then(|Written { timestamp }| Timestamp::from_rfc3339(timestamp))
+                        .or(self.heard.get(&id).copied())
+                        .unwrap_or_default();
+                    self.heard.insert(id, written);
+                    self.waiting.put(line, written, Instant::now());
+                }
+                // It is asked again as soon as it is up.
+                NodeLines::End(id) if self.wanted.follow => _ = self.asked.remove(&id),
+                NodeLines::End(_) => {}
+            }
+        }
+    }
+}
+
+/// The lines of one node; none if it does not answer.
+async fn lines_of(
+    controller: &Controller,
+    peer: Peer,
+    question: Bytes,
+) -> impl Stream<Item = String> + use<> {
+    let request = Request::post(LOGS_PATH).body(transport::Body::from(question));
+    let answer = match request {
+        Ok(request) => controller.bulk.request(peer, request).await.ok(),
+        Err(_) => None,
+    };
+    let answer = answer.filter(|answer| answer.status().is_success());
+    let lines = answer.map(|answer| {
+        let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
+        let codec = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
+        FramedRead::new(StreamReader::new(bytes), codec)
+    });
+    // An error ends this node's lines; those of others continue.
+    let lines = stream::iter(lines)
+        .flatten()
+        .take_while(|line| std::future::ready(line.is_ok()));
+    lines.filter_map(|line| std::future::ready(line.ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(query: &str) -> String {
+        read(query).unwrap_err().into_parts().1
+    }
+
+    #[test]
+    fn the_query_is_read_as_official_clients_write_it() {
+        let wanted =
+            read("name=env&namespace=&follow=1&tail=-1&since=2026-11-21T10%3A20%3A30%2B01%3A00").unwrap();
+        assert_eq!(wanted.function.to_string(), "env.openfaas-fn");
+        assert_eq!((wanted.follow, wanted.tail, wanted.instance), (true, None, None));
+        assert_eq!(wanted.since.unwrap().to_rfc3339(), "2026-11-21T09:20:30Z");
+        let wanted = read("name=a&name=env&tail=3&instance=r7&follow=false").unwrap();
+        assert_eq!((wanted.function.name(), wanted.tail), ("env", Some(3)));
+        assert_eq!((wanted.instance, wanted.follow), (Some(ReplicaId(7)), false));
+        assert_eq!(read("name=env&tail=0").unwrap().tail, None, "clients mean all");
+        assert_eq!(read("name=env&history=false").unwrap().tail, Some(0));
+    }
+
+    #[test]
+    fn what_cannot_be_understood_is_named_with_an_example() {
+        assert!(words("follow=1").contains("name is missing"));
+        assert!(words("name=env&tail=many").contains("such as 20"));
+        assert!(words("name=env&since=yesterday").contains("RFC 3339"));
+        assert!(words("name=env&instance=seven").contains("r12"));
+    }
+}

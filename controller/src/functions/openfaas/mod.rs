@@ -1,0 +1,62 @@
+//! The API of OpenFaaS clients. What they find here, and what differs: docs/openfaas.md.
+
+pub(crate) mod functions;
+pub(crate) mod info;
+mod log_order;
+pub(crate) mod logs;
+pub(crate) mod secrets;
+
+use api::{FunctionName, any_case, ids::DEFAULT_NAMESPACE};
+use schemars::JsonSchema;
+use serde::{Deserialize, de::DeserializeOwned};
+
+use crate::Controller;
+use crate::http::error::ApiError;
+
+/// The query parameter that names a namespace.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+pub(crate) struct NamespaceQuery {
+    /// The namespace; `openfaas-fn` if it is absent.
+    #[serde(default)]
+    pub(crate) namespace: String,
+}
+
+/// The requested namespace, which has to exist: clients may send it in the body, in the query, in both or in neither.
+pub(crate) fn namespace<'a>(
+    controller: &Controller,
+    in_body: &'a str,
+    in_query: &'a str,
+) -> Result<&'a str, ApiError> {
+    let namespace = match (in_body, in_query) {
+        ("", "") => DEFAULT_NAMESPACE,
+        ("", query) => query,
+        (body, "") => body,
+        (body, query) if body == query => body,
+        (body, query) => {
+            return Err(ApiError::bad_request(format!(
+                "the body names the namespace {body}, the query {query}: name it once, or the same twice"
+            )));
+        }
+    };
+    if controller.state().namespace(namespace).is_none() {
+        return Err(ApiError::bad_request(format!(
+            "there is no namespace {namespace}: an admin can create it"
+        )));
+    }
+    Ok(namespace)
+}
+
+/// Parses a body as JSON whatever its content type, because clients do not agree on one.
+pub(crate) fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    any_case::from_slice(body)
+        .map_err(|error| ApiError::bad_request(format!("failed to unmarshal request: {error}")))
+}
+
+/// Parses the name of an existing function; an invalid name is reported as a function that does not exist.
+pub(crate) fn existing_name(name: &str, namespace: &str) -> Result<FunctionName, ApiError> {
+    FunctionName::new(name, namespace).map_err(|_| no_such_function(name, namespace))
+}
+
+fn no_such_function(name: &str, namespace: &str) -> ApiError {
+    ApiError::not_found(format!("function {name}.{namespace} not found"))
+}

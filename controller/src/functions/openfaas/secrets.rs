@@ -1,0 +1,183 @@
+//! `/system/secrets` (docs/openfaas.md): create, change, list and remove. Values are write-only.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    FunctionName,
+    ids::DEFAULT_NAMESPACE,
+    openfaas::Secret,
+    secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
+};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Query, State},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use cluster::{
+    Action, access::permissions, functions::secrets::SecretName, queue::topics, state::command::Expect,
+};
+use http::StatusCode;
+use zeroize::{Zeroize, Zeroizing};
+
+use super::{NamespaceQuery, from_json, namespace};
+use crate::http::error::ApiError;
+use crate::{Controller, access::auth::SignedIn, functions::images::credentials};
+
+/// Longest body: a value of maximum length, sent twice (as text and in base64), and its name.
+pub(crate) const MAX_BODY_BYTES: usize = 4 * MAX_SECRET_BYTES;
+
+/// GET: names, never values.
+pub(crate) async fn list(
+    State(controller): State<Controller>,
+    Query(query): Query<NamespaceQuery>,
+) -> Result<Json<Vec<SecretListing>>, ApiError> {
+    let namespace = namespace(&controller, "", &query.namespace)?;
+    let state = controller.state();
+    let its = state
+        .secrets()
+        .keys()
+        .filter(|name| name.namespace() == namespace);
+    let listing = |name: &SecretName| SecretListing {
+        name: name.name().to_owned(),
+        namespace: name.namespace().to_owned(),
+    };
+    Ok(Json(its.map(listing).collect()))
+}
+
+/// GET `/api/v1/secrets`: the secrets of all namespaces, with the functions that use them.
+pub(crate) async fn in_use(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+) -> Json<Vec<SecretInUse>> {
+    let state = controller.state();
+    let mut users = users(&state);
+    for name in state.secrets().keys() {
+        users.entry(name.clone()).or_default();
+    }
+    let listed = users.into_iter().map(|(name, functions)| SecretInUse {
+        name: name.name().to_owned(),
+        namespace: name.namespace().to_owned(),
+        missing: state.secret(&name).is_none(),
+        used_by: functions.iter().map(ToString::to_string).collect(),
+        may_change: permissions::check(&state, &who.user, &Action::RemoveSecret { name }).is_ok(),
+    });
+    Json(listed.collect())
+}
+
+/// POST: create a secret; 409 if the name exists.
+pub(crate) async fn create(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Query(query): Query<NamespaceQuery>,
+    body: Bytes,
+) -> Result<StatusCode, ApiError> {
+    put(&controller, &who, &query, &body, Expect::Absent).await
+}
+
+/// PUT: change the value of an existing secret.
+pub(crate) async fn update(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Query(query): Query<NamespaceQuery>,
+    body: Bytes,
+) -> Result<StatusCode, ApiError> {
+    put(&controller, &who, &query, &body, Expect::Present).await
+}
+
+async fn put(
+    controller: &Controller,
+    who: &SignedIn,
+    query: &NamespaceQuery,
+    body: &[u8],
+    expect: Expect,
+) -> Result<StatusCode, ApiError> {
+    let mut secret: Secret = from_json(body)?;
+    let namespace = namespace(controller, &secret.namespace, &query.namespace)?;
+    let name = SecretName::new(namespace, &secret.name);
+    if secret.name.is_empty() {
+        return Err(ApiError::bad_request("the secret's name is missing"));
+    }
+    check_name(&secret.name).map_err(|error| ApiError::bad_request(error.to_string()))?;
+    // The official client sends both; the bytes are the intended value.
+    let sent = match secret.raw_value.is_empty() {
+        true => std::mem::take(&mut secret.value).into_bytes(),
+        false => STANDARD
+            .decode(&secret.raw_value)
+            .map_err(|_| ApiError::bad_request("rawValue is not base64"))?,
+    };
+    secret.value.zeroize();
+    secret.raw_value.zeroize();
+    let value = Zeroizing::new(kept(sent).map_err(|error| {
+        let status = match error {
+            SecretError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        ApiError::with_status(status, error.to_string())
+    })?);
+    if credentials::lacks_passwords(&value) {
+        return Err(ApiError::bad_request(
+            "this Docker config.json holds no password: Docker keeps passwords elsewhere on your computer (credsStore). Write \
+             one yourself: {\"auths\":{\"ghcr.io\":{\"username\":\"…\",\"password\":\"…\"}}}",
+        ));
+    }
+    let sealed = controller.vault.seal(&controller.state(), &name, &value);
+    let value =
+        sealed.map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
+    let action = Action::PutSecret { name, value, expect };
+    controller.change(&who.user, action).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+/// DELETE: also removes a secret that functions use; the answer names them and the consequences.
+pub(crate) async fn remove(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Query(query): Query<NamespaceQuery>,
+    body: Bytes,
+) -> Result<(StatusCode, String), ApiError> {
+    let secret: Secret = from_json(&body)?;
+    let namespace = namespace(&controller, &secret.namespace, &query.namespace)?;
+    if secret.name.is_empty() {
+        return Err(ApiError::bad_request("the secret's name is missing"));
+    }
+    let name = SecretName::new(namespace, &secret.name);
+    let words = missed(&controller.state(), &name);
+    controller
+        .change(&who.user, Action::RemoveSecret { name })
+        .await?;
+    Ok((StatusCode::ACCEPTED, words))
+}
+
+fn is_broker(secret: &SecretName) -> bool {
+    *secret == SecretName::new(DEFAULT_NAMESPACE, topics::BROKER)
+}
+
+/// The functions that use each secret, whether it is there or not.
+fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>> {
+    let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for (name, function) in state.functions() {
+        let named = function.spec.secrets.iter();
+        let named = named.map(|secret| SecretName::new(name.namespace(), secret));
+        let topic = function.spec.topics().next();
+        let broker = topic.map(|_| SecretName::new(DEFAULT_NAMESPACE, topics::BROKER));
+        for secret in named.chain(broker.filter(|broker| state.secret(broker).is_some())) {
+            users.entry(secret).or_default().insert(name);
+        }
+    }
+    users
+}
+
+/// The message about functions that use the removed secret; empty if there are none.
+fn missed(state: &cluster::State, secret: &SecretName) -> String {
+    let functions = users(state).remove(secret).unwrap_or_default();
+    let functions: Vec<&str> = functions.into_iter().map(FunctionName::name).collect();
+    let names = functions.join(", ");
+    match is_broker(secret) {
+        _ if names.is_empty() => String::new(),
+        true => format!("Messages of the MQTT broker no longer run: {names}."),
+        false => format!(
+            "This secret is still used by: {names}. Running replicas keep its value, but no new replica starts until the secret is created again, or the function is deployed without it."
+        ),
+    }
+}

@@ -1,0 +1,382 @@
+//! Resolves image names at registries (OCI distribution, version 2): a few small requests, never a layer.
+//!
+//! Docker Hub counts each GET of a manifest as a download, of which it allows few, but no HEAD. So a name is first
+//! requested by HEAD if the bramble already knows images from registries, and of a list only the list itself is
+//! fetched.
+//!
+//! ```text
+//!   manifest    parses manifests, lists of them and image configurations (pure)
+//!   challenge   parses authentication challenges (pure)
+//!   redirect    where redirects and passwords may go (pure)
+//! ```
+//!
+//! Not here: when to ask and how to use the answer ([`crate::functions::images`]), fetching images (the agent's engine).
+
+mod challenge;
+mod manifest;
+mod redirect;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use api::{
+    Timestamp,
+    images::{ImageFacts, ImageSource, ImageVariant, Reference, RegistryCredentials},
+    text::hex,
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode, header};
+use sha2::{Digest, Sha256};
+use tokio::time::timeout;
+use url::{Origin, Url};
+
+use challenge::Challenge;
+use manifest::{Entry, Manifest};
+
+use crate::outbound::{FetchError, HttpResponse, fetch, retry_after};
+
+/// Time limit for a whole look-up: a slow school line answers a few small requests in a fraction of it.
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Maximum number of redirects: registries redirect requests for blobs to a file store.
+const MAX_REDIRECTS: usize = 4;
+
+/// Supported manifest formats.
+const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+
+/// The header with the digest of the manifest in the answer.
+const DIGEST: &str = "docker-content-digest";
+
+/// The actual host of Docker Hub.
+const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
+
+/// Why a look-up failed. Prints as a part of a sentence that names the image.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegistryError {
+    /// The registry does not answer.
+    #[error("{registry} cannot be reached ({reason})")]
+    Unreachable {
+        /// The registry.
+        registry: String,
+        /// The reason, in a few words.
+        reason: String,
+    },
+    /// It has no such image.
+    #[error("{registry} has no image of this name and tag")]
+    NotFound {
+        /// The registry.
+        registry: String,
+    },
+    /// It denies access.
+    #[error(
+        "{registry} denies access to it {}: it is private, or does not exist", if *.with_credentials { "with these credentials" } else { "without credentials" }
+    )]
+    Denied {
+        /// The registry.
+        registry: String,
+        /// Whether credentials were sent.
+        with_credentials: bool,
+    },
+    /// Too many requests.
+    #[error("{registry} allows no more requests for now")]
+    TooMany {
+        /// The registry.
+        registry: String,
+        /// The pause it requests, if any.
+        pause: Option<Duration>,
+    },
+    /// The answer is not that of a registry.
+    #[error("{registry} gave an unexpected answer: {what}")]
+    Strange {
+        /// The registry.
+        registry: String,
+        /// The problem.
+        what: String,
+    },
+}
+
+/// One look-up: the registry, the image and the credentials.
+struct Visit<'a> {
+    reference: &'a Reference,
+    credentials: Option<&'a RegistryCredentials>,
+    /// The `Authorization` header that each server has asked for. Another scheme, host or port is another server.
+    authorizations: HashMap<Origin, String>,
+}
+
+/// Resolves `reference` at its registry; `known` is what registries answered before.
+///
+/// # Errors
+/// [`RegistryError`], with a message for users.
+pub(crate) async fn look_up(
+    reference: &Reference,
+    known: &[Arc<ImageFacts>],
+    credentials: Option<&RegistryCredentials>,
+    now: Timestamp,
+) -> Result<ImageFacts, RegistryError> {
+    let mut visit = Visit {
+        reference,
+        credentials,
+        authorizations: HashMap::new(),
+    };
+    match timeout(LIMIT, visit.look_up(known, now)).await {
+        Ok(found) => found,
+        Err(_) => Err(visit.unreachable(format!("no answer within {} s", LIMIT.as_secs()))),
+    }
+}
+
+impl Visit<'_> {
+    async fn look_up(
+        &mut self,
+        known: &[Arc<ImageFacts>],
+        now: Timestamp,
+    ) -> Result<ImageFacts, RegistryError> {
+        let wanted = self.reference.digest().unwrap_or(self.reference.tag());
+        let path = format!("/v2/{}/manifests/{wanted}", self.reference.repository());
+        if !known.is_empty()
+            && let Some(digest) = self.digest(&path).await?
+            && let Some(same) = known.iter().find(|facts| facts.digest == digest)
+        {
+            return Ok(ImageFacts {
+                resolved_at: now,
+                ..same.as_ref().clone()
+            });
+        }
+        let answer = self.ask(&Method::GET, &path).await?;
+        let digest = sha256(&answer.body);
+        if wanted.starts_with("sha256:") && wanted != digest {
+            return Err(self.strange("the image is not the one asked for".to_owned()));
+        }
+        let variants = match Manifest::parse(&answer.body).map_err(|what| self.strange(what))? {
+            Manifest::Image { config, size_bytes } => {
+                let bytes = self.blob(&config).await?;
+                let platform = manifest::platform_of(&bytes).map_err(|what| self.strange(what))?;
+                let variant = ImageVariant {
+                    ids: [config, digest.clone()].into(),
+                    size_bytes,
+                    ..ImageVariant::default()
+                };
+                [(platform, variant)].into()
+            }
+            Manifest::List(entries) => {
+                let variant = |entry: Entry| {
+                    let variant = ImageVariant {
+                        ids: [entry.digest].into(),
+                        ..ImageVariant::default()
+                    };
+                    (entry.platform, variant)
+                };
+                // Engines take the first of equal entries.
+                entries.into_iter().rev().map(variant).collect()
+            }
+        };
+        Ok(ImageFacts {
+            digest,
+            source: ImageSource::Registry,
+            variants,
+            resolved_at: now,
+            problem: None,
+        })
+    }
+
+    /// The digest of the manifest at `path`; `None` if this registry does not tell it without sending the manifest.
+    async fn digest(&mut self, path: &str) -> Result<Option<String>, RegistryError> {
+        match self.ask(&Method::HEAD, path).await {
+            Ok(answer) => {
+                let digest = answer.headers.get(DIGEST).and_then(|value| value.to_str().ok());
+                Ok(digest.map(str::to_owned))
+            }
+            Err(RegistryError::Strange { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn blob(&mut self, digest: &str) -> Result<Vec<u8>, RegistryError> {
+        let path = format!("/v2/{}/blobs/{digest}", self.reference.repository());
+        let answer = self.ask(&Method::GET, &path).await?;
+        if sha256(&answer.body) != digest {
+            return Err(self.strange("the configuration of the image is damaged".to_owned()));
+        }
+        Ok(answer.body)
+    }
+
+    /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself can ask
+    /// for the user's credentials; other servers are visited anonymously.
+    async fn ask(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
+        let mut url = self.url(path)?;
+        let home = url.origin();
+        let mut redirects = 0;
+        let mut challenged = false;
+        loop {
+            let origin = url.origin();
+            let authorization = self.authorizations.get(&origin).map(String::as_str);
+            let answer = self.fetch(method, &url, ACCEPTED, authorization).await?;
+            let refusal = match answer.status {
+                StatusCode::OK => return Ok(answer),
+                StatusCode::UNAUTHORIZED if !challenged => {
+                    challenged = true;
+                    let credentials = self.credentials.filter(|_| origin == home);
+                    match self.authorize(&url, &answer.headers, credentials).await {
+                        Ok(authorization) => {
+                            self.authorizations.insert(origin, authorization);
+                            continue;
+                        }
+                        Err(error) => error,
+                    }
+                }
+                status if status.is_redirection() && redirects < MAX_REDIRECTS => {
+                    redirects += 1;
+                    challenged = false;
+                    url = self.redirected(&url, &answer.headers)?;
+                    continue;
+                }
+                status => self.refused(status, &answer.headers),
+            };
+            return Err(match refusal {
+                RegistryError::Denied { .. } if origin != home => RegistryError::Denied {
+                    registry: url[url::Position::BeforeHost..url::Position::AfterPort].to_owned(),
+                    with_credentials: false,
+                },
+                refusal => refusal,
+            });
+        }
+    }
+
+    fn url(&self, path: &str) -> Result<Url, RegistryError> {
+        let registry = match self.reference.registry() {
+            hub if hub == DOCKER_HUB.0 => DOCKER_HUB.1,
+            other => other,
+        };
+        let scheme = if self.reference.is_on_loopback() {
+            "http"
+        } else {
+            "https"
+        };
+        format!("{scheme}://{registry}{path}")
+            .parse()
+            .map_err(|_| self.strange(format!("`{registry}` is not an address")))
+    }
+
+    fn redirected(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
+        let location = headers.get(header::LOCATION);
+        location
+            .and_then(|location| redirect::target(from, location.to_str().ok()?))
+            .ok_or_else(|| self.strange("it redirects to an address that is not allowed".to_owned()))
+    }
+
+    /// The `Authorization` header that meets the challenge in the response `headers` from `url`: a token, or name and password.
+    async fn authorize(
+        &self,
+        url: &Url,
+        headers: &HeaderMap,
+        credentials: Option<&RegistryCredentials>,
+    ) -> Result<String, RegistryError> {
+        let denied = || self.refused(StatusCode::UNAUTHORIZED, headers);
+        let basic = credentials.map(|credentials| {
+            let text = format!("{}:{}", credentials.username, credentials.password);
+            format!("Basic {}", STANDARD.encode(text))
+        });
+        let offers = headers
+            .get_all(header::WWW_AUTHENTICATE)
+            .iter()
+            .filter_map(|value| value.to_str().ok());
+        let challenge = offers.filter_map(Challenge::parse).next().ok_or_else(denied)?;
+        let Challenge::Bearer { realm, query } = challenge else {
+            return basic.ok_or_else(denied);
+        };
+        let repository = challenge::repository(url.path()).unwrap_or(self.reference.repository());
+        let realm = challenge::token_address(&realm, &query, repository)
+            .ok_or_else(|| self.strange("it names no address for tokens".to_owned()))?;
+        if !redirect::may_lead_to(url, &realm) || basic.is_some() && !redirect::is_confidential(&realm) {
+            return Err(self.strange("it asks for credentials over an unencrypted connection".to_owned()));
+        }
+        Ok(format!("Bearer {}", self.token(realm, basic.as_deref()).await?))
+    }
+
+    /// Requests a token from `url`. The password in `basic` does not follow a redirect to another server.
+    async fn token(&self, mut url: Url, basic: Option<&str>) -> Result<String, RegistryError> {
+        let realm = url.origin();
+        let mut redirects = 0;
+        loop {
+            let basic = basic.filter(|_| url.origin() == realm);
+            let answer = self.fetch(&Method::GET, &url, "*/*", basic).await?;
+            match answer.status {
+                StatusCode::OK => {
+                    return challenge::token(&answer.body)
+                        .ok_or_else(|| self.strange("its token is not valid".to_owned()));
+                }
+                status if status.is_redirection() && redirects < MAX_REDIRECTS => {
+                    redirects += 1;
+                    url = self.redirected(&url, &answer.headers)?;
+                }
+                status => return Err(self.refused(status, &answer.headers)),
+            }
+        }
+    }
+
+    async fn fetch(
+        &self,
+        method: &Method,
+        url: &Url,
+        accept: &'static str,
+        authorization: Option<&str>,
+    ) -> Result<HttpResponse, RegistryError> {
+        let uri = url.as_str().parse();
+        let uri =
+            uri.map_err(|_| self.strange("it redirects to an address that is not allowed".to_owned()))?;
+        let mut headers = HeaderMap::new();
+        headers.insert(header::ACCEPT, header::HeaderValue::from_static(accept));
+        if let Some(mut value) = authorization.and_then(|text| header::HeaderValue::from_str(text).ok()) {
+            value.set_sensitive(true);
+            headers.insert(header::AUTHORIZATION, value);
+        }
+        let answer = fetch(method, &uri, headers, Bytes::new()).await;
+        answer.map_err(|error| match error {
+            FetchError::Unreachable(reason) => self.unreachable(reason),
+            FetchError::TooLong => self.strange("the answer is longer than any manifest".to_owned()),
+        })
+    }
+
+    fn registry(&self) -> String {
+        match self.reference.registry() {
+            hub if hub == DOCKER_HUB.0 => "Docker Hub".to_owned(),
+            other => other.to_owned(),
+        }
+    }
+
+    fn unreachable(&self, reason: String) -> RegistryError {
+        RegistryError::Unreachable {
+            registry: self.registry(),
+            reason,
+        }
+    }
+
+    fn strange(&self, what: String) -> RegistryError {
+        RegistryError::Strange {
+            registry: self.registry(),
+            what,
+        }
+    }
+
+    fn refused(&self, status: StatusCode, headers: &HeaderMap) -> RegistryError {
+        let registry = self.registry();
+        match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => RegistryError::Denied {
+                registry,
+                with_credentials: self.credentials.is_some(),
+            },
+            StatusCode::NOT_FOUND => RegistryError::NotFound { registry },
+            StatusCode::TOO_MANY_REQUESTS => RegistryError::TooMany {
+                registry,
+                pause: retry_after(headers),
+            },
+            status => self.strange(format!("status {status}")),
+        }
+    }
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    format!("sha256:{}", hex(&Sha256::digest(bytes)))
+}

@@ -1,0 +1,131 @@
+//! `/api/v1/functions/{namespace}/{name}/source`: the source code of a function and its versions.
+
+use std::sync::Arc;
+
+use api::{FunctionName, source::Source, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, Query, State},
+    response::{IntoResponse, Response},
+};
+use cluster::{Action, Refusal, views};
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::{Controller, access::auth::SignedIn};
+use crate::{
+    http::{ApiError, V1Error},
+    nodes::http::read,
+};
+
+fn no_source(namespace: &str, name: &str) -> ApiError {
+    ApiError::not_found(format!(
+        "there is no function {name}.{namespace} with source code"
+    ))
+}
+
+fn not_kept(version: u64) -> ApiError {
+    ApiError::not_found(format!("version {version} of the source code is not kept"))
+}
+
+fn full_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
+    FunctionName::new(name, namespace).map_err(|_| no_source(namespace, name))
+}
+
+/// GET `…/source`: the current source code, and which versions there are.
+pub(crate) async fn show(
+    State(controller): State<Controller>,
+    Path((namespace, name)): Path<(String, String)>,
+) -> Result<Json<v1::FunctionSource>, V1Error> {
+    let source = views::source(&controller.state(), &full_name(&namespace, &name)?);
+    Ok(source.map(Json).ok_or_else(|| no_source(&namespace, &name))?)
+}
+
+/// GET `…/source/{version}`: one version.
+pub(crate) async fn version(
+    State(controller): State<Controller>,
+    Path((namespace, name, version)): Path<(String, String, u64)>,
+) -> Result<Json<v1::SavedSource>, V1Error> {
+    let source = views::source_version(&controller.state(), &full_name(&namespace, &name)?, version);
+    Ok(source.map(Json).ok_or_else(|| not_kept(version))?)
+}
+
+/// The query of `…/changes`.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct Since {
+    /// The version to compare with; the one before if it is absent.
+    since: Option<u64>,
+}
+
+/// GET `…/source/{version}/changes`: what differs from the version before, or from another one.
+pub(crate) async fn changes(
+    State(controller): State<Controller>,
+    Path((namespace, name, version)): Path<(String, String, u64)>,
+    Query(Since { since }): Query<Since>,
+) -> Result<String, V1Error> {
+    let (state, name) = (controller.state(), full_name(&namespace, &name)?);
+    // Long texts take a Pi a moment.
+    let changes = tokio::task::spawn_blocking(move || views::source_changes(&state, &name, version, since));
+    let changes = changes.await.unwrap_or_default();
+    Ok(changes.ok_or_else(|| match since {
+        Some(since) => ApiError::not_found(format!(
+            "version {version} or {since} of the source code is not kept"
+        )),
+        None => not_kept(version),
+    })?)
+}
+
+/// PUT `…/source`: saves another version; 409 if somebody else did so since the one that was edited.
+pub(crate) async fn save(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Result<Response, V1Error> {
+    let v1::NewSource { files, based_on } = read(&body)?;
+    let full = full_name(&namespace, &name)?;
+    let runtime = {
+        let state = controller.state();
+        let current = state
+            .function(&full)
+            .and_then(|function| function.source.as_ref());
+        current
+            .ok_or_else(|| no_source(&namespace, &name))?
+            .source
+            .runtime
+    };
+    let source = Source { runtime, files };
+    source
+        .check()
+        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+    let action = Action::ChangeSource {
+        name: full.clone(),
+        source: Arc::new(source),
+        based_on,
+    };
+    match controller.try_change(&user, action).await? {
+        Ok(revision) => {
+            let state = controller.state();
+            let function = state
+                .function(&full)
+                .ok_or_else(|| no_source(&namespace, &name))?;
+            // Without a change, the version stays.
+            let saved = function.sources().rev().find(|saved| saved.version <= revision.0);
+            let version = saved.map_or(revision.0, |saved| saved.version);
+            Ok(Json(v1::SourceSaved { version }).into_response())
+        }
+        Err(refusal) => {
+            let Refusal::SourceChanged { version, by, .. } = &refusal else {
+                return Err(refusal.into());
+            };
+            let conflict = v1::SourceConflict {
+                error: refusal.to_string(),
+                version: *version,
+                by: by.to_string(),
+            };
+            Ok((StatusCode::CONFLICT, Json(conflict)).into_response())
+        }
+    }
+}

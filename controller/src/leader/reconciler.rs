@@ -1,0 +1,84 @@
+//! The leader's loop: compares the desired state with the actual one, and proposes the difference.
+//!
+//! Level-triggered: woken by every change of the state, by the sync server and by a timer; every pass covers the
+//! whole state. `cluster::LeaderMemory::pass` makes the decisions.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{
+    sync::watch,
+    time::{MissedTickBehavior, interval},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use crate::{
+    leader::{clock::Clock, sync_server::SyncServer},
+    raft::{Leadership, Raft},
+};
+
+/// Time between passes without a change: silent nodes are detected by a pass.
+const TICK: Duration = Duration::from_millis(250);
+
+/// Maximum number of plans without a pause in between. Each should bring the state closer to the desired one; a
+/// planner that never comes to rest must not fill the log.
+const MAX_PLANS_AT_ONCE: u32 = 16;
+
+/// Runs until `stop`, then checkpoints the last counts.
+pub(crate) async fn run(sync_server: &SyncServer, raft: &Raft, clock: Clock, stop: CancellationToken) {
+    let mut state = raft.watch();
+    let mut leadership = raft.leadership();
+    let mut tick = interval(TICK);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut led_in_term = None;
+    let mut plans = 0;
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => break,
+            _ = tick.tick() => plans = 0,
+            changed = state.changed(), if plans < MAX_PLANS_AT_ONCE => if changed.is_err() { return },
+            changed = leadership.changed() => if changed.is_err() { return },
+            () = sync_server.wake.notified() => {}
+        }
+        let term = leading_term(&leadership);
+        if term != led_in_term {
+            if term.is_some() {
+                info!(term, "leads the bramble");
+                sync_server.clear();
+            }
+            led_in_term = term;
+        }
+        if term.is_some() && !sync_server.standstill.is_on() {
+            plans += 1;
+            pass(sync_server, raft, &mut state, clock).await;
+        }
+    }
+    if leading_term(&leadership).is_some() {
+        let checkpoint = sync_server.memory().totals.checkpoint(&raft.watch().borrow());
+        if let Some(checkpoint) = checkpoint {
+            sync_server.propose(checkpoint).await;
+        }
+    }
+}
+
+fn leading_term(leadership: &watch::Receiver<Leadership>) -> Option<u64> {
+    let leadership = leadership.borrow();
+    leadership.is_me.then_some(leadership.term)
+}
+
+/// One pass over the whole state, and the resulting proposals.
+async fn pass(
+    sync_server: &SyncServer,
+    raft: &Raft,
+    state: &mut watch::Receiver<Arc<cluster::State>>,
+    clock: Clock,
+) {
+    // Released before anything is proposed: an `Arc` held while a command is applied costs a copy of the state.
+    let actions = {
+        let state = state.borrow_and_update().clone();
+        sync_server.memory().pass(&state, raft.id(), clock.now())
+    };
+    for action in actions {
+        sync_server.propose(action).await;
+    }
+}

@@ -1,0 +1,196 @@
+//! Recovery of a bramble from one controller's copy, after too many of the others were lost for good.
+//!
+//! Here: whether this controller may do that, and whether others did it without this one, which then must not lead. Only nodes
+//! can tell: a controller that was away for long may return together with others like it, and be a majority.
+//!
+//! Not here: the new store (`raft::begin_alone`), the change of the state (`cluster::Recovery`); the node carries both out, once
+//! this controller has ended.
+
+use std::{sync::Arc, time::Duration};
+
+use api::{
+    NodeId,
+    sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
+    v1,
+    versioned::decode,
+};
+use axum::{Extension, body::Bytes, extract::State};
+use cluster::{
+    Recovery,
+    state::{Node, NodePhase},
+};
+use futures_util::future::join_all;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use tokio::time::{sleep, timeout};
+use tracing::info;
+use transport::{Body, Peer};
+
+use crate::{
+    Controller,
+    access::auth::SignedIn,
+    http::{ApiError, V1Error, read},
+};
+
+/// The path at which a node that is on is asked to recover the bramble.
+pub const RECOVER_PATH: &str = "/api/v1/recover";
+
+/// How long nodes may take to tell which epoch they follow. One that is up answers within milliseconds; one that is off delays
+/// the first election for so long.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Time until other nodes are asked.
+const AGAIN: Duration = Duration::from_secs(5);
+
+/// Most nodes that are asked at once.
+const ASKED: usize = 8;
+
+/// Longest answer that is read.
+const MAX_ANSWER_BYTES: usize = 1024;
+
+/// POST `/api/v1/recover`: begins a new bramble of this controller alone, from its copy; the other nodes follow it.
+pub(crate) async fn recover(
+    State(controller): State<Controller>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::Recover { bramble } = read(&body)?;
+    let after = controller.check_recovery(&bramble).await?;
+    info!(user, "recovers the bramble from the copy on this node");
+    controller.recovery.send_replace(Some(Recovery {
+        on: controller.id,
+        by: user,
+        at: controller.clock.wall(),
+        after,
+        luck: fastrand::u8(..),
+    }));
+    Ok(StatusCode::ACCEPTED)
+}
+
+impl Controller {
+    /// Refuses a recovery with the reason why it is not the right thing here. Returns the latest epoch that any node knows.
+    async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
+        let state = self.state();
+        if !state.is_founded() || self.is_behind() {
+            return Err(ApiError::conflict(
+                "this Pi's copy of the bramble's data is not complete: run `bramble recover` at another Pi",
+            ));
+        }
+        if state.name() != name {
+            return Err(ApiError::bad_request(format!(
+                "this bramble is called {}: type exactly this to recover it",
+                state.name()
+            )));
+        }
+        let others = self.other_nodes(|_| true);
+        if self.latest_epoch(&others, ROUTES_PATH).await.is_some() {
+            return Err(ApiError::conflict(
+                "nothing has to be recovered: another Pi leads this bramble, and takes changes",
+            ));
+        }
+        let known = self.known_epoch(&others).await;
+        let survey = self.raft.survey().await;
+        // Those that missed a recovery do not lead, however many they are.
+        if known <= state.epoch() && self.raft.members().is_majority(&survey.able) {
+            let names: Vec<String> = survey.able.iter().map(|id| state.node_name(*id)).collect();
+            return Err(ApiError::conflict(format!(
+                "nothing has to be recovered: enough controllers answer to change the bramble ({}). If it takes no changes all the \
+                 same, wait for some seconds",
+                names.join(", ")
+            )));
+        }
+        match survey.ahead {
+            Some(ahead) => Err(ApiError::conflict(format!(
+                "{} has changes that this Pi lacks: run `bramble recover` at that one",
+                state.node_name(ahead)
+            ))),
+            None => Ok(known),
+        }
+    }
+
+    /// Returns the recovery that a user asked this node for, once somebody did.
+    pub async fn asked_to_recover(&self) -> Recovery {
+        let mut asked = self.recovery.subscribe();
+        let asked = asked.wait_for(Option::is_some).await;
+        match asked.ok().and_then(|asked| asked.clone()) {
+            Some(recovery) => recovery,
+            // The sender lives as long as this.
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Whether the others went on without this controller, whose log is of no use any more.
+    pub fn is_left_behind(&self) -> bool {
+        self.raft.is_left_behind() && self.gateway.routes().revision.epoch > self.state().epoch()
+    }
+
+    /// Lets this controller stand for election, unless a node says that the bramble was recovered without it. Returns if it leads
+    /// all the same when one says so, because those who know were out of reach before: then it has to end.
+    pub async fn stand(&self) {
+        let mut stands = false;
+        loop {
+            let own = self.state().epoch();
+            let leads = self.raft.leadership().borrow().is_me;
+            // One that has no state yet misleads nobody, nor does one that follows another.
+            let may_mislead = own > 0 && (leads || !stands);
+            let is_missed = may_mislead && self.known_epoch(&self.who_may_know()).await > own;
+            match (is_missed, stands) {
+                (true, true) => {
+                    info!("the bramble was recovered without this controller, which gives up leading");
+                    return;
+                }
+                (false, false) => {
+                    self.raft.stand().await;
+                    stands = true;
+                }
+                _ => {}
+            }
+            sleep(AGAIN).await;
+        }
+    }
+
+    /// Nodes that may know of a recovery: all others, or, while a majority follows this controller, those that do not report to
+    /// it. Not all at once in a large bramble.
+    fn who_may_know(&self) -> Vec<Peer> {
+        let is_followed = self.is_followed();
+        let mut nodes = self.other_nodes(|node| !is_followed || node.phase == NodePhase::Down);
+        fastrand::shuffle(&mut nodes);
+        nodes.truncate(ASKED);
+        nodes
+    }
+
+    /// The other nodes, as far as `which` chooses them.
+    pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
+        let state = self.state();
+        let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
+        let others = others.filter(|(_, node)| which(node));
+        let peer = |(id, node): (&NodeId, &Arc<Node>)| Peer {
+            id: *id,
+            address: node.facts.address,
+        };
+        others.map(peer).collect()
+    }
+
+    /// The latest epoch that this node or any of these others follows.
+    async fn known_epoch(&self, others: &[Peer]) -> u64 {
+        let theirs = self.latest_epoch(others, KNOWN_ROUTES_PATH).await;
+        theirs.unwrap_or(0).max(self.gateway.routes().revision.epoch)
+    }
+
+    /// The latest epoch that any of these nodes answers with at `path`; `None` if none does in time.
+    async fn latest_epoch(&self, nodes: &[Peer], path: &str) -> Option<u64> {
+        let asked = nodes
+            .iter()
+            .map(|node| timeout(PATIENCE, self.epoch_of(*node, path)));
+        let answers = join_all(asked).await.into_iter();
+        answers.filter_map(|answer| answer.ok()?).max()
+    }
+
+    async fn epoch_of(&self, node: Peer, path: &str) -> Option<u64> {
+        let request = Request::get(path).body(Body::empty()).ok()?;
+        let answer = self.bulk.request(node, request).await.ok()?;
+        let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES).collect();
+        let body = body.await.ok()?.to_bytes();
+        Some(decode::<LatestRoutes>(&body).ok()?.revision.epoch)
+    }
+}

@@ -1,0 +1,220 @@
+//! Sends one small HTTP/1.1 request to a host outside the bramble, over a connection of its own: to registries, where results
+//! of queued calls go, and where updates come from.
+//!
+//! Such requests are rare; nothing is kept between them.
+
+pub(crate) mod connection;
+
+use std::{net::SocketAddr, time::Duration};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::{body::Incoming, client::conn::http1};
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use tokio::net::ToSocketAddrs;
+
+use crate::outbound::connection::{Trust, connect_at, in_words};
+
+/// Longest answer that is read: manifests and image configurations have some kilobytes.
+const MAX_BYTES: usize = 4 << 20;
+
+/// The response.
+#[derive(Debug)]
+pub(crate) struct HttpResponse {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Vec<u8>,
+}
+
+/// Why there is no response.
+#[derive(Debug)]
+pub(crate) enum FetchError {
+    /// The host cannot be reached; contains the reason in a few words.
+    Unreachable(String),
+    /// The response exceeds the limit.
+    TooLong,
+}
+
+/// Requests `uri`: `https`, or `http` if the caller allows it.
+pub(crate) async fn fetch(
+    method: &Method,
+    uri: &Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<HttpResponse, FetchError> {
+    let (parts, body) = open(method, uri, headers, body).await?.into_parts();
+    let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|error| {
+        if error.is::<http_body_util::LengthLimitError>() {
+            FetchError::TooLong
+        } else {
+            FetchError::Unreachable(error.to_string())
+        }
+    })?;
+    Ok(HttpResponse {
+        status: parts.status,
+        headers: parts.headers,
+        body: body.to_bytes().into(),
+    })
+}
+
+/// The same for long responses: the caller reads the body.
+pub(crate) async fn open(
+    method: &Method,
+    uri: &Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response<Incoming>, FetchError> {
+    send(host_and_port(uri), method, uri, headers, body).await
+}
+
+/// The same, but connects only to these `addresses`.
+pub(crate) async fn open_at(
+    addresses: &[SocketAddr],
+    method: &Method,
+    uri: &Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response<Incoming>, FetchError> {
+    send(addresses, method, uri, headers, body).await
+}
+
+/// Returns the host of `uri`, without the brackets of an IPv6 address, and its port.
+pub(crate) fn host_and_port(uri: &Uri) -> (&str, u16) {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let default = if uri.scheme_str() == Some("https") {
+        443
+    } else {
+        80
+    };
+    (host, uri.port_u16().unwrap_or(default))
+}
+
+/// Splits the authority of `uri` into its `user:password`, if it has one, and the host with its port.
+fn split_authority(uri: &Uri) -> (Option<&str>, &str) {
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    let split = authority.rsplit_once('@');
+    split.map_or((None, authority), |(user, host)| (Some(user), host))
+}
+
+/// Returns the scheme, host and port of `uri`, for messages. All other parts can hold credentials.
+pub(crate) fn origin(uri: &Uri) -> String {
+    format!(
+        "{}://{}",
+        uri.scheme_str().unwrap_or("http"),
+        split_authority(uri).1
+    )
+}
+
+/// Sets `Host`, and turns a user name and password in `uri` into Basic authentication.
+fn address_to(uri: &Uri, headers: &mut HeaderMap) {
+    let (user, host) = split_authority(uri);
+    let basic = user.map(|user| {
+        let separator = if user.contains(':') { "" } else { ":" };
+        let credentials: Vec<u8> = percent_decode_str(user).chain(separator.bytes()).collect();
+        format!("Basic {}", STANDARD.encode(credentials))
+    });
+    for (name, value) in [
+        (header::HOST, Some(host)),
+        (header::AUTHORIZATION, basic.as_deref()),
+    ] {
+        if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
+            headers.insert(name, value);
+        }
+    }
+}
+
+async fn send(
+    addresses: impl ToSocketAddrs,
+    method: &Method,
+    uri: &Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response<Incoming>, FetchError> {
+    let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
+    let stream = connect_at(addresses, host_and_port(uri).0, trust).await;
+    let stream = stream.map_err(|error| FetchError::Unreachable(in_words(&error)))?;
+    let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string());
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
+        .await
+        .map_err(unreachable)?;
+    // Ends with the request.
+    tokio::spawn(connection);
+    let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let mut request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header(header::USER_AGENT, concat!("bramble/", env!("CARGO_PKG_VERSION")))
+        .body(Full::new(body))
+        .map_err(|error| FetchError::Unreachable(error.to_string()))?;
+    request.headers_mut().extend(headers);
+    address_to(uri, request.headers_mut());
+    sender.send_request(request).await.map_err(unreachable)
+}
+
+/// The pause that a response requests: its `Retry-After`, in seconds or as a time. A time is compared with the
+/// sender's own clock: a Pi may have none.
+pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let after = text(header::RETRY_AFTER)?;
+    if let Ok(seconds) = after.trim().parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let time = |text| httpdate::parse_http_date(text).ok();
+    time(after)?.duration_since(time(text(header::DATE)?)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_in_a_url_become_basic_authentication_and_stay_out_of_host() {
+        for (url, host, credentials) in [
+            (
+                "http://user:pw@127.0.0.1:18410/x",
+                "127.0.0.1:18410",
+                Some("user:pw"),
+            ),
+            (
+                "https://a%40b:p%3Aw@example.org/x?t=1",
+                "example.org",
+                Some("a@b:p:w"),
+            ),
+            ("http://token@[::1]:81", "[::1]:81", Some("token:")),
+            ("http://example.org/a@b", "example.org", None),
+        ] {
+            let (uri, mut headers) = (url.parse().unwrap(), HeaderMap::new());
+            address_to(&uri, &mut headers);
+            assert_eq!(headers[header::HOST], host);
+            let basic = credentials.map(|text| format!("Basic {}", STANDARD.encode(text)));
+            let sent = headers
+                .get(header::AUTHORIZATION)
+                .map(|value| value.to_str().unwrap());
+            assert_eq!(sent, basic.as_deref(), "{url}");
+            assert!(origin(&uri).ends_with(&format!("://{host}")), "{url}");
+        }
+    }
+
+    #[test]
+    fn a_pause_is_requested_in_seconds_or_until_a_time() {
+        let after = |pairs: &[(header::HeaderName, &str)]| {
+            let pairs = pairs
+                .iter()
+                .map(|(name, value)| (name.clone(), value.parse().unwrap()));
+            retry_after(&pairs.collect())
+        };
+        assert_eq!(
+            after(&[(header::RETRY_AFTER, "90")]),
+            Some(Duration::from_secs(90))
+        );
+        let time = (header::RETRY_AFTER, "Sat, 19 Dec 2026 10:05:00 GMT");
+        let date = (header::DATE, "Sat, 19 Dec 2026 10:00:00 GMT");
+        assert_eq!(after(&[time.clone(), date]), Some(Duration::from_secs(300)));
+        assert_eq!(after(&[time]), None);
+        assert_eq!(after(&[(header::RETRY_AFTER, "soon")]), None);
+        assert_eq!(after(&[]), None);
+    }
+}

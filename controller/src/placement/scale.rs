@@ -1,0 +1,104 @@
+//! `/system/scale-function/{name}`.
+
+use std::cmp::Ordering;
+
+use api::{openfaas::ScaleServiceRequest, spec::MAX_REPLICAS};
+use axum::{
+    Extension,
+    body::Bytes,
+    extract::{Path, Query, State},
+};
+use cluster::{Action, state::Function};
+use http::StatusCode;
+
+use crate::{Controller, access::auth::SignedIn};
+use crate::{
+    functions::openfaas::{NamespaceQuery, existing_name, from_json, namespace},
+    http::error::ApiError,
+};
+
+/// POST: set the number of replicas; 0 is allowed. The name in the path is the one that counts. If the function's
+/// labels limit the number, the answer says so.
+pub(crate) async fn scale(
+    State(controller): State<Controller>,
+    Extension(who): Extension<SignedIn>,
+    Path(name): Path<String>,
+    Query(query): Query<NamespaceQuery>,
+    body: Bytes,
+) -> Result<(StatusCode, String), ApiError> {
+    let request: ScaleServiceRequest = from_json(&body)?;
+    let namespace = namespace(&controller, &request.namespace, &query.namespace)?;
+    let name = existing_name(&name, namespace)?;
+    let replicas = u32::try_from(request.replicas)
+        .ok()
+        .filter(|replicas| *replicas <= MAX_REPLICAS)
+        .ok_or_else(|| {
+            ApiError::bad_request(format!("replicas must be a number from 0 to {MAX_REPLICAS}"))
+        })?;
+    let action = Action::ScaleFunction {
+        name: name.clone(),
+        replicas,
+        reason: String::new(),
+    };
+    controller.change(&who.user, action).await?;
+    let state = controller.state();
+    let words = state
+        .function(&name)
+        .and_then(|function| held(function, replicas));
+    Ok((StatusCode::ACCEPTED, words.unwrap_or_default()))
+}
+
+/// The message if a label keeps `function` at another number of replicas than requested.
+fn held(function: &Function, asked: u32) -> Option<String> {
+    let (spec, wanted) = (&function.spec, function.wanted);
+    let (which, bound) = match asked.cmp(&wanted) {
+        Ordering::Greater => ("max", spec.scale_max()),
+        Ordering::Less => ("min", spec.scale_min()),
+        Ordering::Equal => return None,
+    };
+    (bound == Some(wanted)).then(|| {
+        let name = spec.name.name();
+        format!(
+            "{name} is scaled to {wanted}, not {asked}: its label com.openfaas.scale.{which} is {wanted}. Deploy {name} with another value to change that."
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use api::{FunctionSpec, Timestamp, openfaas::FunctionDeployment};
+
+    use super::*;
+
+    fn function(wanted: u32) -> Function {
+        let text = r#"{"service":"env","image":"bramble/env",
+            "labels":{"com.openfaas.scale.min":"2","com.openfaas.scale.max":"4"}}"#;
+        let deployment: FunctionDeployment = serde_json::from_str(text).unwrap();
+        Function {
+            spec: Arc::new(FunctionSpec::check(&deployment, "").unwrap()),
+            version: 1,
+            wanted,
+            scaled_by_load: false,
+            created: Timestamp::default(),
+            updated: Timestamp::default(),
+            image: None,
+            older: Default::default(),
+            older_images: Default::default(),
+            source: None,
+            earlier_sources: Default::default(),
+            older_sources: Default::default(),
+            older_egress: Default::default(),
+        }
+    }
+
+    #[test]
+    fn the_label_that_holds_a_function_is_named() {
+        let words = held(&function(4), 10).unwrap();
+        assert!(words.starts_with("env is scaled to 4, not 10: its label com.openfaas.scale.max is 4."));
+        assert!(held(&function(2), 1).unwrap().contains("com.openfaas.scale.min"));
+        assert_eq!(held(&function(3), 3), None);
+        assert_eq!(held(&function(3), 4), None, "somebody else was quicker");
+    }
+}

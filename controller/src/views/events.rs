@@ -1,0 +1,157 @@
+//! GET `/api/v1/events` and `/api/v1/show`: live data for the portal's pages and for the projector, as server-sent events (see [`crate::views::live`]).
+//!
+//! A page that hears nothing for some seconds, not even a ping, asks again.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use axum::{
+    Extension,
+    extract::{Path, State},
+    response::{
+        IntoResponse, Response,
+        sse::{Event, KeepAlive, Sse},
+    },
+};
+use futures_util::{StreamExt, future::select_all, stream};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::http::{ApiError, V1Error};
+use crate::{
+    Controller, Visitor,
+    leader::clock::Clock,
+    views::live::{Listener, Page},
+};
+
+/// Pages take a stream that is silent for longer than two of these for one whose Pi has lost its power.
+const PING_EVERY: Duration = Duration::from_millis(1500);
+
+/// Time between two looks whether another controller leads.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// A leader is heard several times in this time.
+const JUST_NOW: Duration = Duration::from_millis(500);
+
+/// Streams complete lists of nodes, functions and events whenever they change.
+pub(crate) async fn events(
+    State(controller): State<Controller>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    for_user(controller, Page::Portal, headers)
+}
+
+/// Streams what the projector shows.
+pub(crate) async fn show(
+    State(controller): State<Controller>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    for_user(controller, Page::Projector, headers)
+}
+
+/// The same for whoever has the code of the read-only link, until that is withdrawn.
+pub(crate) async fn show_to_guest(
+    State(controller): State<Controller>,
+    visitor: Option<Extension<Visitor>>,
+    Path(code): Path<String>,
+) -> Result<Response, V1Error> {
+    let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
+    controller.check_show_code(from, &code).map_err(|status| {
+        let words = match status {
+            StatusCode::TOO_MANY_REQUESTS => "too many wrong codes came from your address: wait a minute",
+            _ => "this link is wrong, or was withdrawn: ask for a new one",
+        };
+        ApiError::with_status(status, words)
+    })?;
+    let until = controller.clone();
+    follow(controller, Page::Guest, async move {
+        until.until_withdrawn(&code).await
+    })
+}
+
+/// The stream of a user, until the session ends.
+fn for_user(controller: Controller, page: Page, headers: HeaderMap) -> Result<Response, V1Error> {
+    let auth = controller.auth.clone();
+    follow(
+        controller,
+        page,
+        async move { auth.until_signed_out(&headers).await },
+    )
+}
+
+/// The stream of a page, until it is no longer `allowed`.
+fn follow(
+    controller: Controller,
+    page: Page,
+    allowed: impl Future<Output = ()> + Send + 'static,
+) -> Result<Response, V1Error> {
+    let listener = controller.live.listen(page).ok_or_else(|| {
+        let words = "too many pages are open on this bramble: close some, or wait until others do";
+        ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, words)
+    })?;
+    let clock = controller.clock;
+    let events = stream::unfold(listener, move |mut listener| async move {
+        let event = next(&mut listener, clock).await?;
+        Some((Ok::<_, Infallible>(event), listener))
+    });
+    let ended = async move {
+        tokio::select! {
+            () = allowed => {}
+            () = until_led_elsewhere(&controller) => {}
+        }
+    };
+    let ping = Event::default().event("ping").data("null");
+    let mut response = Sse::new(events.take_until(ended))
+        .keep_alive(KeepAlive::new().interval(PING_EVERY).event(ping))
+        .into_response();
+    let headers = response.headers_mut();
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+/// Returns when another controller leads, which knows more: the page asks again, and is passed on to it.
+async fn until_led_elsewhere(controller: &Controller) {
+    loop {
+        sleep(LOOK).await;
+        let silence = controller
+            .sync_server
+            .standstill
+            .leader_silence(controller.clock.now());
+        if !controller.raft.leadership().borrow().is_me && silence < JUST_NOW {
+            return;
+        }
+    }
+}
+
+/// The next news for one open page; `None` when this controller stops.
+async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
+    let Listener {
+        kinds,
+        standstill,
+        closing,
+        ..
+    } = listener;
+    loop {
+        let changes = kinds.iter_mut().map(|(_, shown)| Box::pin(shown.changed()));
+        let place = tokio::select! {
+            () = closing.cancelled() => return None,
+            changed = standstill.changed() => {
+                changed.ok()?;
+                let noticed = standstill.borrow_and_update();
+                let said = noticed.as_ref().map(|noticed| {
+                    json!({"words": noticed.standstill.to_string(), "seconds": noticed.age(clock.now()).as_secs()})
+                });
+                return Some(Event::default().event("standstill").data(json!(said).to_string()));
+            }
+            (changed, place, _) = select_all(changes) => changed.ok().map(|()| place)?,
+        };
+        // To the end of the line: a slow page gets every kind in turn.
+        kinds.rotate_left(place + 1);
+        let (kind, shown) = kinds.last_mut()?;
+        // Nothing to send yet: it is being rendered.
+        let json: Option<Arc<str>> = shown.borrow_and_update().clone();
+        if let Some(json) = json {
+            return Some(Event::default().event(*kind).data(json));
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Live data for open pages: nodes, functions, activity, lessons and nodes that wait to be admitted, rendered once for
+//! all listeners; the projector's scene; and whether there is a standstill.
+//!
+//! Level-triggered: each kind is sent as a whole, never as a difference, so late and new listeners see the same.
+//! Nothing is rendered while there is no listener.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use api::{NodeId, Revision};
+use cluster::views;
+use serde::Serialize;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::{Instant, sleep},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    access::code_rate_limiter::CodeRateLimiter,
+    leader::sync_server::SyncServer,
+    nodes::{standstill::Noticed, waiting_nodes::WaitingNodes},
+    views::show::Scene,
+};
+
+/// Shortest time between two renderings: people cannot follow more than two a second.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How often in a pause it is looked for nodes that fell silent, which ends it.
+const LOOKS: u32 = 5;
+
+/// Nodes are rendered at this interval even if the state did not change: their load and memory did.
+const VITALS_EVERY: Duration = Duration::from_secs(2);
+
+/// Number of events on pages.
+const EVENTS_SHOWN: usize = 50;
+
+/// Maximum number of open pages: a class with two tabs each.
+const MAX_LISTENERS: usize = 128;
+
+/// How many of them may have come by the projector's read-only link: those never keep users out.
+const MAX_GUESTS: usize = 64;
+
+/// An empty list, as JSON.
+const NOBODY: &str = "[]";
+
+/// Rendered JSON; `None` until it is rendered.
+type Shown = Option<Arc<str>>;
+
+/// The renderings and their listeners. Clones share everything.
+#[derive(Clone, Debug)]
+pub(crate) struct Live {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    sync_server: SyncServer,
+    nodes: watch::Sender<Shown>,
+    functions: watch::Sender<Shown>,
+    activity: watch::Sender<Shown>,
+    lessons: watch::Sender<Shown>,
+    waiting: watch::Sender<Shown>,
+    scene: watch::Sender<Shown>,
+    joining: WaitingNodes,
+    guests: Arc<Semaphore>,
+    /// Apart from the tries of other codes: pages whose link was withdrawn must not keep a class from joining.
+    guest_tries: CodeRateLimiter,
+    listeners: AtomicUsize,
+    rendering: AtomicBool,
+    closing: CancellationToken,
+}
+
+/// What kind of page listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Page {
+    /// One with the portal's menu.
+    Portal,
+    /// The projector of a user.
+    Projector,
+    /// The projector of somebody who has its read-only link.
+    Guest,
+}
+
+/// One open page, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    /// What it is sent, by the names of the events.
+    pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
+    /// The standstill; always sent at first, also if there is none.
+    pub(crate) standstill: watch::Receiver<Option<Noticed>>,
+    /// Cancelled when this controller ends.
+    pub(crate) closing: CancellationToken,
+    _guest: Option<OwnedSemaphorePermit>,
+    inner: Arc<Inner>,
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.inner.listeners.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+impl Live {
+    pub(crate) fn new(sync_server: SyncServer, joining: WaitingNodes) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                sync_server,
+                nodes: watch::Sender::new(None),
+                functions: watch::Sender::new(None),
+                activity: watch::Sender::new(None),
+                lessons: watch::Sender::new(Some(NOBODY.into())),
+                waiting: watch::Sender::new(Some(NOBODY.into())),
+                scene: watch::Sender::new(None),
+                joining,
+                guests: Arc::new(Semaphore::new(MAX_GUESTS)),
+                guest_tries: CodeRateLimiter::default(),
+                listeners: AtomicUsize::new(0),
+                rendering: AtomicBool::new(false),
+                closing: CancellationToken::new(),
+            }),
+        }
+    }
+
+    /// Adds a listener; `None` if there are too many.
+    pub(crate) fn listen(&self, page: Page) -> Option<Listener> {
+        let inner = Arc::clone(&self.inner);
+        let guest = (page == Page::Guest).then(|| Arc::clone(&inner.guests).try_acquire_owned());
+        let guest = guest.transpose().ok()?;
+        if inner.listeners.fetch_add(1, Ordering::AcqRel) >= MAX_LISTENERS {
+            inner.listeners.fetch_sub(1, Ordering::AcqRel);
+            return None;
+        }
+        // The present content is new to a new listener.
+        let always = |kind, shown: &watch::Sender<Shown>| {
+            let mut shown = shown.subscribe();
+            shown.mark_changed();
+            (kind, shown)
+        };
+        let if_any = |kind, shown: &watch::Sender<Shown>| {
+            let mut shown = shown.subscribe();
+            if shown.borrow().as_deref() != Some(NOBODY) {
+                shown.mark_changed();
+            }
+            (kind, shown)
+        };
+        let kinds = match page {
+            Page::Portal => vec![
+                always("nodes", &inner.nodes),
+                always("functions", &inner.functions),
+                always("activity", &inner.activity),
+                if_any("lessons", &inner.lessons),
+                if_any("waiting", &inner.waiting),
+            ],
+            Page::Projector | Page::Guest => vec![always("scene", &inner.scene)],
+        };
+        let mut listener = Listener {
+            kinds,
+            standstill: inner.sync_server.standstill.watch(),
+            closing: inner.closing.clone(),
+            _guest: guest,
+            inner,
+        };
+        listener.standstill.mark_changed();
+        if !self.inner.rendering.swap(true, Ordering::AcqRel) {
+            tokio::spawn(render_while_looked_at(Arc::clone(&self.inner)));
+        }
+        Some(listener)
+    }
+
+    /// Limits tries of the code of the projector's read-only link.
+    pub(crate) fn guest_tries(&self) -> &CodeRateLimiter {
+        &self.inner.guest_tries
+    }
+
+    /// Cancelled when this controller stops.
+    pub(crate) fn closing(&self) -> CancellationToken {
+        self.inner.closing.clone()
+    }
+
+    /// Ends every stream, because this controller stops.
+    pub(crate) fn close(&self) {
+        self.inner.closing.cancel();
+    }
+}
+
+/// Renders changes until there are no listeners left.
+async fn render_while_looked_at(inner: Arc<Inner>) {
+    let mut state = inner.sync_server.state();
+    let mut vitals_shown: Option<Instant> = None;
+    // What was rendered last: the revision, the silent nodes, and whether somebody could lead.
+    let mut rendered: Option<(Revision, BTreeSet<NodeId>, bool)> = None;
+    loop {
+        if inner.listeners.load(Ordering::Acquire) == 0 || inner.closing.is_cancelled() {
+            // The next listener must not see stale data.
+            for shown in [&inner.nodes, &inner.functions, &inner.activity, &inner.scene] {
+                shown.send_replace(None);
+            }
+            for shown in [&inner.lessons, &inner.waiting] {
+                shown.send_replace(Some(NOBODY.into()));
+            }
+            inner.rendering.store(false, Ordering::Release);
+            // A listener may have come between the check and the store.
+            let deserted = inner.listeners.load(Ordering::Acquire) == 0 || inner.closing.is_cancelled();
+            if deserted || inner.rendering.swap(true, Ordering::AcqRel) {
+                return;
+            }
+            vitals_shown = None;
+            rendered = None;
+        }
+        let (seen, now) = {
+            let latest = state.borrow_and_update().clone();
+            let is_led = !inner.sync_server.standstill.is_on();
+            // Sooner than it is decided: a board that fell silent looks so at once.
+            let silent = inner.sync_server.silent(&latest);
+            let seen = latest.as_seen(&silent, is_led);
+            (seen, Some((latest.revision(), silent, is_led)))
+        };
+        let changed = rendered != now;
+        rendered = now;
+        let vitals_due = vitals_shown.is_none_or(|at| at.elapsed() >= VITALS_EVERY);
+        {
+            let memory = inner.sync_server.memory();
+            if changed || vitals_due {
+                show(&inner.nodes, &views::nodes(&seen, &memory));
+                vitals_shown = Some(Instant::now());
+            }
+            let functions = views::function_summaries(&seen, &memory);
+            show(&inner.functions, &functions);
+            if inner.scene.is_closed() {
+                inner.scene.send_replace(None);
+            } else {
+                let nodes = views::nodes(&seen, &memory);
+                show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions));
+            }
+        }
+        show(&inner.waiting, &inner.joining.list(&seen));
+        if changed {
+            let mut events = views::events(&seen);
+            events.truncate(EVENTS_SHOWN);
+            show(&inner.activity, &events);
+            let mut lessons = views::lessons(&seen);
+            // Who sees the pupils need not be able to join as one of them.
+            lessons.iter_mut().for_each(|lesson| lesson.code.clear());
+            show(&inner.lessons, &lessons);
+        }
+        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        drop(seen);
+        for _ in 0..LOOKS {
+            sleep(PAUSE / LOOKS).await;
+            let latest = Arc::clone(&state.borrow());
+            let silent = inner.sync_server.silent(&latest);
+            if rendered.as_ref().is_some_and(|(_, shown, _)| *shown != silent) {
+                break;
+            }
+        }
+    }
+}
+
+/// Publishes a rendering if it has changed.
+fn show(shown: &watch::Sender<Shown>, what: &impl Serialize) {
+    let Ok(json) = serde_json::to_string(what) else {
+        return;
+    };
+    shown.send_if_modified(|last| {
+        let news = last.as_deref() != Some(json.as_str());
+        if news {
+            *last = Some(json.into());
+        }
+        news
+    });
+}
