@@ -12,7 +12,7 @@ use agent::{
         Engine, Progress, State,
         process::{ProcessConfig, ProcessEngine, sandbox},
     },
-    plan::Step,
+    replicas::plan::Step,
 };
 use api::{FunctionSpec, Generation, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
 

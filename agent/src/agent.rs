@@ -10,28 +10,26 @@ use tokio_util::sync::CancellationToken;
 use transport::Client;
 
 use crate::{
-    callers::Callers,
+    backup::{Lender, Sticks},
     config::{AgentConfig, EngineConfig},
-    counts::Counts,
     engine::{
         Engine,
         docker::{DockerConfig, DockerEngine, ImageBuilder, ImageStore},
         process::{ProcessConfig, ProcessEngine},
     },
-    health_monitor::{self, HealthMonitor},
-    heartbeat::Heartbeat,
+    files::{
+        secrets::{self as kept, Secrets},
+        sources::{self as code, SourceCode},
+    },
     images::{ImagePort, Sources, cleaner},
-    light::NodeLight,
-    logs::Logs,
-    members::Members,
-    reconciler::Reconciler,
-    screen_message::ScreenMessage,
-    secrets::{self as kept, Secrets},
+    leader::{counts::Counts, heartbeat::Heartbeat, members::Members, sync::Sync},
+    machine::{
+        health_monitor::{self, HealthMonitor},
+        light::NodeLight,
+        screen_message::ScreenMessage,
+    },
+    replicas::{callers::Callers, logs::Logs, reconciler::Reconciler, sleep},
     shared::{LeaderNotice, Report, Shared},
-    sleep,
-    sources::{self as code, SourceCode},
-    sticks::{Lender, Sticks},
-    sync::Sync,
     updates::Updates,
 };
 

@@ -9,9 +9,7 @@ use api::{Cpu, Memory, NodeFacts, NodeId};
 
 use crate::{
     engine::{EngineFacts, fake::SharedFakeEngine},
-    members::OwnAddress,
-    rejected_peers::RejectedPeers,
-    report::Machine,
+    leader::{members::OwnAddress, rejected_peers::RejectedPeers, report::Machine},
 };
 
 /// The configuration of an agent.

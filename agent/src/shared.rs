@@ -23,12 +23,13 @@ use tokio::{
 
 use crate::{
     engine::EngineFacts,
-    function_files::Needed,
+    files::{
+        Needed,
+        secrets::{self, SecretFiles},
+        sources::{self, SourceFiles},
+    },
     images::sources::HoldersByDigest,
-    plan::Now,
-    replicas::{OlderGeneration, Replicas},
-    secrets::{self, SecretFiles},
-    sources::{self, SourceFiles},
+    replicas::{OlderGeneration, Replicas, plan::Now},
     updates::UpdateNews,
 };
 

@@ -1,6 +1,6 @@
 //! Finds the two files that every built-in function is made of: with this program, or within it (`build.rs`).
 //!
-//! Not here: what is made of them (`agent::builtin`).
+//! Not here: what is made of them (`agent::images::builtin`).
 
 use std::{
     env, fs,

@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use agent::{Members, images::ImagePort, logs::Logs, sticks::Sticks, updates::Updates};
+use agent::{Members, backup::Sticks, images::ImagePort, replicas::logs::Logs, updates::Updates};
 use anyhow::Result;
 use api::{
     NodeId,

@@ -56,7 +56,7 @@ pub async fn containers(docker: &Docker, node: NodeId, all: bool) -> Result<Vec<
 
 /// Removes the secrets and the source code of functions. What a Pi keeps in memory is gone with its power.
 pub fn forget_secrets(node: NodeId) {
-    let home = agent::secrets::home(node);
+    let home = agent::files::secrets::home(node);
     if let Some(of_node) = home.parent() {
         // Mostly there is none.
         _ = std::fs::remove_dir_all(of_node);

@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use transport::{Answer, Body, Client, Peer};
 
-use crate::{config::AgentConfig, light::NodeLight, shared::Shared, updates::Updates};
+use crate::{config::AgentConfig, machine::light::NodeLight, shared::Shared, updates::Updates};
 pub(crate) use loan::Lender;
 
 /// Time between two looks for sticks.

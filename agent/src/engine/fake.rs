@@ -18,7 +18,7 @@ use crate::{
         Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Written,
         egress,
     },
-    plan::Step,
+    replicas::plan::Step,
 };
 
 /// Replicas that are only in memory.

@@ -2,7 +2,7 @@
 //!
 //! [`docker`] is the real one, [`process`] the one for machines without Docker, [`fake`] that of tests and simulations.
 //! An engine is thin and idempotent: it carries out one [`Step`] and lists what is there; the steps are decided in
-//! [`crate::plan`], and when to retry them in [`crate::replicas`].
+//! [`crate::replicas::plan`], and when to retry them in [`crate::replicas`].
 
 pub mod docker;
 pub mod fake;
@@ -23,7 +23,7 @@ use api::{
 };
 use futures_util::stream::BoxStream;
 
-use crate::plan::Step;
+use crate::replicas::plan::Step;
 
 /// The interface that the agent requires of an engine.
 pub trait Engine: Send + Sync + 'static {

@@ -7,7 +7,10 @@
 //!
 //! Nothing is written to the card. The files outlive the agent, as containers do, and are gone with the power.
 //!
-//! Not here: what the files are ([`crate::secrets`], [`crate::sources`]).
+//! Not here: what the files are ([`crate::files::secrets`], [`crate::files::sources`]).
+
+pub mod secrets;
+pub mod sources;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

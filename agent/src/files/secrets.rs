@@ -21,7 +21,7 @@ use api::{
 
 use crate::{
     engine::EngineError,
-    function_files::{FunctionFiles, Kind, Needed, in_memory},
+    files::{FunctionFiles, Kind, Needed, in_memory},
 };
 
 /// Secrets as files.

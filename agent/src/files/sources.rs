@@ -24,7 +24,7 @@ use api::{
 
 use crate::{
     engine::EngineError,
-    function_files::{FunctionFiles, Kind, Needed, in_memory, open_folder},
+    files::{FunctionFiles, Kind, Needed, in_memory, open_folder},
 };
 
 /// How many versions of a function stay: a call that began with an earlier one may still read its files.

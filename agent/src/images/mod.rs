@@ -13,6 +13,7 @@
 //! Not here: which node holds which image (the leader sends that with its orders), Docker itself
 //! ([`crate::engine::docker`]).
 
+pub mod builtin;
 pub mod clean;
 pub mod cleaner;
 pub mod copy;

@@ -1,2 +1,8 @@
-//! TODO
+//! Talks to the leader: sends this node's reports and tracks the bramble's members.
 
+pub(crate) mod counts;
+pub(crate) mod heartbeat;
+pub(crate) mod members;
+pub(crate) mod rejected_peers;
+pub(crate) mod report;
+pub(crate) mod sync;

@@ -27,14 +27,13 @@ use transport::{Body, Client, Peer, REMOVED};
 
 use crate::{
     config::AgentConfig,
-    counts::Counts,
-    heartbeat::Heartbeat,
-    light::{NodeLight, Stage},
-    members::Members,
-    report::Machine,
-    screen_message::ScreenMessage,
+    files::sources,
+    leader::{counts::Counts, heartbeat::Heartbeat, members::Members, report::Machine},
+    machine::{
+        light::{NodeLight, Stage},
+        screen_message::ScreenMessage,
+    },
     shared::{Images, Report, Shared},
-    sources,
 };
 
 /// Longest that an answer may take: a leader lets a request hang for a second. This must leave time to reach another

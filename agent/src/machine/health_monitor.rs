@@ -25,9 +25,9 @@ use tracing::{info, warn};
 use crate::{
     config::AgentConfig,
     engine::Engine,
+    machine::shortage::{MemoryMonitor, MemoryReading},
+    replicas::usage::Meter,
     shared::Shared,
-    shortage::{MemoryMonitor, MemoryReading},
-    usage::Meter,
 };
 
 /// Time between two checks of the power supply: the kernel reports a dip for about two seconds.

@@ -1,2 +1,6 @@
-//! TODO
+//! Monitors the Pi itself, and drives its status light and screen.
 
+pub(crate) mod health_monitor;
+pub mod light;
+pub(crate) mod screen_message;
+pub(crate) mod shortage;

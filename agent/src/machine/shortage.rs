@@ -6,7 +6,7 @@
 //!   └──────────── enough has been free for a while ───────────────────┘
 //! ```
 //!
-//! Pure: the caller passes readings and time in. What follows: [`crate::sleep`] stops replicas that nobody calls, and the leader
+//! Pure: the caller passes readings and time in. What follows: [`crate::replicas::sleep`] stops replicas that nobody calls, and the leader
 //! places no new ones on a node whose shortage lasts (`cluster::placement::schedule`).
 
 use std::time::Duration;

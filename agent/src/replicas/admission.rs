@@ -9,7 +9,7 @@ use api::{Memory, ReplicaId};
 use super::Known;
 use crate::{
     engine::State,
-    plan::{Busy, DesiredSet},
+    replicas::plan::{Busy, DesiredSet},
 };
 
 /// The reason that a replica shows meanwhile.

@@ -7,8 +7,10 @@ use api::{spec::Probe, sync::Phase};
 use super::{Question, RETRY};
 use crate::{
     engine::{Seen, State},
-    plan::{Actual, Busy, Now, Step},
-    words,
+    replicas::{
+        plan::{Actual, Busy, Now, Step},
+        words,
+    },
 };
 
 /// A replica that was ready for this long has recovered: the next death counts as the first.

@@ -11,9 +11,18 @@
 //! Nothing is written to disk: an agent that starts again looks at its engine and asks the leader.
 
 mod admission;
+pub(crate) mod callers;
 mod history;
+pub mod logs;
+pub mod plan;
+pub mod probe;
+pub(crate) mod prober;
+pub(crate) mod reconciler;
+pub(crate) mod sleep;
 #[cfg(test)]
 mod tests;
+pub(crate) mod usage;
+pub(crate) mod words;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,7 +39,7 @@ use api::{
 
 use crate::{
     engine::{Seen, State, egress},
-    plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
+    replicas::plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
 };
 use history::History;
 

@@ -7,9 +7,11 @@ use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     engine::Engine,
-    probe::{ask, judge, pause_before_ready},
-    reconciler::TaskEvent,
-    replicas::Question,
+    replicas::{
+        Question,
+        probe::{ask, judge, pause_before_ready},
+        reconciler::TaskEvent,
+    },
 };
 
 /// Probes until it is aborted. Reports every failure, and as many successes after one as make a replica ready: a healthy one costs a

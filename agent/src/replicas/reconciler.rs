@@ -18,12 +18,9 @@ use tracing::{info, warn};
 
 use crate::{
     engine::{Engine, EngineError, EngineFacts, Progress},
-    plan::Step,
-    prober,
-    replicas::Question,
-    secrets::Secrets,
+    files::{secrets::Secrets, sources::SourceCode},
+    replicas::{Question, plan::Step, prober},
     shared::{Images, Report, Shared},
-    sources::SourceCode,
 };
 
 /// Time between listings when nothing seems to have changed, so that a missed event or a container removed by hand is

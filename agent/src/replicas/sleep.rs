@@ -31,7 +31,7 @@ use tracing::warn;
 
 use crate::{
     engine::{Engine, EngineError},
-    plan::Step,
+    replicas::plan::Step,
     shared::{Report, Shared},
 };
 

@@ -4,7 +4,7 @@ mod load;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use agent::plan::Step;
+use agent::replicas::plan::Step;
 use api::{FunctionSpec, Memory, NodeId, openfaas::FunctionDeployment, sync::SyncAnswer, versioned::encode};
 use cluster::{Action, state::command::Expect};
 

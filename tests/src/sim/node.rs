@@ -9,8 +9,7 @@ use std::{
 use agent::{
     Replicas,
     engine::{Ending, Seen, State, fake::FakeEngine},
-    plan::Step,
-    replicas::Question,
+    replicas::{Question, plan::Step},
 };
 use api::{
     FunctionName, Generation, Memory, NodeFacts, NodeId, NodeVitals, ReplicaId, Timestamp,

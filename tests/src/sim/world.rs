@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use agent::plan::Step;
+use agent::replicas::plan::Step;
 use api::sync::{SyncAnswer, SyncRequest};
 
 /// No message is under way, and no step of an engine takes, longer than this, in milliseconds.

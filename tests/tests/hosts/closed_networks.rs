@@ -17,7 +17,7 @@ use agent::{
         docker::{DockerConfig, DockerEngine, ImageStore},
     },
     images::Sources,
-    plan::Step,
+    replicas::plan::Step,
 };
 use api::{FunctionSpec, Generation, NodeId, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
 use tests::{docker::builtin_dir, hosts::Lan};

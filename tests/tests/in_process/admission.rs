@@ -86,7 +86,7 @@ fn a_removed_node_stops_its_replicas_forgets_the_bramble_and_stays_out_until_a_p
 
     let removed = that(&up, "leader", false);
     let id: NodeId = serde_json::from_value(removed["id"].clone()).unwrap();
-    let secrets = agent::secrets::home(id);
+    let secrets = agent::files::secrets::home(id);
     fs::create_dir_all(&secrets).unwrap();
     let began = nodes.now();
     nodes.change(

@@ -123,7 +123,7 @@ fn after_a_bramble_was_lost_a_fresh_one_goes_on_with_all_that_people_made() {
     });
     assert_eq!(nodes.ask(0, "GET", SOURCE, &Value::Null).json(), source);
     let id = id(&mut nodes);
-    let secret = agent::secrets::home(id).join("env.openfaas-fn/api-key");
+    let secret = agent::files::secrets::home(id).join("env.openfaas-fn/api-key");
     assert_eq!(fs::read_to_string(secret).unwrap(), "s3cret");
     let replica = nodes.visitor(0);
     let kept = nodes.answer(&replica, "GET", "/kv/~env/colour", &Value::Null);

@@ -24,7 +24,7 @@ fn hello(text: &str) -> Value {
 
 /// What the replicas of `hello` on `node` run; `None` where there is nothing.
 fn code(node: NodeId) -> Option<String> {
-    let home = agent::sources::home(node).join("hello.openfaas-fn");
+    let home = agent::files::sources::home(node).join("hello.openfaas-fn");
     let current = fs::read_to_string(home.join("current")).ok()?;
     fs::read_to_string(home.join(current).join("handler.py")).ok()
 }

@@ -31,9 +31,11 @@ use tracing::info;
 
 use super::client::{pull_failed, said, status};
 use crate::{
-    builtin::{self, Archive, BuiltinError, Builtins, Programs},
     engine::{EngineError, Progress},
-    images::Sources,
+    images::{
+        Sources,
+        builtin::{self, Archive, BuiltinError, Builtins, Programs},
+    },
 };
 use api::{Platform, sync::DesiredReplica};
 use image_store::ImageStore;

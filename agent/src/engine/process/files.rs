@@ -16,8 +16,8 @@ use api::ReplicaId;
 
 use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, below};
 use crate::{
-    builtin::{Builtins, Program},
     engine::GATEWAY_NAMES,
+    images::builtin::{Builtins, Program},
 };
 
 /// The directories of one node's replicas.

@@ -40,8 +40,8 @@ use super::{
     State, UNLOAD_GRACE, Written, egress, last_words,
 };
 use crate::{
-    builtin::{self, Builtins, Programs},
-    plan::Step,
+    images::builtin::{self, Builtins, Programs},
+    replicas::plan::Step,
 };
 use child::{Running, Spawner};
 use files::Files;

@@ -190,7 +190,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::builtin::{Need, Table};
+    use crate::images::builtin::{Need, Table};
 
     const TABLE: &str = r#"{"v":1,"functions":[
         {"name":"env","title":"Environment","sentence":"Prints it.","fprocess":"env","mode":"serializing"},

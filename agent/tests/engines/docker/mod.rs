@@ -254,7 +254,7 @@ fn a_stopped_replica_finishes_what_it_has() {
         let invocation = tokio::spawn(async move { invoke(address, b"").await.0 });
         tokio::time::sleep(Duration::from_millis(300)).await;
         let grace = Duration::from_secs(60);
-        let end = agent::plan::Step::Stop { replica: R1, grace };
+        let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
         let began = Instant::now();
         world.run(end).await;
         assert_eq!(invocation.await.unwrap(), 200);
@@ -329,7 +329,7 @@ fn built_in_images_are_made_once() {
             .run(start(R1, desired("env", "bramble/env:latest", "")))
             .await;
         let label = world.builtin_label().await.unwrap();
-        let hash = agent::builtin::Builtins::load(&world::builtin_dir())
+        let hash = agent::images::builtin::Builtins::load(&world::builtin_dir())
             .unwrap()
             .hash;
         assert_eq!(label, hash);

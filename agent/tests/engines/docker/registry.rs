@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, io::Read, net::SocketAddr, sync::Arc};
 
-use agent::builtin::{Archive, Builtins};
+use agent::images::builtin::{Archive, Builtins};
 use api::text::hex;
 use bytes::Bytes;
 use http::{Response, StatusCode, header};

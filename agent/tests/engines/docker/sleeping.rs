@@ -19,7 +19,9 @@ fn a_frozen_replica_answers_again_when_it_is_thawed() {
             .await;
         let address = world.ready(R1).await;
         for _ in 0..2 {
-            world.run(agent::plan::Step::Freeze { replica: R1 }).await;
+            world
+                .run(agent::replicas::plan::Step::Freeze { replica: R1 })
+                .await;
         }
         assert_eq!(world.state(R1).await, State::Frozen { address });
         let call = tokio::spawn(invoke(address, b""));
@@ -27,7 +29,7 @@ fn a_frozen_replica_answers_again_when_it_is_thawed() {
         world.inspect(R1).await;
         assert!(!call.is_finished(), "it was not frozen");
         for _ in 0..2 {
-            world.run(agent::plan::Step::Thaw { replica: R1 }).await;
+            world.run(agent::replicas::plan::Step::Thaw { replica: R1 }).await;
         }
         assert_eq!(call.await.unwrap().0, 200);
         assert_eq!(world.ready(R1).await, address);
@@ -43,7 +45,9 @@ fn a_new_agent_resumes_what_is_frozen_whoever_froze_it() {
                 .await;
             world.ready(replica).await;
         }
-        world.run(agent::plan::Step::Freeze { replica: R1 }).await;
+        world
+            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
+            .await;
         // As an agent does that may not write control groups.
         let id = world.list().await[&R2].run.clone();
         world.docker.pause_container(&id).await.unwrap();
@@ -51,7 +55,7 @@ fn a_new_agent_resumes_what_is_frozen_whoever_froze_it() {
         for replica in [R1, R2] {
             let state = world.state(replica).await;
             assert!(matches!(state, State::Frozen { .. }), "{state:?}");
-            world.run(agent::plan::Step::Thaw { replica }).await;
+            world.run(agent::replicas::plan::Step::Thaw { replica }).await;
             world.ready(replica).await;
         }
     });
@@ -64,11 +68,13 @@ fn a_frozen_replica_ends_as_well_as_any_other() {
             .run(start(R1, desired("env", "bramble/env:latest", "")))
             .await;
         world.ready(R1).await;
-        world.run(agent::plan::Step::Freeze { replica: R1 }).await;
+        world
+            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
+            .await;
         // Also by an agent that did not freeze it.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
-        let end = agent::plan::Step::Stop { replica: R1, grace };
+        let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
         let began = Instant::now();
         world.run(end).await;
         assert!(began.elapsed() < grace, "it was killed after its grace");
@@ -88,7 +94,9 @@ fn what_a_container_uses_is_measured_also_while_it_is_frozen() {
         assert_eq!(invoke(address, &vec![b'x'; 1 << 20]).await.0, 200);
         let second = measure();
         assert!(second.cpu_time > first.cpu_time, "{first:?} {second:?}");
-        world.run(agent::plan::Step::Freeze { replica: R1 }).await;
+        world
+            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
+            .await;
         let third = measure();
         assert!(third.cpu_time >= second.cpu_time && third.memory > Memory::ZERO);
     });
@@ -98,11 +106,13 @@ fn what_a_container_uses_is_measured_also_while_it_is_frozen() {
 fn a_replica_that_was_stopped_because_nobody_called_it_is_started_again_as_it_was() {
     with_docker(async |world| {
         let env = || start(R1, desired("env", "bramble/env:latest", ""));
-        let unload = || agent::plan::Step::Unload { replica: R1 };
+        let unload = || agent::replicas::plan::Step::Unload { replica: R1 };
         world.run(env()).await;
         world.ready(R1).await;
         let before = world.inspect(R1).await;
-        world.run(agent::plan::Step::Freeze { replica: R1 }).await;
+        world
+            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
+            .await;
         world.run(unload()).await;
         world.shows(R1, &State::Unloaded).await;
         world.run(unload()).await;

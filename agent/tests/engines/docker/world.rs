@@ -10,14 +10,12 @@ use std::{
 };
 
 use agent::{
-    builtin,
     engine::{
         Engine, EngineError, EngineFacts, Progress, Seen, State,
         docker::{self, DockerConfig, DockerEngine, labels},
     },
-    images::Sources,
-    plan::Step,
-    probe,
+    images::{Sources, builtin},
+    replicas::{plan::Step, probe},
 };
 use api::{FunctionSpec, Generation, NodeId, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
 use bollard::{

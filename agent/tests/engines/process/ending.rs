@@ -9,7 +9,7 @@ use std::{
 
 use agent::{
     engine::{Engine, State},
-    plan::Step,
+    replicas::plan::Step,
 };
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 

@@ -15,8 +15,7 @@ use agent::{
         Engine, LogsWanted, Progress, Sign, State,
         process::{ProcessConfig, ProcessEngine},
     },
-    plan::Step,
-    probe,
+    replicas::{plan::Step, probe},
 };
 use api::{
     FunctionSpec, Generation, Memory, ReplicaId, openfaas::FunctionDeployment, spec::Probe,

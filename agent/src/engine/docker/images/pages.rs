@@ -7,7 +7,7 @@ use bollard::{Docker, models::ImageInspect, query_parameters::DownloadFromContai
 use futures_util::StreamExt;
 
 use super::image_store::ImageStore;
-use crate::builtin::elf;
+use crate::images::builtin::elf;
 
 /// How much of a program is read: its segment table is at the beginning.
 const HEAD_BYTES: usize = 64 << 10;
