@@ -34,6 +34,7 @@ pub mod images;
 pub mod join;
 pub mod light;
 pub mod logs;
+pub mod message;
 pub mod namespaces;
 pub mod node;
 pub mod openfaas;
@@ -63,6 +64,7 @@ pub mod yaml;
 
 pub use devices::{Device, Devices};
 pub use ids::{FunctionName, Generation, NodeId, ReplicaId, Revision, SessionId};
+pub use message::{Message, MessageId, ToMessage};
 pub use namespaces::{Egress, Quota};
 pub use node::{BoardDetails, NodeFacts, NodeVitals, Platform};
 pub use spec::FunctionSpec;
