@@ -1,4 +1,4 @@
-//! HTTPS for people and programs: what the API says of it, and how a node gets its certificates (docs/https.md).
+//! HTTPS for people and programs: what the API says of it, and how a node gets its certificates (docs/operating/https.md).
 //!
 //! Not here: the TLS between nodes (`transport`).
 

@@ -45,7 +45,7 @@ impl Versioned for LogsRequest {
     const VERSION: u32 = 1;
 }
 
-/// One line, as OpenFaaS clients want it (docs/openfaas.md).
+/// One line, as OpenFaaS clients want it (docs/reference/openfaas.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogLine {
     /// The function's name.

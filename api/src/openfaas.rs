@@ -1,4 +1,4 @@
-//! The OpenFaaS JSON, as clients send and expect it (docs/openfaas.md).
+//! The OpenFaaS JSON, as clients send and expect it (docs/reference/openfaas.md).
 //!
 //! Unknown fields are ignored; `null` means the same as absent, because the official client sends it.
 
@@ -34,7 +34,7 @@ pub struct FunctionDeployment {
     /// The container image.
     #[serde(default, deserialize_with = "null_as_default")]
     pub image: String,
-    /// Source code in place of the image: an extension of ours (docs/openfaas.md).
+    /// Source code in place of the image: an extension of ours (docs/reference/openfaas.md).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
     /// The namespace; the default one when empty.

@@ -1,4 +1,4 @@
-//! When a function runs by itself: the annotation `schedule` of OpenFaaS's cron connector (docs/triggers.md).
+//! When a function runs by itself: the annotation `schedule` of OpenFaaS's cron connector (docs/functions/triggers.md).
 //!
 //! Five fields as in a crontab, with a time zone behind them if it is not the bramble's own, or in front as the connector
 //! wants it (`CRON_TZ=Asia/Tokyo`); `@hourly` and its relatives; `@every 90s`. Semicolons separate several.

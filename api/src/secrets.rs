@@ -1,4 +1,4 @@
-//! Secrets: their names, the data that clients exchange (docs/openfaas.md), and the delivery of values to nodes that
+//! Secrets: their names, the data that clients exchange (docs/reference/openfaas.md), and the delivery of values to nodes that
 //! run a function.
 
 use std::{collections::BTreeMap, fmt};

@@ -2,7 +2,7 @@
 //! problems out.
 //!
 //! No mistake in it stops a node: each is reported with its line and its remedy, and everything else takes effect.
-//! All keys are optional. docs/bramble.toml is the documented example, and tested.
+//! All keys are optional. docs/reference/bramble.toml is the documented example, and tested.
 //!
 //! Not here: finding and reading the file (`cli`), writing it onto cards (`image-builder`).
 

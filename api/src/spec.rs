@@ -336,7 +336,7 @@ impl FunctionSpec {
             .or_insert_with(|| "true".to_owned());
     }
 
-    /// The readiness probe: the defaults, and the annotations listed in docs/openfaas.md.
+    /// The readiness probe: the defaults, and the annotations listed in docs/reference/openfaas.md.
     pub fn readiness(&self) -> Probe {
         Probe::read(&self.annotations, "ready")
     }

@@ -1,4 +1,4 @@
-//! MQTT topic filters: which ones are valid, and which topics they match (docs/triggers.md).
+//! MQTT topic filters: which ones are valid, and which topics they match (docs/functions/triggers.md).
 
 /// The prefix of a shared subscription; the name of the group and the filter follow.
 const SHARE: &str = "$share/";

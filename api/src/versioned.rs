@@ -7,10 +7,10 @@
 //! Messages are read as far as this version knows them: an unknown value counts as the default of its field, and what
 //! cannot be read in a list or map is passed over (module `tolerant`). What is replicated has to be the same on every
 //! controller, so it is read exactly: an unknown value is an error that asks for an update. Unknown fields are ignored in
-//! both. When controllers may write something new is in docs/decisions/0023-versions-side-by-side.md.
+//! both. When controllers may write something new is in docs/internals/decisions/0023-versions-side-by-side.md.
 //!
 //! One codec, JSON, for everything: it is human-readable, needs no schema to skip a field, and the values are small
-//! (docs/decisions/0004-one-codec.md).
+//! (docs/internals/decisions/0004-one-codec.md).
 
 use serde::{
     Deserialize, Serialize,

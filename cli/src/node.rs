@@ -18,7 +18,7 @@ use crate::{builtin, launch};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The settings on a card are in bramble.toml; docs/bramble.toml is an example with every setting."
+    after_help = "The settings on a card are in bramble.toml; docs/reference/bramble.toml is an example with every setting."
 )]
 pub(crate) struct NodeArgs {
     /// The node's data: its identity and, while it runs a controller, the bramble's state

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Pure: values in, values out. No I/O, no clock, no randomness, no threads: time is passed in as a [`Moment`] or a
-//! timestamp, and the caller carries decisions out (docs/decisions/0001-pure-core.md).
+//! timestamp, and the caller carries decisions out (docs/internals/decisions/0001-pure-core.md).
 //!
 //! - [`state`], [`command`], [`outcome`]: what is replicated, how it changes, and the results of commands (`apply`)
 //! - [`capacity`], [`occupancy`], [`schedule`], [`mod@plan`]: capacity of nodes, placement of replicas, and the next changes

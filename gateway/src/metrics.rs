@@ -1,4 +1,4 @@
-//! The invocations of this gateway as metrics, with OpenFaaS's names (docs/metrics.md).
+//! The invocations of this gateway as metrics, with OpenFaaS's names (docs/operating/metrics.md).
 
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -102,7 +102,7 @@ struct Customise {
     /// File with the admin password, or - for standard input; only its hash is written, and no code is needed
     #[arg(long, value_name = "FILE", conflicts_with = "first_visit_code")]
     admin_password_file: Option<PathBuf>,
-    /// Status light; may be given more than once (docs/lights)
+    /// Status light; may be given more than once (docs/operating/lights)
     #[arg(long, value_name = "LIGHT")]
     light: Vec<String>,
     /// Wi-Fi network to join, instead of those on the image

@@ -18,10 +18,10 @@ pub struct Programs {
 }
 
 /// The example settings on every card.
-const SETTINGS: &str = include_str!("../../docs/bramble.toml");
+const SETTINGS: &str = include_str!("../../docs/reference/bramble.toml");
 
 /// The card's own settings, below the node's.
-const CARD_SETTINGS: &str = include_str!("../../docs/card.toml");
+const CARD_SETTINGS: &str = include_str!("../../docs/reference/card.toml");
 
 /// Options for `cmdline.txt` besides the root and the consoles, which raspi-firmware adds. ssh accepts only the card's
 /// keys.

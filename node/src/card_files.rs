@@ -1,5 +1,5 @@
 //! Every file of `home`: what the node goes on with when a bit of it has flipped, or its end is missing. The other files on a card are
-//! tested where they are read (docs/decisions/0031-files-on-the-card.md).
+//! tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
 
 use std::{collections::BTreeSet, fs, path::Path};
 

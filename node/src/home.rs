@@ -17,7 +17,7 @@
 //!
 //! Written at a few moments in a node's life, so that a power cut between any two of them does no harm: a founder
 //! that was interrupted founds the same bramble again. What a flipped bit does to each file is in
-//! docs/decisions/0031-files-on-the-card.md, and tested in `card_files`.
+//! docs/internals/decisions/0031-files-on-the-card.md, and tested in `card_files`.
 
 use std::{
     fs,

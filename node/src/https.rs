@@ -1,4 +1,4 @@
-//! HTTPS on this node: what it is served with, at which port, and whether plain HTTP is served beside it (docs/https.md).
+//! HTTPS on this node: what it is served with, at which port, and whether plain HTTP is served beside it (docs/operating/https.md).
 //!
 //! `keeper` gets the certificates, `plain` answers plain HTTP while only HTTPS is served. Not here: the listener (`listener`).
 

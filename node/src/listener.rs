@@ -50,7 +50,7 @@ const LEAVING: Duration = Duration::from_millis(250);
 /// Time until a port for HTTPS or public functions is tried again that another program had.
 const PORT_RETRY: Duration = Duration::from_secs(10);
 
-/// The port on which functions reach the gateway from inside their network (docs/openfaas.md).
+/// The port on which functions reach the gateway from inside their network (docs/reference/openfaas.md).
 const INSIDE_PORT: u16 = 8080;
 
 /// Serves `front` on `listener` until `stop`, then lets connections finish.

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 /// The queries of its graphs, with values in place of Grafana's variables.
 pub fn queries() -> Vec<String> {
-    let dashboard: Value =
-        serde_json::from_str(include_str!("../../docs/grafana-dashboard.json")).expect("it is JSON");
+    let dashboard: Value = serde_json::from_str(include_str!("../../docs/operating/grafana-dashboard.json"))
+        .expect("it is JSON");
     let panels = dashboard["panels"].as_array().expect("it has graphs").iter();
     let targets = panels.flat_map(|panel| panel["targets"].as_array().expect("each graph has queries"));
     targets

@@ -1,5 +1,5 @@
 //! Secrets from the first request to the function that reads them: real nodes, the real engine
-//! (docs/openfaas.md).
+//! (docs/reference/openfaas.md).
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

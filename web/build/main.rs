@@ -19,7 +19,8 @@ fn main() {
     let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets it"));
     // The drawings of the light signals are made by `hardware`, once, for the documentation.
-    let [root, languages, lights] = ["static", "texts", "../docs/lights"].map(|folder| here.join(folder));
+    let [root, languages, lights] =
+        ["static", "texts", "../docs/operating/lights"].map(|folder| here.join(folder));
     let texts = Texts::read(&languages);
     let mut pack = Pack::new(&out);
 

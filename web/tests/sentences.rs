@@ -257,7 +257,7 @@ fn warnings_events_reasons_and_refusals_are_translated() {
 #[test]
 fn every_light_signal_is_translated() {
     let title = Regex::new("<title>(.*) One LED:").unwrap();
-    let drawings = files(&at("docs/lights")).into_iter();
+    let drawings = files(&at("docs/operating/lights")).into_iter();
     let drawings = drawings.filter(|file| file.extension().is_some_and(|ending| ending == "svg"));
     let meanings: Vec<_> = drawings
         .map(|file| title.captures(&read(&file)).unwrap()[1].to_owned())

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const EXAMPLE: &str = include_str!("../../../docs/bramble.toml");
+const EXAMPLE: &str = include_str!("../../../docs/reference/bramble.toml");
 
 fn complaints(text: &str) -> Vec<String> {
     read(text).1.iter().map(ToString::to_string).collect()
@@ -20,7 +20,7 @@ fn the_documented_example_says_nothing_as_it_is_and_everything_when_its_lines_ar
     for key in KEYS {
         assert!(
             used.contains(&format!("\n{key} = ")),
-            "{key} is not in docs/bramble.toml"
+            "{key} is not in docs/reference/bramble.toml"
         );
     }
     assert_eq!(settings.bramble.as_deref(), Some("class-4b"));
@@ -277,7 +277,7 @@ fn neither_join_key_nor_code_is_printed() {
 
 #[test]
 fn an_obviously_weak_join_key_gets_a_warning() {
-    let documented = include_str!("../../../docs/bramble.toml");
+    let documented = include_str!("../../../docs/reference/bramble.toml");
     let example = documented
         .lines()
         .find_map(|line| line.strip_prefix("#: join_key = "));

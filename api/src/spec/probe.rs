@@ -1,4 +1,4 @@
-//! How replicas are probed: the settings that a function's annotations hold (docs/openfaas.md).
+//! How replicas are probed: the settings that a function's annotations hold (docs/reference/openfaas.md).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The annotations that make a function run by itself: `schedule` and `topic` (docs/triggers.md).
+//! The annotations that make a function run by itself: `schedule` and `topic` (docs/functions/triggers.md).
 
 use super::{FunctionSpec, SpecError};
 use crate::{

@@ -21,7 +21,7 @@ use super::{connect::Target, failure::Failure, human, out::Out};
   bramble gateway --trusted-proxies 192.168.1.20 --base-path /bramble
   bramble gateway --public-port none
 
-docs/outside.md describes how to reach a bramble from outside.")]
+docs/operating/outside.md describes how to reach a bramble from outside.")]
 pub(crate) struct GatewayArgs {
     #[command(flatten)]
     target: Target,

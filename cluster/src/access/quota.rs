@@ -1,6 +1,6 @@
 //! Whether the functions of a namespace stay within its quota.
 //!
-//! `apply` asks here, so all versions of this program have to count alike (docs/decisions/0023-versions-side-by-side.md).
+//! `apply` asks here, so all versions of this program have to count alike (docs/internals/decisions/0023-versions-side-by-side.md).
 
 use std::sync::Arc;
 

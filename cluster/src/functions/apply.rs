@@ -16,7 +16,7 @@ use crate::{
 
 impl Change<'_> {
     /// The new spec replaces environment, labels and everything else; the number of replicas only if it sets an
-    /// initial number (docs/openfaas.md, "Deploy and update").
+    /// initial number (docs/reference/openfaas.md, "Deploy and update").
     pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
         let name = spec.name.clone();
         self.check_egress(&spec)?;

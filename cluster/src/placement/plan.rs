@@ -3,7 +3,7 @@
 //! Level-triggered, not edge-triggered: compares the whole state each time, whatever caused the call. The leader
 //! proposes the actions; once they are applied, the next plan continues from there, until there is nothing to do.
 //! Each plan carries its preconditions, so that one which comes too late is refused
-//! (docs/decisions/0007-decisions-in-the-log.md).
+//! (docs/internals/decisions/0007-decisions-in-the-log.md).
 //!
 //! Not here: where a replica is placed ([`crate::placement::schedule`]), the rollout of a single function (`rollout`), moves to a
 //! node that came back (`rebalance`), which nodes are down ([`crate::nodes::liveness`]).

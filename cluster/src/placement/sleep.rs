@@ -1,5 +1,5 @@
 //! Takes the replicas of functions away that nobody calls, where their labels or the bramble's setting allow it
-//! (docs/openfaas.md, "Sleep"). The next call starts one again ([`mod@crate::placement::plan`]).
+//! (docs/reference/openfaas.md, "Sleep"). The next call starts one again ([`mod@crate::placement::plan`]).
 //!
 //! Not here: freezing a replica that is idle for a shorter while, which its node does by itself.
 

@@ -1,4 +1,4 @@
-//! When a queued call is tried again: OpenFaaS's annotations `com.openfaas.retry.*` (docs/openfaas.md).
+//! When a queued call is tried again: OpenFaaS's annotations `com.openfaas.retry.*` (docs/reference/openfaas.md).
 
 use std::{collections::BTreeSet, time::Duration};
 

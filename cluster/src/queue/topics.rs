@@ -1,4 +1,4 @@
-//! MQTT: what the leader subscribes to, and which functions a message runs (docs/decisions/0034-mqtt-subscriptions.md).
+//! MQTT: what the leader subscribes to, and which functions a message runs (docs/internals/decisions/0034-mqtt-subscriptions.md).
 //!
 //! A function names its topics in the annotation `topic`, as for OpenFaaS's connectors. Without the secret that holds a broker's
 //! address, they are left to a connector that runs elsewhere.

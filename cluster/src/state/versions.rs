@@ -1,4 +1,4 @@
-//! What the leader may write to the log: only what every controller knows (docs/decisions/0023-versions-side-by-side.md).
+//! What the leader may write to the log: only what every controller knows (docs/internals/decisions/0023-versions-side-by-side.md).
 
 use crate::{
     backup::Item,

@@ -86,7 +86,7 @@ fn an_unknown_value_asks_for_an_update() {
 }
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
-/// only when every controller knows it: see docs/decisions/0023-versions-side-by-side.md before you add one.
+/// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
 const NEW: [&str; 59] = [
     // `versions::controllers_before`
     "command-admitted",

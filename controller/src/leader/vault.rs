@@ -2,7 +2,7 @@
 //!
 //! The bramble's key is random. The replicated state contains it once for each controller, sealed with a key that
 //! only that controller can derive, from the node key that never leaves its card. What this protects (backups, a
-//! removed node) and what not (a controller's card in the wrong hands): docs/decisions.
+//! removed node) and what not (a controller's card in the wrong hands): docs/internals/decisions.
 
 use std::sync::{Arc, Mutex};
 

@@ -1,4 +1,4 @@
-//! Lessons: a class joins with a code, and each pupil has a namespace of their own (docs/lessons.md).
+//! Lessons: a class joins with a code, and each pupil has a namespace of their own (docs/teaching/lessons.md).
 //!
 //! - `http`: the teacher's routes, below `/api/v1/lessons`
 //! - `join`: `/api/v1/join`, where pupils come in

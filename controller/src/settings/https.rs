@@ -1,4 +1,4 @@
-//! HTTPS for people and programs: `/api/v1/https`, and the certificates that nodes ask for (docs/https.md).
+//! HTTPS for people and programs: `/api/v1/https`, and the certificates that nodes ask for (docs/operating/https.md).
 //!
 //! The authority is made when somebody first needs it: from then on, earlier versions of this program cannot read the state.
 

@@ -1,4 +1,4 @@
-//! What the leader alone knows, as metrics (docs/metrics.md).
+//! What the leader alone knows, as metrics (docs/operating/metrics.md).
 
 mod queue;
 mod scaling;

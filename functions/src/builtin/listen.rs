@@ -1,6 +1,6 @@
 //! The HTTP server of functions that need no watchdog.
 //!
-//! It does what is expected of a function without a watchdog (docs/openfaas.md): listens on `$port` (8080), answers
+//! It does what is expected of a function without a watchdog (docs/reference/openfaas.md): listens on `$port` (8080), answers
 //! `/_/health`, finishes the requests under way at SIGTERM. Like the watchdog it ends with its standard input if
 //! `bramble_exit_with_stdin=true`, and listens only on `bramble_listen_address` if that is set.
 

@@ -1,4 +1,4 @@
-//! The runtimes of functions that users write as source code (docs/writing-functions.md).
+//! The runtimes of functions that users write as source code (docs/functions/writing.md).
 //!
 //! ```text
 //!   functions runtime python FOLDER       becomes the interpreter `python3` (python/serve.py)

@@ -1,4 +1,4 @@
-//! Builds the `Http_*` variables that describe a request to a forked function (docs/openfaas.md).
+//! Builds the `Http_*` variables that describe a request to a forked function (docs/reference/openfaas.md).
 //!
 //! Pure. Header names take Go's canonical spelling, because functions look for exactly `Http_Content_Type`.
 

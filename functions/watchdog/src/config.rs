@@ -1,4 +1,4 @@
-//! Reads the configuration of one watchdog from the environment variables that README.md lists (docs/openfaas.md leads
+//! Reads the configuration of one watchdog from the environment variables that README.md lists (docs/reference/openfaas.md leads
 //! there).
 //!
 //! Pure: a list of variables in, a [`Config`] or a [`ConfigError`] out. Nothing else in this crate reads the

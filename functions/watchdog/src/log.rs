@@ -1,4 +1,4 @@
-//! Writes the log lines that OpenFaaS tools look for (docs/openfaas.md), and relays the function's output.
+//! Writes the log lines that OpenFaaS tools look for (docs/reference/openfaas.md), and relays the function's output.
 //!
 //! The watchdog's own lines go to standard error after a UTC date, as Go's logger writes them. The output of a forked
 //! process is passed on line by line, each with date and stream name (`prefix_logs=true`) and within `bramble_log_rate`; without

@@ -1,4 +1,4 @@
-//! The watchdog's metrics (docs/openfaas.md), in Prometheus's text format 0.0.4.
+//! The watchdog's metrics (docs/reference/openfaas.md), in Prometheus's text format 0.0.4.
 //!
 //! Requests to the function are counted, also those rejected with 429; the watchdog's own paths are not. Upstream's
 //! names, labels and help texts.

@@ -1,4 +1,4 @@
-//! Tests invocations as docs/openfaas.md describes them, over real sockets, to a replica here and over the hop.
+//! Tests invocations as docs/reference/openfaas.md describes them, over real sockets, to a replica here and over the hop.
 
 use bytes::Bytes;
 use gateway::GatewayConfig;

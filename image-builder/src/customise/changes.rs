@@ -33,7 +33,7 @@ pub struct Changes {
     pub way_in: Option<AdminSignIn>,
     /// Another name for the portal.
     pub portal: Option<String>,
-    /// Lights, as docs/lights names them.
+    /// Lights, as docs/operating/lights names them.
     pub lights: Vec<String>,
     /// Network to join instead of the present ones.
     pub wifi: Option<String>,

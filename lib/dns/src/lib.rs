@@ -1,5 +1,5 @@
 //! Resolves host names without the C library: for static programs, which would load its plug-ins from the image that
-//! they run in (docs/decisions/0021-names-without-the-c-library.md).
+//! they run in (docs/internals/decisions/0021-names-without-the-c-library.md).
 //!
 //! The order is the usual one: `/etc/hosts` first, then the servers of `/etc/resolv.conf`, with its search list. Both
 //! are read anew for each look-up, because engines rewrite them and look-ups are rare.

@@ -1,4 +1,4 @@
-//! HTTP/1.1 as a proxy needs it, for the path that every invocation takes (docs/decisions/0032-the-invocation-path.md).
+//! HTTP/1.1 as a proxy needs it, for the path that every invocation takes (docs/internals/decisions/0032-the-invocation-path.md).
 //!
 //! ```text
 //!   client ──► server ──► Request ──► (the proxy) ──► client::Connection ──► function

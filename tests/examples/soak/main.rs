@@ -11,7 +11,7 @@
 //! - [`journal`]: what nodes log, and what has to hold of that
 //! - [`system`]: how the simulation gets between the nodes and the kernel
 //!
-//! `make soak` runs it, see docs/testing.md.
+//! `make soak` runs it, see docs/internals/testing.md.
 
 #![expect(
     clippy::print_stdout,

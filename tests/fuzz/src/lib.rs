@@ -1,4 +1,4 @@
-//! Fuzz targets for Bramble's own parsers (docs/fuzzing.md). Each is a function that panics if its input breaks a property.
+//! Fuzz targets for Bramble's own parsers (docs/internals/fuzzing.md). Each is a function that panics if its input breaks a property.
 //!
 //! Parsers that are private to their crates are reached through hidden `fuzz` modules there.
 

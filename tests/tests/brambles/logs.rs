@@ -1,4 +1,4 @@
-//! What replicas write, as official clients ask for it (docs/openfaas.md): the real engine, several nodes.
+//! What replicas write, as official clients ask for it (docs/reference/openfaas.md): the real engine, several nodes.
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The webhook of docs/outside.md, with the code that stands there.
+//! The webhook of docs/operating/outside.md, with the code that stands there.
 
 use api::text::hex;
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -9,7 +9,7 @@ use tests::{
     reserved::Reserved,
 };
 
-const PAGE: &str = include_str!("../../../docs/outside.md");
+const PAGE: &str = include_str!("../../../docs/operating/outside.md");
 
 #[test]
 fn a_public_function_answers_only_what_is_signed_with_its_secret() {

@@ -1,4 +1,4 @@
-//! A real Prometheus on a computer beside the nodes, set up as docs/metrics.md says.
+//! A real Prometheus on a computer beside the nodes, set up as docs/operating/metrics.md says.
 
 use std::{
     collections::BTreeSet,
@@ -15,7 +15,7 @@ use tests::{
 
 use crate::{SOON, bramble};
 
-const MANUAL: &str = include_str!("../../../docs/metrics.md");
+const MANUAL: &str = include_str!("../../../docs/operating/metrics.md");
 
 /// Where it listens, on its own computer.
 const ADDRESS: &str = "127.0.0.1:9090";

@@ -1,5 +1,5 @@
 //! The labels of a container. They replace the agent's own records: containers are its memory
-//! (docs/decisions/0008-docker-is-the-agents-memory.md).
+//! (docs/internals/decisions/0008-docker-is-the-agents-memory.md).
 
 use std::{collections::HashMap, str::FromStr, time::Duration};
 

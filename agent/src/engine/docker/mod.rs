@@ -75,7 +75,7 @@ use network::{ClosedInterfaces, Networks};
 /// The label that marks a node's containers and networks; its value is the node's id.
 pub use labels::NODE as NODE_LABEL;
 
-/// The port that every function listens on (docs/openfaas.md).
+/// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
 
 /// The folder of the control groups.

@@ -3,7 +3,7 @@
 //!
 //! Replicas that reach everything share the first. The others are on *closed* networks, one for each [`Egress`]. So a container
 //! has its rules by where it is, from its first moment on, and whoever had its address before does not matter
-//! (docs/decisions/0027-closed-networks.md).
+//! (docs/internals/decisions/0027-closed-networks.md).
 
 use std::{
     collections::{BTreeMap, HashMap},

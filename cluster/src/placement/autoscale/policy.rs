@@ -1,4 +1,4 @@
-//! How a function is scaled: its labels (docs/openfaas.md, "Autoscaling").
+//! How a function is scaled: its labels (docs/reference/openfaas.md, "Autoscaling").
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `POST /build` and `GET /publickey`: the protocol of OpenFaaS's remote builder (docs/building.md).
+//! `POST /build` and `GET /publickey`: the protocol of OpenFaaS's remote builder (docs/functions/building.md).
 //!
 //! A request is made by a user, or signed with the payload secret, which `faas-cli` and the bramble both have.
 

@@ -1,4 +1,4 @@
-//! GET `/system/logs`: log lines of a function's replicas, collected from their nodes (docs/openfaas.md).
+//! GET `/system/logs`: log lines of a function's replicas, collected from their nodes (docs/reference/openfaas.md).
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! The API of OpenFaaS clients. What they find here, and what differs: docs/openfaas.md.
+//! The API of OpenFaaS clients. What they find here, and what differs: docs/reference/openfaas.md.
 
 pub(crate) mod functions;
 pub(crate) mod info;

@@ -1,4 +1,4 @@
-//! `/system/secrets` (docs/openfaas.md): create, change, list and remove. Values are write-only.
+//! `/system/secrets` (docs/reference/openfaas.md): create, change, list and remove. Values are write-only.
 
 use std::collections::{BTreeMap, BTreeSet};
 

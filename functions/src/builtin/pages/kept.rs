@@ -1,4 +1,4 @@
-//! A value that all replicas of a function share, in the key-value store of the bramble (docs/key-value-store.md).
+//! A value that all replicas of a function share, in the key-value store of the bramble (docs/functions/key-value-store.md).
 
 use std::env;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Tests `mode=static` of the real binary (docs/openfaas.md, "The watchdog"), and the behaviour of a plain file server.
+//! Tests `mode=static` of the real binary (docs/reference/openfaas.md, "The watchdog"), and the behaviour of a plain file server.
 
 use std::fs;
 use std::os::unix::fs::symlink;

@@ -1,4 +1,4 @@
-//! Tests `mode=http` of the real binary (docs/openfaas.md, "The watchdog"). The function is a server in this process;
+//! Tests `mode=http` of the real binary (docs/reference/openfaas.md, "The watchdog"). The function is a server in this process;
 //! the process that the watchdog forks is only `sleep`.
 
 use std::io::{BufReader, Read, Write};

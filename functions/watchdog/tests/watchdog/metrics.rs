@@ -1,4 +1,4 @@
-//! Tests the metrics port of the real binary (docs/openfaas.md, "The watchdog").
+//! Tests the metrics port of the real binary (docs/reference/openfaas.md, "The watchdog").
 
 use std::net::{TcpListener, TcpStream};
 

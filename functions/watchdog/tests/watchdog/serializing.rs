@@ -1,4 +1,4 @@
-//! Tests `mode=serializing` of the real binary (docs/openfaas.md, "The watchdog").
+//! Tests `mode=serializing` of the real binary (docs/reference/openfaas.md, "The watchdog").
 
 use std::fs;
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! Tests `mode=streaming`, the default, of the real binary (docs/openfaas.md, "The watchdog").
+//! Tests `mode=streaming`, the default, of the real binary (docs/reference/openfaas.md, "The watchdog").
 
 use std::io::{BufReader, Read, Write};
 use std::net::Shutdown;

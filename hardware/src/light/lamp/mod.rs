@@ -39,7 +39,7 @@ pub enum LightError {
     /// The kernel lists no such LED.
     #[error(
         "this board has no LED named {wanted} (it has: {there}): name another with `light = \"led:NAME\"`, wire one \
-         (docs/wiring), or write `light = \"none\"`"
+         (docs/operating/wiring), or write `light = \"none\"`"
     )]
     NoLed {
         /// The name that was searched.

@@ -1,4 +1,4 @@
-//! Checks the drawings in `docs/lights` and `docs/wiring`, which are made from the code that they show.
+//! Checks the drawings in `docs/operating/lights` and `docs/operating/wiring`, which are made from the code that they show.
 //!
 //! `UPDATE=1 cargo test -p hardware --test hardware drawings::` rewrites them; without it they are compared.
 
@@ -10,7 +10,7 @@ use hardware::light::svg;
 mod wiring;
 
 fn docs() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/operating")
 }
 
 /// Compares one document with the expected text, or writes it.
@@ -23,7 +23,7 @@ fn assert_document(path: &str, wanted: &str) {
     let found = fs::read_to_string(&file).unwrap_or_default();
     assert!(
         found == wanted,
-        "docs/{path} is not what the code shows: UPDATE=1 cargo test -p hardware --test hardware drawings::"
+        "docs/operating/{path} is not what the code shows: UPDATE=1 cargo test -p hardware --test hardware drawings::"
     );
 }
 

@@ -1,7 +1,7 @@
 //! How far a server can be trusted to send exactly one response to each request.
 //!
 //! HTTP/1.1 matches responses to requests by their order alone. If a server sends more than it announced, the next caller on that
-//! connection would get the surplus as its response (docs/decisions/0032-the-invocation-path.md).
+//! connection would get the surplus as its response (docs/internals/decisions/0032-the-invocation-path.md).
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 

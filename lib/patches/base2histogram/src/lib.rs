@@ -4,7 +4,7 @@
 //! enable. The crate that it takes for this builds lookup tables of 26 MB at first use, more than all the rest of a
 //! controller. This one has the part of the interface that openraft names, and records nothing.
 //!
-//! When it goes: docs/decisions/0006-base2histogram-stand-in.md.
+//! When it goes: docs/internals/decisions/0006-base2histogram-stand-in.md.
 
 #![warn(missing_docs)]
 

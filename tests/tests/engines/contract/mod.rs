@@ -1,4 +1,4 @@
-//! What OpenFaaS clients expect (docs/openfaas.md) of a running bramble: their side is not ours to choose. Most of it is one
+//! What OpenFaaS clients expect (docs/reference/openfaas.md) of a running bramble: their side is not ours to choose. Most of it is one
 //! request and its answer, and stands in the tables of [`table`].
 
 mod connectors;
