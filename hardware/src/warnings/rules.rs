@@ -175,7 +175,7 @@ fn card_worn(readings: &Readings, _: &Known<'_>) -> Option<Found> {
 }
 
 /// The limits by which controllers are chosen, so that people learn why a Pi is passed over
-/// (`tests/tests/brambles/lights.rs` checks that both agree).
+/// (`tests/tests/e2e/brambles/lights.rs` checks that both agree).
 const SLOW: Duration = Duration::from_millis(50);
 const STALLING: Duration = Duration::from_millis(200);
 

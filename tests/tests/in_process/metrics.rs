@@ -1,13 +1,7 @@
 //! What Prometheus reads.
 
-use std::{
-    collections::BTreeSet,
-    io::Write,
-    process::{Command, Stdio},
-};
-
 use serde_json::json;
-use tests::{dashboard, in_process::Nodes, table::KEY};
+use tests::{in_process::Nodes, table::KEY};
 
 use super::{env, name, that};
 
@@ -56,70 +50,4 @@ fn each_node_counts_the_invocations_that_it_was_asked_for_and_the_leader_tells_t
         targets[0]["targets"][0].as_str().unwrap().ends_with(":8082"),
         "{targets}"
     );
-}
-
-/// Names that Prometheus's own tool does not like, and that OpenFaaS's clients know.
-const FIXED_BY_OPENFAAS: [&str; 3] = [
-    "gateway_function_invocation_started",
-    "gateway_service_count",
-    "gateway_service_ready_count",
-];
-
-/// The names of the metrics that `promtool check metrics` complains about.
-fn complaints(metrics: &str) -> BTreeSet<String> {
-    let mut promtool = Command::new("promtool")
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("scripts/test-needs installs Prometheus");
-    let mut input = promtool.stdin.take().unwrap();
-    input.write_all(metrics.as_bytes()).unwrap();
-    drop(input);
-    let said = promtool.wait_with_output().unwrap().stderr;
-    let said = String::from_utf8(said).unwrap();
-    let names = said.lines().filter_map(|line| line.split(' ').next());
-    names.map(str::to_owned).collect()
-}
-
-#[test]
-fn metrics_are_as_prometheus_wants_them_and_the_dashboard_uses_no_others() {
-    let mut nodes = Nodes::set(1, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
-    nodes.change(0, "POST", "/system/functions", &env(1));
-    nodes.wait("the function to answer", |nodes| {
-        nodes.invoke(0, "env").then_some(())
-    });
-    let none = json!({"serviceName": "env", "replicas": 0});
-    nodes.change(0, "POST", "/system/scale-function/env", &none);
-    nodes.wait("its end", |nodes| (nodes.replicas(0) == 0).then_some(()));
-    assert!(nodes.invoke(0, "env"), "that wakes it");
-
-    let prometheus = nodes.prometheus(0);
-    let health = nodes.answer(&prometheus, "GET", "/healthz", &json!(null));
-    assert_eq!(health.text(), "OK");
-    let metrics = nodes.metrics(0);
-    let woken = r#"bramble_scaling_decisions_total{function_name="env.openfaas-fn",decision="wake"} 1"#;
-    assert!(metrics.lines().any(|line| line == woken), "{metrics}");
-    let fixed: BTreeSet<_> = FIXED_BY_OPENFAAS.map(str::to_owned).into();
-    assert_eq!(complaints(&metrics), fixed);
-
-    let written = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let written: BTreeSet<_> = written.filter_map(|line| line.split(' ').next()).collect();
-    for query in dashboard::queries() {
-        let words = query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        let is_name = |word: &&str| {
-            ["bramble_", "gateway_", "queue_"]
-                .iter()
-                .any(|own| word.starts_with(own))
-        };
-        let names: Vec<_> = words.filter(is_name).collect();
-        assert!(!names.is_empty(), "{query}");
-        for name in names {
-            let name = name.strip_suffix("_bucket").unwrap_or(name);
-            assert!(written.contains(name), "nobody writes {name}");
-        }
-    }
 }

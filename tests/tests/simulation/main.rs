@@ -6,7 +6,6 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod founding;
-mod whole_nodes;
 
 use tests::sim::{Bug, Scenario, Summary, Violation, run};
 

@@ -1,0 +1,15 @@
+//! Whole brambles of real processes. Tests that run on Docker and without it are in `engines`.
+
+mod attackers;
+mod controllers;
+mod counts;
+mod greedy;
+mod lights;
+mod live;
+mod logs;
+mod metrics;
+mod mqtt;
+mod new_version;
+mod power_on;
+mod queue;
+mod show;

@@ -1,0 +1,210 @@
+//! Queued calls while leaders are killed: each that was accepted runs. Real processes, with the process engine.
+//!
+//! `BRAMBLE_QUEUED_CALLS=100000 cargo test -p tests --test e2e brambles::queue::` queues more of them, as
+//! `make test-all` does.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    thread::{sleep, spawn},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use serde_json::json;
+use tests::{
+    demo::{Client, PATIENCE, wait_for},
+    table::{KEY, Pi, Table},
+};
+use tokio::{
+    net::TcpListener,
+    runtime::{Builder, Runtime},
+};
+
+/// How many calls are sent at the same time.
+const CLIENTS: usize = 24;
+
+/// Time between the return of one leader and the end of the next.
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// How often each call was made, by its id.
+type Made = Arc<Mutex<BTreeMap<u64, u64>>>;
+
+/// Takes the results of queued calls, as their `X-Callback-Url`.
+struct Receiver {
+    url: String,
+    made: Made,
+    _runtime: Runtime,
+}
+
+impl Receiver {
+    fn start() -> Self {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let (url, made) = (
+            format!("http://{}/", listener.local_addr().unwrap()),
+            Made::default(),
+        );
+        runtime.spawn(receive(listener, Arc::clone(&made)));
+        Self {
+            url,
+            made,
+            _runtime: runtime,
+        }
+    }
+
+    /// How many of `calls` nobody has made yet.
+    fn missing(&self, calls: &BTreeSet<u64>) -> usize {
+        let made = self.made.lock().unwrap();
+        calls.iter().filter(|call| !made.contains_key(call)).count()
+    }
+}
+
+async fn receive(listener: TcpListener, made: Made) {
+    let note = move |result: Request<Incoming>| {
+        let made = Arc::clone(&made);
+        async move {
+            let header = |name: &str| result.headers()[name].to_str().unwrap().to_owned();
+            if header("x-function-status") == "200" {
+                let call = header("x-call-id").parse().unwrap();
+                *made.lock().unwrap().entry(call).or_default() += 1;
+            }
+            _ = result.into_body().collect().await;
+            Ok::<_, Infallible>(Response::new(Full::new(Bytes::new())))
+        }
+    };
+    while let Ok((connection, _)) = listener.accept().await {
+        let service = service_fn(note.clone());
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), service));
+    }
+}
+
+/// Three Pis with controllers that vote, and a function on them.
+fn three_with_function() -> Table {
+    let mut table = Table::set(3, KEY);
+    table.power_on();
+    table.pis[0].first_visit();
+    table.wait_for_votes();
+    // Short pauses: with the usual ones, the last of the interrupted calls would end minutes later.
+    let function = json!({
+        "service": "echo",
+        "image": "bramble/echo:latest",
+        "labels": {"com.openfaas.scale.min": "6", "com.openfaas.scale.max": "6"},
+        "annotations": {"com.openfaas.retry.min_wait": "1s", "com.openfaas.retry.max_wait": "5s"},
+    });
+    let answer = table.pis[0].admin().post_json("/system/functions", &function);
+    assert_eq!(answer.status, 202, "{}", answer.text());
+    wait_for("the function's replicas", || {
+        let function = table.pis[0].admin().get("/system/function/echo").json();
+        (function["availableReplicas"] == 6).then_some(())
+    });
+    table
+}
+
+/// The Pi whose controller leads.
+fn leader(table: &Table) -> usize {
+    wait_for("a leader", || {
+        let nodes = table.pis[0].nodes();
+        let leader = nodes.iter().find(|node| node["leader"] == true)?;
+        let is_it = |pi: &Pi| leader["address"] == pi.node_port.to_string();
+        table.pis.iter().position(is_it)
+    })
+}
+
+/// The calls that were sent, and those of them that were accepted.
+#[derive(Default)]
+struct Sent {
+    next: AtomicU64,
+    accepted: Mutex<BTreeSet<u64>>,
+}
+
+impl Sent {
+    fn accepted(&self) -> usize {
+        self.accepted.lock().unwrap().len()
+    }
+
+    /// Sends one call after the other until so many were accepted, to the next of `clients` where one does not answer.
+    fn send(&self, mut clients: impl Iterator<Item = Client>, wanted: usize) {
+        let mut client = clients.next().unwrap();
+        while self.accepted() < wanted {
+            // Where there is no answer, the call may be queued or not: what follows is another one.
+            let call = self.next.fetch_add(1, Relaxed);
+            let sent = client.clone().with("x-call-id", &call.to_string());
+            match sent.try_send("POST", "/async-function/echo", "") {
+                Some(answer) if answer.status == 202 => _ = self.accepted.lock().unwrap().insert(call),
+                // The queue is full, or nobody leads.
+                Some(_) => sleep(Duration::from_millis(200)),
+                None => client = clients.next().unwrap(),
+            }
+        }
+    }
+}
+
+#[test]
+fn no_accepted_call_is_lost_while_leaders_are_killed() {
+    let wanted = std::env::var("BRAMBLE_QUEUED_CALLS").map_or(400, |text| text.parse().unwrap());
+    let (mut table, receiver) = (three_with_function(), Receiver::start());
+    let client = |pi: &Pi| {
+        pi.client()
+            .with("x-callback-url", &receiver.url)
+            .patient(PATIENCE)
+    };
+    let clients: Vec<Client> = table.pis.iter().map(client).collect();
+    let (sent, began) = (Arc::<Sent>::default(), Instant::now());
+    let sending: Vec<_> = (0..CLIENTS)
+        .map(|number| {
+            let (sent, clients) = (
+                Arc::clone(&sent),
+                clients.clone().into_iter().cycle().skip(number),
+            );
+            spawn(move || sent.send(clients, wanted))
+        })
+        .collect();
+    wait_for("some calls to be queued", || {
+        (sent.accepted() >= wanted.min(2000) / 2).then_some(())
+    });
+    let mut killed = 0;
+    loop {
+        let leader = leader(&table);
+        table.pis[leader].unplug();
+        table.pis[leader].power_on();
+        killed += 1;
+        table.wait_for_votes();
+        if sent.accepted() >= wanted {
+            break;
+        }
+        sleep(PAUSE);
+    }
+    sending.into_iter().for_each(|thread| thread.join().unwrap());
+
+    let accepted = sent.accepted.lock().unwrap();
+    let (mut missing, mut since) = (receiver.missing(&accepted), Instant::now());
+    while missing > 0 && since.elapsed() < PATIENCE {
+        sleep(Duration::from_millis(200));
+        let now = receiver.missing(&accepted);
+        if now != missing {
+            (missing, since) = (now, Instant::now());
+        }
+    }
+    let made = receiver.made.lock().unwrap();
+    println!(
+        "{} queued calls, {killed} leaders killed: {missing} lost, {} repeated, {:.0} calls per second",
+        accepted.len(),
+        made.values().filter(|times| **times > 1).count(),
+        accepted.len() as f64 / since.duration_since(began).as_secs_f64()
+    );
+    let given_up = table.pis[0].admin().get("/api/v1/calls?state=failed").text();
+    assert_eq!(missing, 0, "given up: {given_up}");
+}

@@ -1,0 +1,59 @@
+//! Draining, rebooting and shutting down, by commands.
+
+use serde_json::{Value, json};
+
+use super::operator::{Operator, two_nodes};
+
+#[test]
+fn a_node_is_drained_rebooted_and_shut_down() {
+    let demo = two_nodes();
+    let operator = Operator::new();
+    operator.logs_in(&demo);
+    let leader = demo.leader();
+    let node = demo.node_names().into_iter().find(|name| *name != leader);
+    let node = node.unwrap();
+    let becomes = |phase: &str, power: &Value| {
+        demo.wait(&format!("{node} to be {phase}, {power}"), || {
+            let nodes = demo.nodes();
+            let found = nodes.iter().find(|found| found["name"] == node.as_str())?;
+            (found["phase"] == phase && found["power"] == *power).then_some(())
+        });
+    };
+
+    assert_eq!(
+        operator.succeeds(&format!("nodes drain {node}")),
+        format!(
+            "{node} takes no new replicas, and its own move to other nodes, as far as these have room.\n"
+        )
+    );
+    becomes("cordoned", &Value::Null);
+    operator.succeeds(&format!("nodes uncordon {node}"));
+
+    let before = demo.pid(&node);
+    assert_eq!(
+        operator.succeeds(&format!("reboot {node}")),
+        format!("{node} reboots, once others have taken over its work.\n")
+    );
+    demo.wait("it to start again", || (demo.pid(&node) != before).then_some(()));
+    becomes("up", &Value::Null);
+
+    let told = operator.succeeds(&format!("shutdown {node}"));
+    assert!(told.ends_with("A Pi is safe to unplug when its own light has stopped blinking.\n"));
+    demo.wait("it to be off", || {
+        demo.node_file(&node, "unplugged").exists().then_some(())
+    });
+    becomes("down", &json!("shutdown"));
+    let rows = operator.succeeds("nodes");
+    let row = rows.lines().find(|row| row.starts_with(&node)).unwrap();
+    assert_eq!(row.split_whitespace().nth(1), Some("off"));
+    let again = operator.does(&format!("shutdown {node}"));
+    assert!(
+        again.code == 1 && again.err.contains("does not answer"),
+        "{again:?}"
+    );
+
+    demo.plug("plug", &node);
+    becomes("up", &Value::Null);
+    let unclear = operator.does("shutdown");
+    assert!(unclear.code == 2 && unclear.err.contains("--all"), "{unclear:?}");
+}

@@ -1,0 +1,90 @@
+//! From nothing to a function that answers, with this program alone.
+
+use super::operator::{Operator, two_nodes};
+
+#[test]
+fn a_function_is_written_deployed_and_changed_without_docker() {
+    let demo = two_nodes();
+    let operator = Operator::new();
+    operator.logs_in(&demo);
+    assert!(operator.succeeds("new --list").contains("python3-http"));
+    let out = operator.succeeds("new loud --lang shell");
+    assert!(
+        out.contains("loud/handler.sh") && out.contains("stack.yaml"),
+        "{out}"
+    );
+    let taken = operator.does("new loud --lang shell");
+    assert!(
+        taken.code == 1 && taken.err.contains("choose another name"),
+        "{taken:?}"
+    );
+
+    let out = operator.succeeds("up");
+    for said in [
+        "loud is deployed as source code",
+        "Deploying: loud.",
+        "loud is ready after",
+    ] {
+        assert!(out.contains(said), "no {said:?} in\n{out}");
+    }
+    assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
+
+    // The same replica runs the next version, and does so once it is said to be ready.
+    for (script, answer) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
+        operator.file("loud/handler.sh", script);
+        operator.succeeds("up loud");
+        let done = operator.type_in(&["invoke", "loud"], "hello");
+        assert!(done.out.contains(answer), "{script}: {done:?}");
+    }
+    demo.wait("its complaint in the log", || {
+        let log = operator.succeeds("logs loud --tail=false");
+        log.contains("cat: nothing").then_some(())
+    });
+
+    // `configuration.copy` adds shared files to the function's folder.
+    for folder in ["project/common", "project/cc"] {
+        std::fs::create_dir_all(operator.home.path().join(folder)).unwrap();
+    }
+    operator.file("project/common/util.py", "GREETING = 'hello from common'\n");
+    operator.file(
+        "project/cc/handler.py",
+        "from .common import util\ndef handle(event, context):\n    return util.GREETING\n",
+    );
+    operator.file(
+        "project/stack.yaml",
+        "provider: {name: openfaas}\nconfiguration: {copy: [./common]}\n\
+         functions: {cc: {lang: python3-http, handler: ./cc}}\n",
+    );
+    assert!(operator.succeeds("up project").contains("as source code"));
+    assert_eq!(operator.type_in(&["invoke", "cc"], "").out, "hello from common");
+}
+
+#[test]
+fn what_cannot_be_deployed_is_told_before_anything_is_sent() {
+    let operator = Operator::new();
+    operator.file("notes.txt", "");
+    operator.file(
+        "stack.yaml",
+        "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: node22\n    handler: .\n",
+    );
+    std::fs::create_dir(operator.home.path().join("empty")).unwrap();
+    operator.file(
+        "outside.yaml",
+        "provider: {name: openfaas}\nconfiguration: {copy: [../common]}\nfunctions: {a: {lang: shell, handler: empty}}\n",
+    );
+    for (line, code, words) in [
+        ("up outside.yaml", 2, "`../common` is not inside the project"),
+        ("up", 5, "a: there is no template node22 here"),
+        ("up empty", 5, "there is nothing to deploy in"),
+        ("up empty --filter a", 2, "this folder has none"),
+        ("up nowhere", 5, "nowhere"),
+        ("up notes.txt", 2, "is not a stack file"),
+        ("new", 2, "--lang"),
+        ("new dice --lang cobol", 2, "python3-http"),
+        ("new Dice --lang node", 2, "lowercase letters"),
+    ] {
+        let done = operator.does(line);
+        assert_eq!(done.code, code, "bramble {line}: {done:?}");
+        assert!(done.err.contains(words), "bramble {line}: {done:?}");
+    }
+}

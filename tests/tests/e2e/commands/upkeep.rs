@@ -1,0 +1,112 @@
+//! Backups, recovery and updates, by commands.
+
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    thread,
+};
+
+use fixtures::update::{PUBLIC_KEY, UpdateFile};
+use serde_json::json;
+use tests::{
+    demo::{Demo, program, wait_for},
+    table::{KEY, PASSWORD, Table},
+};
+
+use super::operator::Operator;
+
+#[test]
+fn the_last_pi_is_recovered_restarted_and_given_back_what_a_backup_has() {
+    let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
+    let operator = Operator::new();
+    operator.logs_in(&demo);
+    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+    operator.file("words", "green otter paper violet\n");
+    operator.succeeds("backup all.bramble --passphrase-file words");
+    operator.succeeds("remove env");
+
+    let last = demo.leader();
+    for node in demo.node_names().iter().filter(|node| **node != last) {
+        demo.plug("unplug", node);
+    }
+    demo.wait("a standstill", || {
+        operator
+            .does("nodes")
+            .err
+            .contains("Too many Pis are off")
+            .then_some(())
+    });
+    let unconfirmed = operator.does("recover");
+    assert!(
+        unconfirmed.code == 2 && unconfirmed.err.contains("--yes"),
+        "{unconfirmed:?}"
+    );
+    assert_eq!(operator.does("recover --yes another").code, 1);
+    assert!(
+        operator
+            .succeeds("recover --yes bramble")
+            .starts_with("Recovered")
+    );
+
+    // The new leader has not found out yet that the others are down.
+    let before = demo.pid(&last);
+    operator.succeeds("reboot --all");
+    demo.wait("it to start again", || (demo.pid(&last) != before).then_some(()));
+    demo.wait("it to lead", || {
+        demo.client()
+            .try_send("GET", "/api/v1/leader", "")
+            .filter(|answer| answer.status == 200)
+    });
+
+    let restored = operator.succeeds("restore all.bramble --passphrase-file words --yes");
+    assert!(restored.contains("1 function"), "{restored}");
+    demo.wait_for_ready("env", 1);
+}
+
+/// An address that leads on to this file.
+fn offer(file: Vec<u8>) -> String {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}/latest", server.local_addr().unwrap());
+    let moved = b"HTTP/1.0 302 Found\r\nlocation: /99.update\r\n\r\n".to_vec();
+    let found = format!("HTTP/1.0 200 OK\r\ncontent-length: {}\r\n\r\n", file.len());
+    thread::spawn(move || {
+        for answer in [moved, [found.into_bytes(), file].concat()] {
+            let (mut client, _) = server.accept().unwrap();
+            BufReader::new(&client)
+                .lines()
+                .map_while(Result::ok)
+                .find(String::is_empty);
+            client.write_all(&answer).unwrap();
+        }
+    });
+    address
+}
+
+#[test]
+fn an_update_is_fetched_from_the_address_in_the_settings() {
+    let operator = Operator::new();
+    operator.file("update.pub", PUBLIC_KEY);
+    let mut table = Table::set(1, KEY);
+    let pi = &mut table.pis[0];
+    pi.words = vec![format!(
+        "--update-key={}/update.pub",
+        operator.home.path().display()
+    )];
+    pi.power_on();
+    pi.first_visit();
+    wait_for("it to lead", || pi.nodes().first().cloned());
+    operator.logs_in_at(&pi.portal(), PASSWORD);
+    let nowhere = operator.does("update --fetch");
+    assert!(
+        nowhere.err.contains("there is no address for updates"),
+        "{nowhere:?}"
+    );
+
+    let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
+    let address = offer(UpdateFile::new("99.0.0", &script).pack());
+    operator.succeeds(&format!("update --address {address}"));
+    operator.succeeds("update --fetch");
+    wait_for("the new version to run", || {
+        pi.log().contains("version=99.0.0").then_some(())
+    });
+}

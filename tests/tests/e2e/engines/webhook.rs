@@ -1,0 +1,48 @@
+//! The webhook of docs/operating/outside.md, with the code that stands there.
+
+use api::text::hex;
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use serde_json::json;
+use sha2::Sha256;
+use tests::{
+    demo::{Client, Demo},
+    reserved::Reserved,
+};
+
+const PAGE: &str = include_str!("../../../../docs/operating/outside.md");
+
+#[test]
+fn a_public_function_answers_only_what_is_signed_with_its_secret() {
+    let (_, code) = PAGE.split_once("```python\n").unwrap();
+    let (code, _) = code.split_once("```").unwrap();
+    let demo = Demo::builder().nodes(1).start();
+    let secret = json!({"name": "github", "value": "1f2e3d4c"});
+    assert_eq!(demo.client().post_json("/system/secrets", &secret).status, 202);
+    demo.deploy(json!({
+        "service": "push",
+        "source": {"runtime": "python", "files": {"handler.py": code}},
+        "secrets": ["github"],
+        "labels": {"bramble.public": "true"},
+    }));
+    let port = Reserved::new();
+    let settings = json!({"public_port": port.address.port()}).to_string();
+    let answer = demo.client().send("PUT", "/api/v1/gateway", settings);
+    assert_eq!(answer.status, 204, "{}", answer.text());
+
+    let github = Client::new(&format!("http://{}", port.address));
+    let body = r#"{"ref": "refs/heads/main"}"#;
+    let unsigned = demo.wait("the port for public functions", || {
+        github.try_send("POST", "/function/push", body)
+    });
+    assert_eq!(unsigned.status, 401, "{}", unsigned.text());
+    let mut hmac = Hmac::<Sha256>::new_from_slice(b"1f2e3d4c").unwrap();
+    hmac.update(body.as_bytes());
+    let signature = format!("sha256={}", hex(&hmac.finalize().into_bytes()));
+    let signed = github.with("x-hub-signature-256", &signature);
+    let answer = signed.post("/function/push", body);
+    assert_eq!(
+        (answer.status.as_u16(), answer.text().as_str()),
+        (200, "Thanks!\n")
+    );
+    assert_eq!(signed.post("/function/push", "{}").status, 401, "another body");
+}

@@ -1,0 +1,295 @@
+//! What containers reach: the agent's engine on a host with a Docker Engine of its own. Somebody else's computer beside it has
+//! addresses of the local network, and one of the Internet.
+
+use std::{
+    fmt::Display,
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use agent::{
+    engine::{
+        Engine, State,
+        docker::{DockerConfig, DockerEngine, ImageStore},
+    },
+    images::Sources,
+    replicas::plan::Step,
+};
+use api::{FunctionSpec, Generation, NodeId, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
+use tests::{docker::builtin_dir, hosts::Lan};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+};
+
+use super::{CARD, SOON, docker::has_docker};
+
+/// Reserved for examples, so that nobody has it.
+const ON_THE_INTERNET: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
+
+/// Where every computer answers; only the node does on the gateway's port, too.
+const PORT: u16 = 9000;
+const GATEWAY_PORT: u16 = 8080;
+
+struct World {
+    config: DockerConfig,
+    engine: DockerEngine,
+    /// The host.
+    node: Ipv4Addr,
+    /// Two others in the local network.
+    printer: Ipv4Addr,
+    camera: Ipv4Addr,
+}
+
+/// Runs `test` in the network of a host whose Docker has addresses for so many networks: a power of two.
+fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
+    if !has_docker() {
+        return;
+    }
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(1, CARD);
+    let (printer, camera) = (lan.fresh_address(), lan.fresh_address());
+    let host = &mut lan.hosts[0];
+    let length = 24 - networks.ilog2();
+    host.start_docker(&[
+        "--bip=172.29.0.1/24",
+        &format!("--default-address-pool=base=172.30.0.0/{length},size=24"),
+    ]);
+    let engine = host.docker.as_ref().expect("started above");
+    engine.wait();
+    let place = Some(engine.place().to_owned());
+    host.run(&format!("ip route add {ON_THE_INTERNET} dev eth0"));
+    let others = lan.elsewhere(|| {
+        for address in [printer, camera, ON_THE_INTERNET] {
+            run(&format!("ip addr add {address}/32 dev eth0"));
+        }
+        listen(PORT).unwrap()
+    });
+    let host = &lan.hosts[0];
+    let config = DockerConfig {
+        place: place.clone(),
+        node: NodeId::from_number(fastrand::u128(..)),
+        bramble: "test".to_owned(),
+        builtin_dir: builtin_dir(),
+        secrets_dir: host.folder().join("secrets"),
+        sources_dir: host.folder().join("sources"),
+        root: "/".into(),
+        image_store: ImageStore::new(place),
+        sources: Sources::none(),
+    };
+    let node = host.address();
+    host.inside(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.unwrap().block_on(async {
+            for listener in [others, listen(PORT).unwrap(), listen(GATEWAY_PORT).unwrap()] {
+                tokio::spawn(answer(listener));
+            }
+            let mut world = World {
+                engine: DockerEngine::new(config.clone()),
+                config,
+                node,
+                printer,
+                camera,
+            };
+            world.restart_agent().await;
+            test(&mut world).await;
+        });
+    });
+}
+
+/// Runs a command line in the network that this thread is in, which has to work; answers what it prints.
+fn run(line: &str) -> String {
+    let output = Command::new("sh").args(["-c", line]).output().unwrap();
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    assert!(output.status.success(), "{line}: {}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+/// Listens at all addresses of the network that this thread is in.
+fn listen(port: u16) -> io::Result<std::net::TcpListener> {
+    let listener = std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+/// Answers whoever calls, as long as the test runs.
+async fn answer(listener: std::net::TcpListener) {
+    let listener = TcpListener::from_std(listener).unwrap();
+    while let Ok((mut stream, _)) = listener.accept().await {
+        tokio::spawn(async move {
+            let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
+            // Whoever only tries whether somebody listens sends nothing.
+            _ = stream.read(&mut [0; 1024]).await;
+            _ = stream.write_all(answer).await;
+        });
+    }
+}
+
+impl World {
+    /// The agent starts again: a new engine that knows nothing.
+    async fn restart_agent(&mut self) {
+        self.engine = DockerEngine::new(self.config.clone());
+        let opened = self.engine.open().await;
+        opened.unwrap_or_else(|error| panic!("{}", error.in_words()));
+    }
+
+    async fn run(&self, step: Step) {
+        let progress: agent::engine::Progress = std::sync::Arc::new(|_| {});
+        let done = self.engine.run(&step, &progress).await;
+        done.unwrap_or_else(|error| panic!("{}", error.in_words()));
+    }
+
+    /// Starts a function that reaches this; answers its address once it listens there.
+    async fn start(&self, replica: u64, egress: &str) -> SocketAddr {
+        let text = r#"{"service": "curl", "image": "bramble/curl:latest"}"#;
+        let written: FunctionDeployment = serde_json::from_str(text).unwrap();
+        let desired = DesiredReplica {
+            version: 1,
+            spec: FunctionSpec::check(&written, "").unwrap(),
+            image: None,
+            secrets: Default::default(),
+            devices: Default::default(),
+            source: None,
+            egress: Some(egress.parse().unwrap()),
+        };
+        let replica = ReplicaId(replica);
+        self.run(Step::Start {
+            replica,
+            desired: Box::new(desired),
+            generation: Generation::default(),
+        })
+        .await;
+        let began = Instant::now();
+        loop {
+            let seen = self.engine.list().await.unwrap().remove(&replica);
+            if let Some(State::Running { address }) = seen.map(|seen| seen.state)
+                && TcpStream::connect(address).await.is_ok()
+            {
+                return address;
+            }
+            assert!(began.elapsed() < SOON, "replica {replica} never listens");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    async fn stop(&self, replica: u64) {
+        self.run(Step::Stop {
+            replica: ReplicaId(replica),
+            grace: Duration::from_secs(2),
+        })
+        .await;
+    }
+
+    /// Waits until no rule of a node is left: Docker may hold on to a network for a moment.
+    async fn no_rule_is_left(&self) {
+        let began = Instant::now();
+        loop {
+            self.engine.list().await.unwrap();
+            let rules = run("iptables-save");
+            if !rules.contains("BRAMBLE") {
+                return;
+            }
+            assert!(began.elapsed() < SOON, "{rules}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+}
+
+/// Whether the function at this address gets an answer from there.
+async fn reaches(function: SocketAddr, host: impl Display, port: u16) -> bool {
+    let place = format!("http://{host}:{port}/");
+    let mut stream = TcpStream::connect(function).await.unwrap();
+    let call = format!(
+        "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{place}",
+        place.len()
+    );
+    stream.write_all(call.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    match &answer[9..12] {
+        "200" => true,
+        "502" if answer.contains("cannot be reached") => false,
+        _ => panic!("{place}: {answer}"),
+    }
+}
+
+#[test]
+fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
+    on_a_host(8, async |world| {
+        let (node, printer, camera) = (world.node, world.printer, world.camera);
+        let open = world.start(1, "internet,lan").await;
+        let open_too = world.start(2, "internet,lan").await;
+        let usual = world.start(3, "internet").await;
+        let usual_too = world.start(4, "internet").await;
+        let printing = world.start(5, &format!("internet,{printer}")).await;
+        let alone = world.start(6, "none").await;
+
+        for function in [open, usual, printing, alone] {
+            assert!(reaches(function, "gateway", GATEWAY_PORT).await, "{function}");
+        }
+        for function in [open, usual, printing] {
+            assert!(reaches(function, ON_THE_INTERNET, PORT).await, "{function}");
+        }
+        assert!(!reaches(alone, ON_THE_INTERNET, PORT).await);
+
+        // What an open network lets pass shows that the others would have answered, too.
+        for (host, port) in [
+            (node, GATEWAY_PORT),
+            (node, PORT),
+            (printer, PORT),
+            (camera, PORT),
+        ] {
+            assert!(reaches(open, host, port).await, "{host}:{port}");
+            assert!(!reaches(usual, host, port).await, "{host}:{port}");
+            assert!(!reaches(alone, host, port).await, "{host}:{port}");
+            assert_eq!(
+                reaches(printing, host, port).await,
+                host == printer,
+                "{host}:{port}"
+            );
+        }
+        assert!(reaches(open, "gateway", PORT).await);
+        assert!(!reaches(usual, "gateway", PORT).await, "another port of the node");
+        assert!(reaches(open, open_too.ip(), open_too.port()).await);
+        assert!(!reaches(usual, usual_too.ip(), usual_too.port()).await);
+        assert!(!reaches(usual, open.ip(), open.port()).await);
+    });
+}
+
+#[test]
+fn a_function_never_has_the_rules_of_an_earlier_one_and_the_last_takes_them_along() {
+    // One for functions that reach everything, and one for others, which therefore have the same addresses.
+    on_a_host(2, async |world| {
+        let (printer, camera) = (world.printer, world.camera);
+        let first = world.start(1, &format!("internet,{printer}")).await;
+        assert!(reaches(first, printer, PORT).await);
+        world.stop(1).await;
+        world.no_rule_is_left().await;
+
+        let second = world.start(2, &format!("internet,{camera}")).await;
+        assert_eq!(second, first, "this shows nothing if the address is another");
+        assert!(reaches(second, camera, PORT).await);
+        assert!(!reaches(second, printer, PORT).await);
+
+        // The next agent finds them, and sets them again where somebody has removed them meanwhile.
+        for meanwhile in ["true", "iptables -P FORWARD ACCEPT && iptables -F"] {
+            run(meanwhile);
+            world.restart_agent().await;
+            assert!(reaches(second, camera, PORT).await, "{meanwhile}");
+            assert!(!reaches(second, printer, PORT).await, "{meanwhile}");
+        }
+        // So does the next function that starts.
+        run("iptables -F");
+        assert!(reaches(second, printer, PORT).await, "nothing prevents it now");
+        let third = world.start(3, &format!("internet,{camera}")).await;
+        for function in [second, third] {
+            assert!(!reaches(function, printer, PORT).await);
+        }
+
+        world.stop(2).await;
+        world.stop(3).await;
+        world.no_rule_is_left().await;
+    });
+}

@@ -1,0 +1,94 @@
+//! A real Prometheus on a computer beside the nodes, set up as docs/operating/metrics.md says.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::Path,
+    process::{Child, Command},
+};
+
+use serde_json::{Value, json};
+use tests::{
+    dashboard,
+    hosts::{Lan, PASSWORD},
+};
+
+use super::{SOON, bramble};
+
+const MANUAL: &str = include_str!("../../../../docs/operating/metrics.md");
+
+/// Where it listens, on its own computer.
+const ADDRESS: &str = "127.0.0.1:9090";
+
+/// Starts it with the manual's example, in a hurry.
+fn start(lan: &Lan, folder: &Path) -> Child {
+    let (settings, password) = (folder.join("prometheus.yml"), folder.join("password"));
+    let (_, example) = MANUAL.split_once("```yaml\n").expect("the manual has one");
+    let (example, _) = example.split_once("```").expect("it has an end");
+    let example = example
+        .replace("bramble.local", &lan.hosts[0].address().to_string())
+        .replace("/etc/prometheus/bramble-password", &password.to_string_lossy())
+        .replace("15s", "1s");
+    fs::write(&settings, example).expect("the test's folder is its own");
+    fs::write(&password, PASSWORD).expect("the test's folder is its own");
+    lan.elsewhere(|| {
+        Command::new("prometheus")
+            .arg(format!("--config.file={}", settings.display()))
+            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
+            .arg(format!("--web.listen-address={ADDRESS}"))
+            .arg("--log.level=error")
+            .spawn()
+            .expect("scripts/test-needs installs it")
+    })
+}
+
+/// What it answers to a query; nothing where it refuses that, or does not listen yet.
+fn ask(lan: &Lan, query: &str) -> Option<Vec<Value>> {
+    let output = lan.elsewhere(|| {
+        Command::new("promtool")
+            .args(["query", "instant", "--format=json"])
+            .arg(format!("http://{ADDRESS}"))
+            .arg(query)
+            .output()
+            .expect("it comes with Prometheus")
+    });
+    let answer = serde_json::from_slice(&output.stdout).ok();
+    answer.filter(|_| output.status.success())
+}
+
+#[test]
+fn prometheus_finds_all_nodes_by_itself_and_tells_how_often_a_function_is_called() {
+    let Some(lan) = bramble(2) else { return };
+    let deployment = json!({"service": "env", "image": "bramble/env:latest"});
+    let answer = lan.hosts[0].client().post_json("/system/functions", &deployment);
+    assert_eq!(answer.status, 202, "{}", answer.text());
+    let folder = tempfile::tempdir().unwrap();
+    let mut prometheus = start(&lan, folder.path());
+
+    let nodes = lan.hosts[0].nodes();
+    let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
+    assert_eq!(names.len(), 2, "{nodes:?}");
+    lan.wait("both nodes to be read", SOON, |lan| {
+        let up = ask(lan, "up == 1")?;
+        let instances = up.iter().map(|series| series["metric"]["instance"].to_string());
+        (instances.collect::<BTreeSet<_>>() == names).then_some(())
+    });
+    lan.wait("calls per second", SOON, |lan| {
+        for host in &lan.hosts {
+            host.client().try_send("GET", "/function/env", "");
+        }
+        let rates = ask(
+            lan,
+            "sum by (function_name) (rate(gateway_function_invocation_total[1m]))",
+        )?;
+        let [rate] = rates.as_slice() else { return None };
+        assert_eq!(rate["metric"]["function_name"], "env.openfaas-fn");
+        let per_second: f64 = rate["value"][1].as_str()?.parse().ok()?;
+        (per_second > 0.0).then_some(())
+    });
+    for query in dashboard::queries() {
+        assert!(ask(&lan, &query).is_some(), "{query}");
+    }
+    prometheus.kill().unwrap();
+    prometheus.wait().unwrap();
+}

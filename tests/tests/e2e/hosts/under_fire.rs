@@ -1,0 +1,125 @@
+//! Clients write and read through all nodes, while these are killed, stopped, cut off and given other addresses.
+//!
+//! `BRAMBLE_FAULTS=100` goes on for longer, as `make test-all` does.
+
+use std::{thread::sleep, time::Duration};
+
+use serde_json::json;
+use tests::{
+    hosts::{Host, Lan},
+    http_client::{Client, runtime},
+    linearizable::Requests,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{SOON, bramble};
+
+const HOSTS: usize = 4;
+
+/// Passes each request on to the function's store.
+const HANDLER: &str = r#"module.exports = async (event, context) => {
+  const address = process.env.kv_url + event.path + (event.query.add ? "?add=1" : "");
+  const answer = await fetch(address, { method: event.method, body: event.method === "PUT" ? event.body : undefined });
+  return context.status(answer.status).succeed(await answer.text());
+};"#;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Killed,
+    Stopped,
+    CutOff,
+    Readdressed,
+}
+
+const FAULTS: [Fault; 4] = [Fault::Killed, Fault::Stopped, Fault::CutOff, Fault::Readdressed];
+
+impl Fault {
+    fn begin(self, lan: &mut Lan, host: usize) {
+        match self {
+            Self::Killed => lan.hosts[host].unplug(),
+            Self::Stopped => lan.hosts[host].pause(true),
+            Self::CutOff => lan.cut_off(host, true),
+            Self::Readdressed => {
+                let address = lan.fresh_address();
+                lan.hosts[host].lend(address);
+            }
+        }
+    }
+
+    fn end(self, lan: &mut Lan, host: usize) {
+        match self {
+            Self::Killed => lan.hosts[host].power_on(),
+            Self::Stopped => lan.hosts[host].pause(false),
+            Self::CutOff => lan.cut_off(host, false),
+            Self::Readdressed => {}
+        }
+    }
+}
+
+fn store(host: &Host) -> Client {
+    host.client().below("/function/store")
+}
+
+fn wait_until_each_serves(lan: &Lan, requests: &Requests) {
+    for host in &lan.hosts {
+        lan.wait("the store to answer through each host", SOON, |_| {
+            runtime().block_on(requests.is_served(&store(host))).then_some(())
+        });
+    }
+}
+
+#[test]
+fn what_clients_see_is_linearizable_whatever_happens_to_the_nodes() {
+    let Some(mut lan) = bramble(HOSTS) else { return };
+    let leader = lan.wait_for_controllers(3, SOON);
+    let deployment = json!({
+        "service": "store",
+        "source": {"runtime": "javascript", "files": {"handler.js": HANDLER}},
+        "labels": {"com.openfaas.scale.min": "4", "com.openfaas.scale.max": "4"},
+    });
+    let answer = lan.hosts[leader]
+        .client()
+        .post_json("/system/functions", &deployment);
+    assert_eq!(answer.status, 202, "{}", answer.text());
+    let (requests, stop) = (Requests::default(), CancellationToken::new());
+    let _also_where_the_test_fails = stop.clone().drop_guard();
+    wait_until_each_serves(&lan, &requests);
+    let clients = lan.hosts.iter().cycle().take(2 * HOSTS).map(|host| {
+        let pause = Duration::from_millis(400);
+        runtime().spawn(
+            requests
+                .clone()
+                .make(store(host), fastrand::u64(..), pause, stop.clone()),
+        )
+    });
+    let clients: Vec<_> = clients.collect();
+
+    let faults = std::env::var("BRAMBLE_FAULTS").map_or(FAULTS.len(), |count| count.parse().unwrap());
+    for (round, fault) in FAULTS.into_iter().cycle().take(faults).enumerate() {
+        let leader = lan.wait_for_controllers(3, SOON);
+        // Each fault strikes the leader first.
+        let host = match round < FAULTS.len() || fastrand::bool() {
+            true => leader,
+            false => fastrand::usize(..HOSTS),
+        };
+        println!("host {host} is {fault:?}, while {leader} leads");
+        fault.begin(&mut lan, host);
+        let before = requests.written();
+        lan.wait("the others to go on", SOON, |_| {
+            (requests.written() > before + 15).then_some(())
+        });
+        sleep(Duration::from_millis(fastrand::u64(..1000)));
+        fault.end(&mut lan, host);
+    }
+    stop.cancel();
+    for client in clients {
+        runtime().block_on(client).unwrap();
+    }
+    wait_until_each_serves(&lan, &requests);
+
+    println!(
+        "{} writes were acknowledged during {faults} faults",
+        requests.written()
+    );
+    requests.check().unwrap_or_else(|why| panic!("{why}"));
+}

@@ -1,0 +1,69 @@
+//! A node's Docker Engine is restarted.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::{turn, world::World};
+
+const NAME: &str = "env";
+
+/// The ids of the running containers.
+fn containers(world: &World) -> String {
+    world.nodes[0].engine.docker(&["ps", "-q"]).unwrap()
+}
+
+/// Restarts Docker once the node has noticed its absence, and waits until the function answers again.
+fn restart_docker(world: &mut World, signal: Signal, more: &[&str]) {
+    let misses_docker = |world: &World| {
+        let nodes = world.client(0).get("/api/v1/nodes").text();
+        nodes.contains("Docker does not answer")
+    };
+    world.nodes[0].engine.stop(signal);
+    world.wait("the node to miss Docker", |world| {
+        misses_docker(world).then_some(())
+    });
+    world.nodes[0].engine.start_again(more);
+    world.wait("the function to answer", |world| {
+        assert_blameless(world);
+        if misses_docker(world) {
+            return None;
+        }
+        let answer = world
+            .client(0)
+            .try_send("GET", &format!("/function/{NAME}"), "")?;
+        (answer.status == 200).then_some(())
+    });
+    world.wait_for_ready(NAME, 1);
+    assert_blameless(world);
+}
+
+fn assert_blameless(world: &World) {
+    let function = world.function(NAME);
+    let replica = &function["placements"][0];
+    assert!(
+        replica["phase"] != "failing" && replica["restarts"] == 0,
+        "{function}"
+    );
+}
+
+#[test]
+fn a_replica_comes_back_once_after_a_restart_of_docker_and_is_not_blamed() {
+    let Some(_turn) = turn() else { return };
+    let mut world = World::start(1);
+    world.deploy(NAME, "bramble/env:latest", &json!({}));
+    world.wait_for_ready(NAME, 1);
+    let steps = |world: &World| {
+        let log = world.nodes[0].log();
+        ["start", "stop"].map(|step| log.matches(&format!("step=\"{step}\"")).count())
+    };
+
+    restart_docker(&mut world, Signal::KILL, &[]);
+    assert_eq!(steps(&world), [2, 0]);
+    restart_docker(&mut world, Signal::TERM, &["--live-restore"]);
+    assert_eq!(steps(&world), [3, 0]);
+
+    // With live-restore, as on a card, the container stays.
+    let container = containers(&world);
+    restart_docker(&mut world, Signal::TERM, &[]);
+    assert_eq!((containers(&world), steps(&world)), (container, [3, 0]));
+}

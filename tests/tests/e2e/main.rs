@@ -1,0 +1,16 @@
+//! End-to-end tests. They need more than cargo: the built programs, Docker, a browser or network namespaces.
+
+#![expect(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    reason = "tests print measurements and fail by panicking"
+)]
+
+mod brambles;
+mod commands;
+mod engines;
+mod hosts;
+mod images;
+mod main_job;
+mod portal;
+mod secrets;

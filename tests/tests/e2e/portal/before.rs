@@ -1,0 +1,229 @@
+//! What the portal says before something is deployed; stack files; secrets.
+
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    demo::Demo,
+};
+
+use super::visit::Visit;
+
+fn signed_in() -> Visit {
+    let visit = Visit::of(Demo::builder().nodes(2).engine("process").start());
+    visit.open("/ui/deploy");
+    visit.sign_in();
+    visit
+}
+
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let (selector, text) = (json!(selector), json!(words));
+    browser.wait(
+        words,
+        &format!("document.querySelector({selector})?.textContent.includes({text})"),
+    );
+}
+
+fn assert_narrow_enough(browser: &Browser) {
+    let wider = browser.value("document.documentElement.scrollWidth - document.documentElement.clientWidth");
+    assert_eq!(wider, 0, "nothing sticks out");
+}
+
+/// Types a value into the dialog for a secret, and waits until the bramble has it.
+fn save_secret(browser: &Browser, value: &str) {
+    browser.fill("dialog [name=value]", value);
+    browser.click("dialog .primary");
+    browser.wait("the dialog to close", "!document.querySelector('dialog')");
+}
+
+#[test]
+fn a_form_says_what_would_become_of_it_while_it_is_filled_in() {
+    let visit = signed_in();
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    visit.deploy("figlet", "figlet");
+    let names = visit.demo.node_names();
+    let question = json!({"functions": [{"service": "figlet"}], "replicas": u64::MAX});
+    let most = client.post_json("/api/v1/fit", &question).json()[0]["room"]["most"].clone();
+    assert!(most.as_u64().unwrap() > 2, "{most}");
+
+    for screen in Screen::SIZES {
+        browser.screen(screen);
+        visit.open("/ui/deploy");
+        browser.fill("[name=service]", "Figlet!");
+        says(browser, ".name-news", "lower-case");
+        browser.fill("[name=service]", "figlet");
+        says(browser, ".name-news", "already a function called figlet");
+        browser.click(".name-news button");
+        says(browser, ".name-news", "figlet-2 is free");
+        browser.fill("[name=image]", "bramble/env:latest");
+        says(browser, ".verdict", "It fits on all 2 Pis.");
+        browser.fill("[name='com.openfaas.scale.min']", "5000");
+        says(browser, ".verdict", "5,000 replicas do not fit; ");
+        assert_narrow_enough(browser);
+    }
+    browser.fill("[name='com.openfaas.scale.min']", "1");
+    browser.click("details.more > summary");
+    browser.fill("[name='requests.memory']", "900Gi");
+    says(browser, ".verdict", "No Pi has 900 GiB free");
+    browser.fill("[name='requests.memory']", "32Mi");
+    browser.click("[data-field=constraints] > button");
+    browser.press(&format!("node={}", names[0]));
+    says(browser, ".verdict", "It fits on 1 of 2 Pis.");
+    says(
+        browser,
+        ".pis .no",
+        &format!("{} does not match the constraint", names[1]),
+    );
+    assert_eq!(
+        client.get("/system/function/figlet-2").status,
+        404,
+        "asking changes nothing"
+    );
+
+    // The session ends, and begins again in another tab.
+    browser.run(
+        "return fetch('/ui/sign-out', { method: 'POST', redirect: 'manual' }).then(() => true);",
+        Vec::new(),
+    );
+    browser.click("#spec .primary");
+    says(browser, "#spec .summary", "session has ended");
+    let sign_in = "const body = new URLSearchParams({ user: 'admin', password: arguments[0] });
+        return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";
+    browser.run(sign_in, vec![json!(visit.demo.password)]);
+
+    browser.click("[data-field=secrets] > button");
+    browser.press("key");
+    says(browser, ".verdict", "the secret key is missing");
+    browser.click("[data-field=secrets] .offer button");
+    save_secret(browser, "s3cret");
+    says(browser, ".verdict", "It fits on 1 of 2 Pis.");
+    browser.click("#spec .primary");
+    browser.wait("its page", "location.pathname.endsWith('/figlet-2')");
+    let made = visit.demo.wait_for_ready("figlet-2", 1);
+    assert_eq!(made["secrets"], json!(["key"]));
+    assert_eq!(made["placements"][0]["node"], names[0]);
+
+    browser.speak("de");
+    visit.open("/ui/deploy?store=figlet");
+    says(browser, ".name-news", "Der Name figlet-3 ist frei.");
+
+    // The page of a function, of which nothing is known yet.
+    browser.cdp("Network.enable", json!({}));
+    browser.cdp(
+        "Network.setBlockedURLs",
+        json!({"urls": ["*/api/v1/functions/*"]}),
+    );
+    visit.open("/ui/functions/openfaas-fn/figlet#settings");
+    let is_off = "document.querySelector('#spec [name=image]')?.matches(':disabled') && document.querySelector('#spec .primary').matches(':disabled')";
+    browser.wait("settings that cannot be changed", is_off);
+    browser.cdp("Network.setBlockedURLs", json!({"urls": []}));
+    browser.reload();
+    says(browser, "#spec .verdict", "Sie passt auf alle 2 Pis.");
+    assert_eq!(browser.value(is_off), false);
+    visit.no_complaints("saying it before", &["401 (Unauthorized)", "ERR_BLOCKED"]);
+}
+
+const STACK: &str = "provider:
+  name: openfaas
+functions:
+  big: {image: bramble/env, requests: {memory: 900Gi}}
+  built: {lang: node, handler: ./built, image: 127.0.0.1:1/built}
+  env: {image: bramble/env, environment: {GREETING: “Grüße”, WHERE: 'x${PATH}'}}
+  filed: {image: bramble/env, environment_file: [more.yml]}
+  locked: {image: bramble/sh, fprocess: cat /var/openfaas/secrets/key, secrets: [key]}
+";
+
+#[test]
+fn a_dropped_stack_file_is_deployed_by_ticks_and_its_secret_made_replaced_and_removed() {
+    let visit = signed_in();
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    visit.deploy("env", "env");
+    let notepad = format!("\u{feff}{}", STACK.replace('\n', "\r\n"));
+    let notepad: Vec<u8> = notepad.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let drop = "const dataTransfer = new DataTransfer();
+        dataTransfer.items.add(new File([new Uint8Array(arguments[0])], 'stack.yaml'));
+        document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));";
+    for screen in Screen::SIZES {
+        browser.screen(screen);
+        visit.open("/ui/deploy");
+        browser.wait("the page", "!!document.querySelector('#spec .primary')");
+        browser.run(drop, vec![json!(notepad)]);
+        says(browser, "[name=deploy]", "Deploy 2 functions");
+        assert_narrow_enough(browser);
+    }
+    for (name, words) in [
+        ("big", "No Pi has 900 GiB free"),
+        ("built", "The folder ./built is not sent"),
+        ("env", "replaces the existing one"),
+        ("filed", "The variables in more.yml would be missing"),
+        ("locked", "There is no secret key yet"),
+    ] {
+        says(browser, &format!("[data-name={name}]"), words);
+    }
+    says(browser, ".notes", "The variable PATH has no value here");
+    browser.click("[name=deploy]");
+    says(browser, ".outcome", "1 of 2");
+    says(browser, "[data-name=locked]", "unable to find secret: key");
+    assert_eq!(
+        visit.function("env")["envVars"],
+        json!({"GREETING": "Grüße", "WHERE": "x"})
+    );
+    browser.click("[data-name=locked] .offer button");
+    save_secret(browser, "first");
+    browser.wait("the secret", "!document.querySelector('#stack .offer')");
+    browser.click("[name=deploy]");
+    says(browser, ".outcome", "1 function has been deployed");
+    assert_eq!(
+        client.get("/system/functions").json().as_array().map(Vec::len),
+        Some(2)
+    );
+    // What is left out takes no room from the others.
+    let left_out = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
+        b: {image: bramble/env}, c: {image: bramble/figlte}}";
+    browser.fill("#stack-text", left_out);
+    says(
+        browser,
+        "#stack [data-name=c]",
+        "no built-in image bramble/figlte",
+    );
+    let ticks =
+        browser.value("[...document.querySelectorAll('#stack [type=checkbox]')].map((it) => it.checked)");
+    assert_eq!(ticks, json!([false, true, false]));
+
+    browser.fill("#stack-text", "functions: [");
+    says(browser, "#stack .problem", "line 1: ");
+
+    let reads = |value: &str| {
+        let has_it = || (client.post("/function/locked", "").text() == value).then_some(());
+        visit.demo.wait(value, has_it);
+    };
+    reads("first");
+    visit.open("/ui/secrets");
+    says(browser, "[data-name=key]", "Used by locked");
+    browser.click("[data-name=key] button");
+    let choose = "const chosen = new DataTransfer();
+        chosen.items.add(new File(['zwei\\nZeilen ä'], 'key.txt'));
+        document.querySelector('dialog [name=file]').files = chosen.files;";
+    browser.run(choose, Vec::new());
+    browser.click("dialog .primary");
+    reads("zwei\nZeilen ä");
+    for (at, screen) in Screen::SIZES.into_iter().enumerate() {
+        browser.screen(screen);
+        browser.reload();
+        says(browser, "[data-name=key]", "Used by locked");
+        browser.click("#new");
+        browser.fill("dialog [name=secret]", &format!("spare-{at}"));
+        assert!(browser.is_in_view("dialog .primary"));
+        save_secret(browser, "s3cret");
+        says(browser, &format!("[data-name=spare-{at}]"), "No function uses it");
+        assert_narrow_enough(browser);
+    }
+    browser.click("[data-name=key] button:last-child");
+    says(browser, "[data-name=key]", "A function uses this secret");
+    browser.click("[data-name=key] button:last-child");
+    says(browser, "[data-name=key] .status", "missing");
+    let listed: Value = client.get("/api/v1/secrets").json();
+    let key = json!({"name": "key", "namespace": "openfaas-fn", "missing": true, "used_by": ["locked.openfaas-fn"], "may_change": true});
+    assert_eq!(listed[0], key);
+    assert!(!listed.to_string().contains("s3cret"));
+    visit.no_complaints("a stack file and secrets", &["400 (Bad Request)"]);
+}

@@ -1,0 +1,316 @@
+//! Writing functions in the portal.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    demo::{Client, Demo},
+};
+
+use super::visit::Visit;
+
+/// Complaints of the browser about answers that belong to these tests.
+const EXPECTED: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
+
+// Keys, as WebDriver names them.
+const RELEASE: char = '\u{e000}';
+const BACKSPACE: char = '\u{e003}';
+const TAB: char = '\u{e004}';
+const CONTROL: char = '\u{e009}';
+const ESCAPE: char = '\u{e00c}';
+
+/// Writes this in place of all that is in the editor, which indents by itself.
+pub(crate) fn write(browser: &Browser, code: &str) {
+    browser.type_into(".cm-content", &format!("{CONTROL}a{RELEASE}{BACKSPACE}"));
+    browser.type_into(".cm-content", code);
+}
+
+/// Waits until the editor shows these words.
+fn shows(browser: &Browser, words: &str) {
+    let code = "document.querySelector('.cm-content')?.textContent";
+    browser.wait(words, &format!("{code}.includes({})", json!(words)));
+}
+
+/// Presses *Run*, and waits for an answer with these words.
+fn run(visit: &Visit, words: &str) {
+    visit.invoke();
+    let answer = "document.querySelector('#answer pre')?.textContent";
+    visit
+        .browser
+        .wait(words, &format!("{answer}.includes({})", json!(words)));
+}
+
+/// Somebody else saves this as the code of the function `hello`.
+fn others_save(visit: &Visit, code: &str) {
+    let path = "/api/v1/functions/openfaas-fn/hello/source";
+    let body = json!({"files": {"handler.py": code}});
+    let saved = visit.demo.client().send("PUT", path, body.to_string());
+    assert_eq!(saved.status, 200, "{}", saved.text());
+}
+
+/// Code in one language: one that has a mistake in its third line, and one that answers `Ada` and logs `Lovelace`.
+struct Lesson {
+    language: &'static str,
+    wrong: &'static str,
+    right: &'static str,
+}
+
+const LESSONS: [Lesson; 2] = [
+    Lesson {
+        language: "Python",
+        wrong: "def handle(event, context):\nname = 'Ada'\nreturn nmae",
+        right: "def handle(event, context):\nname = 'Ada'\nprint('Lovelace')\nreturn name",
+    },
+    Lesson {
+        language: "JavaScript",
+        wrong: "module.exports = async (event, context) => {\nconst name = 'Ada';\nreturn nmae;\n};",
+        right: "module.exports = async (event, context) => {\nconst name = 'Ada';\nconsole.log('Lovelace');\nreturn name;\n};",
+    },
+];
+
+/// From the first page of the editor to a link that shows the function to others.
+fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
+    let browser = &visit.browser;
+    browser.screen(screen);
+    let began = Instant::now();
+    visit.open("/ui/new");
+    shows(browser, "Say hello");
+    let run_is = "document.querySelector('#send')";
+    let is_seen =
+        format!("{run_is}?.checkVisibility() && {run_is}.getBoundingClientRect().bottom < innerHeight");
+    browser.wait("Run, without scrolling", &is_seen);
+    browser.choose("#language", lesson.language);
+    run(visit, "Hello, world!");
+    let took = began.elapsed();
+    println!(
+        "{}: first answer after {:.1} s",
+        lesson.language,
+        took.as_secs_f32()
+    );
+    assert!(took < Duration::from_secs(60), "{took:?}");
+
+    write(browser, lesson.wrong);
+    run(visit, "nmae");
+    let marked = browser.text(".cm-line.wrong");
+    assert!(marked.contains("return nmae"), "{marked}");
+    let why = browser.text(".cm-editor .why-wrong");
+    assert!(why.contains("nmae") && why.contains("line 3"), "{why}");
+
+    write(browser, lesson.right);
+    run(visit, "Ada");
+    assert_eq!(
+        browser.value("document.querySelector('.cm-line.wrong')"),
+        Value::Null
+    );
+
+    browser.wait(
+        "its log",
+        "document.querySelector('#lines').textContent.includes('Lovelace')",
+    );
+
+    let link = browser.address();
+    assert!(
+        link.ends_with(&format!("/ui/functions/openfaas-fn/{name}/code")),
+        "{link}"
+    );
+    browser.reload();
+    shows(browser, "return name");
+    visit.no_complaints(lesson.language, &EXPECTED);
+}
+
+/// Undoes, runs, and leaves the editor, in which Tab indents.
+fn the_keyboard_is_enough(browser: &Browser) {
+    browser.wait("Run", "document.querySelector('#send')?.checkVisibility()");
+    browser.type_into(".cm-content", "?");
+    shows(browser, "?");
+    browser.type_into(".cm-content", &format!("{CONTROL}z{RELEASE}{CONTROL}\n{RELEASE}"));
+    browser.wait(
+        "the answer",
+        "document.querySelector('#answer pre')?.textContent === 'Ada'",
+    );
+    browser.type_into(".cm-content", &format!("{ESCAPE}{TAB}"));
+    assert_eq!(
+        browser.value("!!document.activeElement.closest('.cm-content')"),
+        false
+    );
+}
+
+/// Somebody who may not change functions follows the link: their page says so before its modules run.
+fn a_viewer_reads_and_runs(visit: &Visit) {
+    let browser = &visit.browser;
+    let script = "document.addEventListener('readystatechange', () => {
+        document.body.dataset.may = 'view_functions view_nodes view_info';
+    }, { once: true });";
+    let viewer = browser.cdp("Page.addScriptToEvaluateOnNewDocument", json!({"source": script}));
+    visit.open("/ui/functions/openfaas-fn/hello/code");
+    shows(browser, "return name");
+    browser.type_into(".cm-content", "more");
+    run(visit, "Ada");
+    let text = browser.text(".cm-content");
+    assert!(!text.contains("more"), "{text}");
+    assert!(browser.text("#state").contains("not change it"));
+    browser.cdp("Page.removeScriptToEvaluateOnNewDocument", viewer);
+}
+
+/// Two people change one function: the second one chooses, and what is not chosen is kept.
+fn the_second_one_chooses(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/functions/openfaas-fn/hello");
+    browser.click("#source a");
+    shows(browser, "return name");
+    for (button, answer) in [("Save mine", "mine"), ("Take the code of admin", "theirs")] {
+        write(
+            browser,
+            &format!("def handle(event, context):\nreturn 'mine'  # {button}"),
+        );
+        let theirs = format!("    return 'theirs'  # {button}");
+        others_save(visit, &format!("def handle(event, context):\n{theirs}\n"));
+        visit.invoke();
+        browser.wait("the choice", "!document.querySelector('#clash').hidden");
+        let told = browser.value("document.querySelector('#clash').textContent");
+        let told = told.as_str().unwrap();
+        assert!(told.contains("admin saved other code"), "{told}");
+        assert!(told.contains(&format!("+{theirs}")), "{told}");
+        let added = browser.value("document.querySelector('#clash .added').textContent");
+        assert!(!added.as_str().unwrap().starts_with("+++"), "{added}");
+        shows(browser, "'mine'");
+        let place = if answer == "mine" {
+            "first-child"
+        } else {
+            "last-child"
+        };
+        assert_eq!(browser.text(&format!("#clash .line > :{place}")), button);
+        browser.click(&format!("#clash .line > :{place}"));
+        shows(browser, answer);
+        run(visit, answer);
+    }
+    // The text that was not chosen is offered, and the code that was not chosen is a version.
+    browser.click("#offers button:last-child");
+    browser.wait("it to be gone", "!document.querySelector('#offers button')");
+    browser.click("#saved > summary");
+    browser.click("#versions > li:nth-child(2) button");
+    shows(browser, "'mine'");
+    run(visit, "mine");
+}
+
+/// Text that was not saved outlasts a lost connection, a reload and the end of the session.
+fn unsaved_text_is_kept(visit: &Visit) {
+    let browser = &visit.browser;
+    write(browser, "def handle(event, context):\nreturn 'unsaved'");
+    let offline = |offline: bool| {
+        let conditions =
+            json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
+        browser.cdp("Network.emulateNetworkConditions", conditions);
+    };
+    offline(true);
+    browser.click("#send");
+    browser.wait(
+        "saving to fail",
+        "!document.querySelector('#send').hasAttribute('aria-busy')",
+    );
+    shows(browser, "'unsaved'");
+    offline(false);
+    browser.reload();
+    shows(browser, "'mine'");
+    browser.click("#offers button:first-child");
+    shows(browser, "'unsaved'");
+
+    let cookie = browser.cdp("Network.getCookies", json!({"urls": [visit.origin]}));
+    let value = cookie["cookies"][0]["value"].as_str().unwrap();
+    let elsewhere = Client::new(&visit.origin)
+        .with("cookie", &format!("bramble_session={value}"))
+        .with("sec-fetch-site", "same-origin");
+    assert_eq!(elsewhere.post("/ui/sign-out", "").status, 303);
+    browser.wait(
+        "the end of the session",
+        "document.querySelector('#banner').textContent.includes('session has ended')",
+    );
+    shows(browser, "'unsaved'");
+    browser.reload();
+    visit.sign_in();
+    browser.click("#offers button:first-child");
+    shows(browser, "'unsaved'");
+    run(visit, "unsaved");
+}
+
+/// Whoever signs out is told of text that is not saved. It is gone then, whoever signs in next.
+fn signing_out_leaves_no_text(visit: &Visit) {
+    let browser = &visit.browser;
+    write(browser, "def handle(event, context):\nreturn 'private'");
+    let is_kept = "Object.keys(localStorage).some((key) => key.startsWith('bramble-text'))";
+    browser.wait("the text to be kept", is_kept);
+    browser.click("header form button");
+    browser.wait(
+        "the warning",
+        "document.querySelector('#notices').textContent.includes('signing out deletes it')",
+    );
+    shows(browser, "'private'");
+    browser.click("header form button");
+    browser.wait(
+        "the sign-in page",
+        "!!document.querySelector('input[name=password]')",
+    );
+    assert_eq!(browser.value(is_kept), false);
+    visit.sign_in();
+    visit.open("/ui/functions/openfaas-fn/hello/code");
+    shows(browser, "'unsaved'");
+    assert_eq!(browser.value("document.querySelector('#offers').textContent"), "");
+}
+
+#[test]
+fn functions_are_written_run_broken_mended_and_shared_by_several_people() {
+    let visit = Visit::signed_in();
+    let [python, javascript] = &LESSONS;
+    lesson(&visit, python, Screen::phone(false), "hello");
+    lesson(&visit, javascript, Screen::phone(true), "hello-2");
+    lesson(&visit, javascript, Screen::projector(false), "hello-3");
+    lesson(&visit, python, Screen::projector(true), "hello-4");
+    the_keyboard_is_enough(&visit.browser);
+    a_viewer_reads_and_runs(&visit);
+    the_second_one_chooses(&visit);
+    visit.no_complaints("two people", &EXPECTED);
+    unsaved_text_is_kept(&visit);
+    signing_out_leaves_no_text(&visit);
+}
+
+#[test]
+fn every_example_answers() {
+    let demo = Demo::start();
+    let client = demo.client();
+    let examples = Client::new(&demo.portal).get("/ui/examples.json").json();
+    let examples = examples.as_array().unwrap();
+    let name_of = |example: &Value| {
+        let part = |value: &Value| value.as_str().unwrap().to_owned();
+        format!(
+            "{}-{}",
+            part(&example["source"]["runtime"]),
+            part(&example["name"])
+        )
+    };
+    for name in ["figlet", "blink"] {
+        demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
+    }
+    for example in examples {
+        let deployment = json!({"service": name_of(example), "source": example["source"]});
+        let answer = client.post_json("/system/functions", &deployment);
+        assert_eq!(answer.status, 202, "{}", answer.text());
+    }
+    for example in examples {
+        let name = name_of(example);
+        let answer = client.get(&format!("/function/{name}"));
+        assert_eq!(answer.status, 200, "{name}: {}", answer.text());
+        let expected = match example["name"].as_str() {
+            Some("hello") => "Hello",
+            Some("weather") => "It is 17.5 °C.",
+            Some("page") => "<h1>Hello",
+            Some("counter") => "visitor number 1.",
+            Some("letters") => "_",
+            Some("light") => "GPIO 17",
+            _ => "",
+        };
+        let text = answer.text();
+        assert!(!text.is_empty() && text.contains(expected), "{name}: {text}");
+    }
+    assert!(examples.len() > 10);
+}

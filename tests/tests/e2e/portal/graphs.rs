@@ -1,0 +1,43 @@
+//! The last hour, as people see it.
+
+use tests::browser::Screen;
+
+use super::visit::Visit;
+
+#[test]
+fn the_last_hour_of_a_function_and_of_a_board_is_drawn_with_its_numbers() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    visit.deploy("env", "env");
+    let client = visit.demo.client();
+    assert_eq!(client.get("/function/env").status, 200);
+    visit.demo.wait("the call to be in a sample", || {
+        let history = client.get("/api/v1/functions/openfaas-fn/env/history").json();
+        let mut samples = history["samples"].as_array()?.iter();
+        let has_call = samples.any(|sample| sample["rate"].as_f64().is_some_and(|rate| rate > 0.0));
+        has_call.then_some(())
+    });
+
+    browser.screen(Screen::phone(true));
+    visit.open("/ui/functions/openfaas-fn/env");
+    browser.click("#tab-graphs");
+    browser.wait(
+        "two lines in each of three graphs",
+        "document.querySelectorAll('#graphs figure:not([hidden]) path[d^=M]').length === 6",
+    );
+    let words = browser.text("#graphs");
+    for part in ["Calls", "failed 0/s", "median", "ready 1", "wanted 1"] {
+        assert!(words.contains(part), "{part}: {words}");
+    }
+    let fits = "document.documentElement.scrollWidth <= innerWidth";
+    assert_eq!(browser.value(fits), true);
+
+    visit.open("/ui/");
+    browser.click(".board .about summary");
+    browser.wait(
+        "load, memory and replicas",
+        "document.querySelectorAll('.board .graphs figure:not([hidden]) path[d^=M]').length >= 3",
+    );
+    assert_eq!(browser.value(fits), true);
+    visit.no_complaints("graphs", &[]);
+}

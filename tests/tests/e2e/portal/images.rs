@@ -1,0 +1,36 @@
+//! Building an image of what somebody chooses.
+
+use serde_json::json;
+use tests::demo::Demo;
+
+use super::visit::Visit;
+
+#[test]
+fn a_chosen_dockerfile_reaches_the_builder_and_its_words_the_page() {
+    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    let browser = &visit.browser;
+    visit.open("/ui/images");
+    visit.sign_in();
+    browser.wait(
+        "the page to be whole",
+        "document.querySelectorAll('#list > li').length > 0",
+    );
+    browser.fill("#build [name=image]", "loud:latest");
+    browser.click("#build button");
+    let says =
+        |words: &str| format!("document.querySelector('#build-problem').textContent.includes('{words}')");
+    browser.wait("what is missing", &says("Choose a folder"));
+    let choose = "const chosen = new DataTransfer();
+        chosen.items.add(new File([arguments[0]], 'my Dockerfile.txt'));
+        document.querySelector('#build [name=dockerfile]').files = chosen.files;";
+    for (dockerfile, words) in [
+        ("FROM bramble/sh\nCOPY --chmod=755 a /\n", "Dockerfile, line 2"),
+        // It was read, then.
+        ("FROM bramble/sh\nENV fprocess=rev\n", "no Pi runs Docker"),
+    ] {
+        browser.run(choose, vec![json!(dockerfile)]);
+        browser.click("#build button");
+        browser.wait(words, &says(words));
+    }
+    visit.no_complaints("building an image", &[]);
+}

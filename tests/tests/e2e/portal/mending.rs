@@ -1,0 +1,76 @@
+//! Pages whose files, scripts, stream or session broke.
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use tests::browser::Browser;
+
+use super::visit::Visit;
+
+/// From now on, requests for addresses like these fail.
+fn lose(browser: &Browser, addresses: &[&str]) {
+    browser.cdp("Network.setBlockedURLs", json!({"urls": addresses}));
+}
+
+fn is_shown(selector: &str) -> String {
+    format!("document.querySelector('{selector}')?.checkVisibility()")
+}
+
+#[test]
+fn a_page_that_broke_says_so_mends_itself_and_loses_nothing_that_was_typed() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
+
+    // A module and the style sheet do not arrive.
+    lose(browser, &["*/users.js", "*/portal.css"]);
+    visit.open("/ui/people");
+    browser.wait("the page to say so", &is_shown("#loading"));
+    browser.run("window.sameAsBefore = true;", Vec::new());
+    browser.type_into("[name=name][maxlength='63']", "half-a-name");
+    lose(browser, &[]);
+    browser.wait("the list", "!!document.querySelector('#users > li')");
+    browser.wait("the words to go", "document.querySelector('#loading').hidden");
+    let styled = "getComputedStyle(document.querySelector('#above')).position === 'sticky'";
+    assert_eq!(browser.value(styled), true);
+    assert!(is_the_same_page());
+
+    // A script fails, and then the session ends: a reload would lose what was typed.
+    let fail = "dispatchEvent(new ErrorEvent('error', { error: new Error('a fault') }));";
+    browser.run(fail, Vec::new());
+    browser.wait("the page to say so", &is_shown("#failed"));
+    browser.run(
+        "return fetch('/ui/sign-out', { method: 'POST' }).then(() => 0);",
+        Vec::new(),
+    );
+    browser.wait("the way back in", &is_shown("#banner a"));
+    browser.run("scrollTo(0, 1e6);", Vec::new());
+    assert!(browser.is_in_view("#banner"), "it does not scroll away");
+    let sign_in = "const body = new URLSearchParams({ user: 'admin', password: arguments[0] });
+        return fetch('/ui/sign-in', { method: 'POST', body }).then(() => 0);";
+    browser.run(sign_in, vec![json!(visit.demo.password)]);
+    browser.wait("the banner to go", "document.querySelector('#banner').hidden");
+    assert_eq!(browser.typed("[name=name][maxlength='63']"), "half-a-name");
+    assert!(is_the_same_page());
+
+    // Where nothing was typed, a reload mends it.
+    visit.open("/ui/");
+    browser.run(&format!("window.sameAsBefore = true; {fail}"), Vec::new());
+    let is_green =
+        "[...document.querySelectorAll('.board .status.good')].filter((it) => it.checkVisibility()).length";
+    browser.wait(
+        "a fresh page",
+        &format!("!window.sameAsBefore && {is_green} === 4"),
+    );
+
+    // The Pi that serves the page stands still, as one without power does: its connections stay open.
+    let leader = Pid::from_raw(visit.demo.pid(&visit.demo.leader())).unwrap();
+    kill_process(leader, Signal::STOP).unwrap();
+    browser.wait("no board to be green", &format!("{is_green} === 0"));
+    browser.wait("the page to say so", &is_shown("#banner"));
+    browser.wait(
+        "what changes things to be off",
+        "document.querySelector('.manage button').inert",
+    );
+    kill_process(leader, Signal::CONT).unwrap();
+    browser.wait("the boards", &format!("{is_green} === 4"));
+}

@@ -1,0 +1,149 @@
+//! Somebody who has never seen it.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tests::browser::Screen;
+
+use super::visit::Visit;
+
+/// The first page may cost this much on the wire, with all that it needs.
+const FIRST_PAGE_BYTES: u64 = 60_000;
+
+/// From opening the portal to watching replicas, signing in among it.
+const MOST_CLICKS: u32 = 6;
+
+fn path_of_a_newcomer(screen: Screen, language: &str) {
+    let visit = Visit::from_the_network();
+    let browser = &visit.browser;
+    browser.screen(screen);
+    browser.speak(language);
+    browser.requests();
+
+    let began = Instant::now();
+    visit.open("/");
+    visit.sign_in();
+    let whole = || {
+        let word = "document.querySelector('#newcomer').checkVisibility()";
+        browser.wait("the word for newcomers", word);
+        browser.requests()
+    };
+    let at_the_door = whole();
+    // What it shares with the sign-in page counts, too.
+    browser.cdp("Network.clearBrowserCache", json!({}));
+    browser.reload();
+    let sent = whole();
+    let weight: u64 = sent.iter().map(|request| request.bytes).sum();
+
+    browser.click("#newcomer a.primary");
+    browser.click("[data-name=figlet] button.primary");
+    browser.wait("the answer", "!!document.querySelector('#answer pre')");
+    let node = browser.text("#answer .node");
+    let answer = browser.text("#answer pre");
+    browser.click("#more");
+    browser.wait(
+        "two replicas",
+        "document.querySelectorAll('#where .dot.ready').length === 2",
+    );
+    let took = began.elapsed();
+
+    let clicks = browser.clicks();
+    println!(
+        "newcomer ({}, {language}): {clicks} clicks, {:.1} s; first page {weight} bytes in {} requests",
+        screen.name,
+        took.as_secs_f32(),
+        sent.len()
+    );
+    assert!(
+        visit.demo.node_names().contains(&node),
+        "{node} is one of the Pis"
+    );
+    assert!(answer.lines().count() > 2, "big letters: {answer}");
+    assert!(clicks <= MOST_CLICKS, "{clicks} clicks");
+    assert!(took < Duration::from_secs(60), "{took:?}");
+    assert!(
+        weight < FIRST_PAGE_BYTES,
+        "the first page costs {weight} bytes: {sent:#?}"
+    );
+    assert!(weight > 10_000, "it was really counted: {weight}");
+
+    let elsewhere: Vec<_> = sent
+        .into_iter()
+        .chain(at_the_door)
+        .chain(browser.requests())
+        .map(|request| request.url)
+        .filter(|url| {
+            !url.starts_with(&visit.origin) && !url.starts_with("data:") && !url.starts_with("blob:")
+        })
+        .collect();
+    assert!(
+        elsewhere.is_empty(),
+        "nothing comes from elsewhere: {elsewhere:?}"
+    );
+    visit.no_complaints("a newcomer's path", &[]);
+}
+
+#[test]
+fn a_newcomer_deploys_invokes_and_watches_within_a_minute_at_a_projector() {
+    path_of_a_newcomer(Screen::projector(false), "en");
+}
+
+#[test]
+fn a_newcomer_deploys_invokes_and_watches_within_a_minute_on_a_phone() {
+    path_of_a_newcomer(Screen::phone(true), "de");
+}
+
+#[test]
+fn a_newcomer_gets_the_first_answer_by_keyboard_alone() {
+    let visit = Visit::start();
+    let browser = &visit.browser;
+    browser.screen(Screen::TABLET);
+    let go_to = |selector: &str| {
+        let seen = format!("document.querySelector('{selector}')?.checkVisibility()");
+        browser.wait(selector, &seen);
+        let is_there = format!("document.activeElement.matches('{selector}')");
+        let reached = (0..40).any(|_| {
+            browser.press("\t");
+            browser.value(&is_there) == true
+        });
+        assert!(reached, "the tabulator leads to {selector}");
+        assert_ne!(
+            browser.value("getComputedStyle(document.activeElement).outlineStyle"),
+            "none"
+        );
+        browser.press("\n");
+    };
+    visit.open("/ui/");
+    browser.wait("the cursor", "document.activeElement.name === 'password'");
+    browser.press(&format!("{}\n", visit.demo.password));
+    go_to("#newcomer a.primary");
+    go_to("#cards > li:first-child button.primary");
+    browser.wait("the answer", "!!document.querySelector('#answer .node')");
+    go_to("#menu summary");
+    go_to("#menu a[href$=settings]");
+    browser.wait("the settings", "location.pathname === '/ui/settings'");
+}
+
+#[test]
+fn a_second_visit_asks_for_no_file_again() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    browser.wait("nodes", "document.querySelectorAll('.board').length === 4");
+    browser.requests();
+    visit.open("/ui/functions");
+    browser.wait("the page", "document.body.innerText.includes('No functions yet')");
+    visit.open("/ui/");
+    browser.wait("nodes", "document.querySelectorAll('.board').length === 4");
+    let files: Vec<_> = browser
+        .requests()
+        .into_iter()
+        .filter(|request| request.bytes > 0 && request.url.contains("/ui/static/"))
+        // Only the list of functions needs these.
+        .filter(|request| {
+            !["functions.js", "search.js", "emblem.js", "api/status.js"]
+                .iter()
+                .any(|file| request.url.ends_with(file))
+        })
+        .collect();
+    assert!(files.is_empty(), "{files:#?}");
+}

@@ -1,0 +1,169 @@
+//! Every page, on every screen, in both colours and languages.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    portal::{PAGES, furnish},
+};
+
+use super::visit::Visit;
+
+/// Fields, buttons and links that a screen reader could not name. A hidden button may get its words when it is shown.
+const NAMELESS: &str = "
+    const named = (e) => e.getAttribute('aria-label') || e.getAttribute('aria-labelledby') || e.textContent.trim() || e.labels?.length || e.title;
+    return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
+        .filter((e) => !named(e) && (e.checkVisibility() || !e.matches('button:empty'))).map((e) => e.outerHTML);";
+
+/// Texts whose contrast with their ground is below what people with weak eyes need (WCAG AA: 4.5, large 3).
+const PALE: &str = r"
+    const parse = (text) => (text.match(/[\d.]+/g) ?? []).map(Number);
+    const light = ([r, g, b]) => [r, g, b].map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
+        .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0);
+    const ground = (e) => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor); if (c.length === 3 || c[3] > 0.99) return c; } return [255, 255, 255]; };
+    const found = [];
+    for (const e of document.querySelectorAll('main *, header *')) {
+        if (![...e.childNodes].some((n) => n.nodeType === 3 && n.textContent.trim()) || !e.checkVisibility() || e.matches(':disabled, .unseen, .unseen *, .dot, option')) continue;
+        const style = getComputedStyle(e);
+        const [a, b] = [light(parse(style.color)), light(ground(e))].sort((x, y) => y - x);
+        const ratio = (a + 0.05) / (b + 0.05);
+        if (ratio < (parseFloat(style.fontSize) >= 24 ? 3 : 4.5)) found.push(`${ratio.toFixed(2)} ${e.textContent.trim().slice(0, 40)} (${e.className})`);
+    }
+    return found;";
+
+/// What is wrong with the page as it is shown.
+fn faults(browser: &Browser) -> Vec<Value> {
+    let lists = [NAMELESS, PALE].map(|script| browser.run(script, Vec::new()));
+    let mut faults: Vec<Value> = lists
+        .iter()
+        .flat_map(|list| list.as_array().unwrap().clone())
+        .collect();
+    if browser.value("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true {
+        faults.push(json!("it has to be scrolled sideways"));
+    }
+    if browser.value("document.querySelector('header.top')?.offsetHeight > 80") == true {
+        faults.push(json!("the menu takes more than a line"));
+    }
+    faults
+}
+
+#[test]
+fn every_page_is_whole_and_without_barriers_on_every_screen_in_both_colours_and_languages() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    furnish(&visit.demo);
+    let dark_laptop = Screen {
+        dark: true,
+        ..Screen::LAPTOP
+    };
+    let screens = [Screen::ALL.as_slice(), &[Screen::TABLET, dark_laptop]].concat();
+
+    let mut links = BTreeSet::new();
+    let mut found = Vec::new();
+    // axe takes long: it sees each size, colour and language, but not each of their combinations.
+    for (language, by_axe) in [
+        ("en", vec![Screen::phone(false), dark_laptop]),
+        ("de", vec![Screen::TABLET]),
+    ] {
+        browser.speak(language);
+        for page in PAGES {
+            browser.open("about:blank");
+            visit.open(page.path);
+            browser.wait(page.path, page.whole);
+            assert_eq!(browser.value("document.documentElement.lang"), language);
+            for screen in &screens {
+                browser.screen(*screen);
+                let mut faults = faults(browser);
+                if by_axe.contains(screen) {
+                    faults.extend(browser.barriers().into_iter().map(Value::from));
+                }
+                let here = format!("{} ({language}, {})", page.path, screen.name);
+                found.extend(faults.iter().map(|fault| format!("{here}: {fault}")));
+                let dark = "parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128";
+                assert_eq!(browser.value(dark), screen.dark, "{here}");
+            }
+            visit.no_complaints(page.path, &[]);
+            let own =
+                browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href.split('#')[0])");
+            links.extend(serde_json::from_value::<Vec<String>>(own).unwrap());
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
+
+    assert!(links.len() > 10, "{links:?}");
+    // Settings links to itself over HTTPS, which this browser does not trust.
+    links.retain(|link| !(link.starts_with("https://127.0.0.1:") && link.ends_with("/ui/settings")));
+    for link in links {
+        let script = "return fetch(arguments[0], { headers: { accept: 'text/html' } }).then((answer) => answer.status);";
+        let status = browser.run(script, vec![json!(link)]);
+        assert_eq!(status, 200, "{link} leads somewhere");
+    }
+    visit.open("/ui/nowhere");
+    assert_eq!(browser.text("h1"), "Hier ist nichts");
+    assert_eq!(browser.barriers(), [""; 0]);
+}
+
+/// The lowest contrast of all colours that functions can have, as letters on them and as letters on a card.
+const PALEST_FUNCTION: &str = r"
+    const light = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
+        .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0.05);
+    const { src } = document.querySelector('script[type=module]');
+    return import(new URL('../format.js', src)).then(({ paint }) => {
+        const ratios = Array.from({ length: 400 }, (_, number) => {
+            const dot = paint(Object.assign(document.createElement('span'), { className: 'dot' }), { name: `function-${number}` });
+            const { color, backgroundColor } = getComputedStyle(document.body.appendChild(dot));
+            const grounds = [color, getComputedStyle(document.body).backgroundColor].map(light);
+            return grounds.map((ground) => Math.max(ground, light(backgroundColor)) / Math.min(ground, light(backgroundColor)));
+        });
+        return Math.min(...ratios.flat());
+    });";
+
+#[test]
+fn the_chosen_colours_stay_can_be_read_and_searching_finds() {
+    let visit = Visit::start();
+    let browser = &visit.browser;
+    // For the test's own import.
+    browser.cdp("Page.setBypassCSP", json!({"enabled": true}));
+    visit.open("/ui/");
+    visit.sign_in();
+    browser.screen(Screen::projector(false));
+    let is_dark = "getComputedStyle(document.documentElement).colorScheme === 'dark'";
+    assert_eq!(browser.value(is_dark), false);
+    let palest = || browser.run(PALEST_FUNCTION, Vec::new()).as_f64().unwrap();
+    assert!(palest() >= 4.5, "{}", palest());
+    browser.click("#theme");
+    assert!(palest() >= 4.5, "{}", palest());
+    assert_eq!(browser.value(is_dark), true, "one press: dark");
+    visit.open("/ui/store");
+    assert_eq!(browser.value(is_dark), true, "on the next page too");
+
+    browser.wait(
+        "the store",
+        "document.querySelectorAll('#cards > li').length >= 20",
+    );
+    browser.type_into("#search", "qr");
+    browser.wait(
+        "what was searched",
+        "document.querySelectorAll('#cards > li').length === 1",
+    );
+    assert!(browser.address().ends_with("/ui/store?search=qr"));
+    browser.reload();
+    browser.wait(
+        "the same again",
+        "document.querySelectorAll('#cards > li').length === 1",
+    );
+    browser.fill("#search", "nothing of the kind");
+    browser.wait(
+        "the word for nothing",
+        "document.querySelector('#count').textContent.includes('Nothing found for')",
+    );
+
+    browser.fill("#search", " ");
+    browser.click("#categories button:nth-child(3)");
+    browser.wait(
+        "one category",
+        "document.querySelectorAll('#cards > li').length < 15",
+    );
+    visit.no_complaints("colours and search", &[]);
+}

@@ -1,0 +1,100 @@
+//! People, with their tokens and namespaces, and the page of the API.
+
+use serde_json::json;
+use tests::demo::{Client, Demo};
+
+use super::visit::Visit;
+
+#[test]
+fn an_admin_adds_people_and_each_is_offered_what_they_may_do() {
+    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    let browser = &visit.browser;
+    visit.deploy("env", "env");
+    visit.open("/ui/people");
+    visit.sign_in();
+    let listed = |list: &str, words: &str| {
+        let is_there = format!(
+            "[...document.querySelectorAll('{list} > li')].some((it) => it.textContent.includes('{words}'))"
+        );
+        browser.wait(words, &is_there);
+    };
+
+    browser.fill("#namespace [name=name]", "garden");
+    browser.click("#namespace button");
+    let garden = |what: &str| format!("#namespaces [data-name=garden] {what}");
+    browser.click(&garden("summary"));
+    browser.fill(&garden("[name=functions]"), "1");
+    browser.click(&garden("form summary"));
+    browser.fill(&garden("[name=key_value]"), "1Mi");
+    browser.click(&garden("button.primary"));
+    listed("#namespaces", "Functions: 0 of 1");
+    let shares = visit.demo.client().get("/api/v1/namespaces/garden").json()["shares"].clone();
+    assert_eq!(
+        shares["key_value"],
+        json!({"limit": 1 << 20, "used": 0, "custom": true})
+    );
+    assert_eq!(shares["secrets"]["custom"], false);
+
+    browser.fill("#token [name=name]", "build server");
+    browser.click("#token button");
+    browser.wait("the token", "document.querySelector('#value').value !== ''");
+    let token = browser.typed("#value");
+    let program = Client::new(&visit.origin).signed_in("admin", &token);
+    assert_eq!(program.get("/system/functions").status, 200);
+    listed("#tokens", "build server");
+
+    browser.click("details:has(> #user) > summary");
+    browser.fill("#user [name=name]", "zoe");
+    browser.fill("#user [name=namespaces]", "garden");
+    browser.fill("#user [name=password]", "silver otter");
+    browser.click("#user button");
+    listed("#users", "zoe deployer in garden");
+
+    // Whose last namespace was removed can be given all.
+    let tom = json!({"name": "tom", "password": "green fields", "role": "deployer", "namespaces": ["shed"]});
+    let made = program.post_json("/system/namespace/", &json!({"name": "shed"}));
+    assert_eq!(
+        (
+            made.status.as_u16(),
+            program.post_json("/api/v1/users", &tom).status.as_u16()
+        ),
+        (201, 201)
+    );
+    assert_eq!(program.send("DELETE", "/system/namespace/shed", "").status, 202);
+    listed("#users", "tom deployer in no namespace");
+    let tom = |what: &str| format!("#users [data-name=tom] {what}");
+    browser.click(&tom("summary"));
+    browser.fill(&tom("[name=namespaces]"), " ");
+    browser.click(&tom("button.primary"));
+    let summary = format!("document.querySelector('{}').textContent", tom("summary"));
+    browser.wait("tom to work everywhere", &format!("{summary} === 'tom deployer'"));
+
+    // The API's page tries a call as whoever looks.
+    visit.open("/docs");
+    browser.click("#get_api_v1_session > summary");
+    browser.click("#get_api_v1_session button.primary");
+    browser.wait(
+        "the answer",
+        "document.querySelector('#get_api_v1_session .answer').textContent.includes('change_users')",
+    );
+    visit.no_complaints("people and the API's page", &[]);
+
+    browser.click("[aria-label^='Sign out']");
+    browser.fill("input[name=user]", "zoe");
+    browser.fill("input[name=password]", "silver otter");
+    browser.click("form button");
+    browser.wait("the page behind the door", "!!document.querySelector('nav.main')");
+    let is_offered = |what: &str| {
+        let shown = format!("document.querySelector('{what}').checkVisibility()");
+        browser.value(&shown) == true
+    };
+    visit.open("/ui/people");
+    listed("#namespaces", "garden");
+    assert!(is_offered("#token") && !is_offered("#users-title") && !is_offered("#namespace"));
+    visit.open("/ui/functions");
+    assert!(is_offered(r#"a.primary[href="/ui/new"]"#), "in her own namespace");
+    visit.open("/ui/functions/openfaas-fn/env");
+    browser.wait("its replica", "!!document.querySelector('#where .dot.ready')");
+    assert!(!is_offered("#scale"), "in that of others");
+    visit.no_complaints("a deployer of one namespace", &[]);
+}

@@ -1,0 +1,267 @@
+//! One press to an answer, and seeing afterwards what happened.
+
+use serde_json::json;
+use tests::{
+    browser::{Browser, Screen},
+    demo::Client,
+};
+
+use super::visit::Visit;
+
+const FIGLET: &str = "/ui/functions/openfaas-fn/figlet";
+
+// Keys, as WebDriver names them.
+const RELEASE: char = '\u{e000}';
+const CONTROL: char = '\u{e009}';
+
+/// Notes every height at which *Run* is drawn, from a page's first picture on.
+const WATCH_RUN: &str = "window.places = new Set();
+    (function look() {
+        const run = document.querySelector('#send');
+        if (run) places.add(Math.round(run.getBoundingClientRect().top));
+        requestAnimationFrame(look);
+    })();";
+
+/// Waits until this many elements are shown.
+fn shows(browser: &Browser, selector: &str, count: usize) {
+    let all = format!("[...document.querySelectorAll({})]", json!(selector));
+    browser.wait(
+        &format!("{count} of {selector}"),
+        &format!("{all}.filter((one) => one.checkVisibility()).length === {count}"),
+    );
+}
+
+/// Waits until an element has these words.
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let text = format!("document.querySelector({})?.textContent", json!(selector));
+    browser.wait(words, &format!("{text}.includes({})", json!(words)));
+}
+
+/// The calls of functions that the browser made since it was last asked.
+fn calls(visit: &Visit) -> usize {
+    let functions = format!("{}/function/", visit.origin);
+    let requests = visit.browser.requests();
+    let calls = requests.iter().filter(|sent| sent.url.starts_with(&functions));
+    calls.count()
+}
+
+fn the_example_runs_once_after_deploy(visit: &Visit) {
+    let browser = &visit.browser;
+    browser.screen(Screen::phone(false));
+    visit.open("/ui/store");
+    browser.click("[data-name=figlet] button.primary");
+    says(browser, "#answer pre", "|____/");
+    assert!(browser.is_in_view("#answer pre"));
+    assert_eq!(calls(visit), 1);
+
+    browser.reload();
+    shows(browser, "#where .dot.ready", 1);
+    browser.wait(
+        "the example",
+        "document.querySelector('#body').value === 'Bramble'",
+    );
+    shows(browser, "#earlier-calls li", 1);
+    assert_eq!(calls(visit), 0, "neither a reload nor a link makes a call");
+}
+
+fn run_is_in_view_and_stays_where_it_is(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.demo.scale("figlet", 12);
+    browser.cdp(
+        "Page.addScriptToEvaluateOnNewDocument",
+        json!({"source": WATCH_RUN}),
+    );
+    for (screen, language) in Screen::SIZES.into_iter().zip(["de", "de", "en"]) {
+        browser.screen(screen);
+        browser.speak(language);
+        for (page, loaded) in [("/ui/new", ".cm-line span"), (FIGLET, "#where li + li .dot")] {
+            visit.open(page);
+            browser.wait(page, &format!("!!document.querySelector('{loaded}')"));
+            let here = format!("{page} on a {}", screen.name);
+            assert!(browser.is_in_view("#send"), "{here}");
+            assert!(browser.is_in_view("#body"), "{here}");
+            assert_eq!(browser.value("places.size"), 1, "{here}");
+            shows(browser, "#method, #path, #type, #headers", 0);
+        }
+        visit.invoke();
+        assert!(browser.is_in_view("#answer pre"), "{}", screen.name);
+    }
+    says(browser, "#invoke .keys", "Ctrl + Enter");
+    visit.demo.scale("figlet", 2);
+    shows(browser, "#where .dot", 2);
+}
+
+fn more_replicas_than_fit_are_asked_about(visit: &Visit) {
+    let browser = &visit.browser;
+    browser.type_into("#wanted", &format!("{CONTROL}a{RELEASE}5000"));
+    says(browser, "#fit-words", "do not fit");
+    browser.type_into("#wanted", "\n");
+    browser.click("#fit-cancel");
+    assert_eq!(browser.typed("#wanted"), "2");
+    assert_eq!(visit.function("figlet")["replicas"], 2);
+}
+
+fn a_function_that_cannot_run_says_why_at_once(visit: &Visit) {
+    let big = json!({"service": "big", "image": "bramble/env:latest", "requests": {"memory": "64Gi"}});
+    assert_eq!(
+        visit.demo.client().post_json("/system/functions", &big).status,
+        202
+    );
+    visit.open("/ui/functions/openfaas-fn/big");
+    says(&visit.browser, "#hindrance", "memory");
+    visit.invoke();
+    says(&visit.browser, "#answer pre", "memory");
+    shows(&visit.browser, "#answer .status.bad, #earlier .status.bad", 2);
+}
+
+#[test]
+fn one_press_leads_to_an_answer_on_every_screen() {
+    let visit = Visit::signed_in();
+    the_example_runs_once_after_deploy(&visit);
+    run_is_in_view_and_stays_where_it_is(&visit);
+    more_replicas_than_fit_are_asked_about(&visit);
+    a_function_that_cannot_run_says_why_at_once(&visit);
+    visit.no_complaints("running", &["503 (Service Unavailable)"]);
+}
+
+fn earlier_calls_open_again_after_a_reload(visit: &Visit) {
+    let browser = &visit.browser;
+    let picture = "document.querySelector('#answer img')?.naturalWidth";
+    visit.open("/ui/functions/openfaas-fn/qrcode");
+    browser.wait("the example", "document.querySelector('#body').value !== ''");
+    browser.fill("#body", "first");
+    visit.invoke();
+    let first = browser.wait("a picture", picture);
+    browser.fill("#body", &"long ".repeat(20));
+    browser.type_into("#body", &format!("{CONTROL}\n{RELEASE}"));
+    browser.wait("a larger picture", &format!("{picture} > {first}"));
+
+    browser.reload();
+    shows(browser, "#earlier-calls li", 2);
+    browser.fill("#body", "not sent yet");
+    browser.click("#earlier-calls li:last-child button");
+    browser.wait("the first picture", &format!("{picture} === {first}"));
+    assert_eq!(browser.typed("#body"), "first");
+    browser.click("#unsent");
+    assert_eq!(browser.typed("#body"), "not sent yet");
+}
+
+fn the_history_has_its_limits(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/functions/openfaas-fn/echo");
+    browser.wait("the example", "document.querySelector('#body').value !== ''");
+    shows(browser, "#earlier-calls li", 0);
+    let send = |times: usize, bytes: usize| {
+        let script = "document.querySelector('#body').value = 'word '.repeat(arguments[0] / 5);
+            document.querySelector('#send').click();";
+        for _ in 0..times {
+            browser.run(script, vec![json!(bytes)]);
+            browser.wait("the call's end", "!document.querySelector('#send[aria-busy]')");
+        }
+    };
+    send(21, 5);
+    shows(browser, "#earlier-calls li", 20);
+    send(4, 120_000);
+    let kept = browser.value("Object.values(localStorage).join('').length");
+    assert!((700_000..1_010_000).contains(&kept.as_u64().unwrap()), "{kept}");
+    send(1, 140_000);
+    browser.click("#earlier-calls button");
+    says(browser, "#answer", "too large to keep");
+    says(browser, "#request-problem", "larger than 128 KiB");
+}
+
+fn the_log_is_in_order_and_can_be_narrowed(visit: &Visit) {
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    visit.deploy("env", "env");
+    visit.demo.scale("env", 2);
+    visit.demo.wait_for_ready("env", 2);
+    for number in 0..20 {
+        assert_eq!(client.get(&format!("/function/env/page-{number}-")).status, 200);
+    }
+    visit.open("/ui/functions/openfaas-fn/env#logs");
+    browser.fill("#search", "page-");
+    shows(browser, ".logline", 20);
+    let times = browser
+        .value("[...document.querySelectorAll('.logline time')].map((time) => Date.parse(time.dateTime))");
+    let times = times.as_array().unwrap();
+    assert!(times.iter().map(|time| time.as_f64().unwrap()).is_sorted());
+    let line = browser.text(".logline");
+    assert_eq!(
+        line.matches(':').count() - line.matches(": ").count(),
+        2,
+        "one time: {line}"
+    );
+
+    let replica = browser.text(".logline .instance");
+    let its = format!("#log-replica [value={replica}]");
+    says(browser, &its, " on pi-");
+    browser.choose("#log-replica", &browser.text(&its));
+    let shown = "[...new Set([...document.querySelectorAll('.logline:not([hidden]) .instance')].map((one) => one.textContent))]";
+    browser.type_into("#search", &"\u{e003}".repeat(5));
+    assert_eq!(browser.value(shown), json!([replica]));
+    browser.fill("#search", "nothing of the kind");
+    says(browser, "#log-empty", "No line matches");
+    browser.click("#clear");
+    says(browser, "#log-empty", "Nothing in the log yet");
+}
+
+fn the_activity_names_and_links_functions_and_pis(visit: &Visit) {
+    let browser = &visit.browser;
+    let function = visit
+        .demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/qrcode")
+        .json();
+    let events = function["events"].as_array().unwrap().len();
+    let node = function["placements"][0]["node"].as_str().unwrap();
+    visit.open("/ui/activity?search=qrcode");
+    shows(browser, "#events a.function[href$='/openfaas-fn/qrcode']", events);
+    shows(browser, "#events li", events);
+    says(browser, "#events li", "is ready on");
+    browser.click("#events a.node");
+    assert!(browser.address().ends_with(&format!("/ui/#pi-{node}")));
+    shows(browser, &format!("#pi-{node}"), 1);
+}
+
+fn a_request_outlasts_the_session_but_not_signing_out(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/functions/openfaas-fn/env");
+    browser.fill("#body", "my own words");
+    browser.click("#request summary");
+    browser.fill("#path", "?mine=1");
+    let cookie = browser.cdp("Network.getCookies", json!({"urls": [visit.origin]}));
+    let value = cookie["cookies"][0]["value"].as_str().unwrap();
+    let elsewhere = Client::new(&visit.origin)
+        .with("cookie", &format!("bramble_session={value}"))
+        .with("sec-fetch-site", "same-origin");
+    assert_eq!(elsewhere.post("/ui/sign-out", "").status, 303);
+    says(browser, "#banner", "session has ended");
+    browser.reload();
+    visit.sign_in();
+    visit.invoke();
+    says(browser, "#answer pre", "Http_Query=mine=1");
+    assert_eq!(browser.typed("#body"), "my own words");
+
+    let kept = "Object.keys(localStorage).some((key) => key.includes('openfaas-fn'))";
+    assert_eq!(browser.value(kept), true);
+    browser.click("header form button");
+    shows(browser, "input[name=password]", 1);
+    assert_eq!(browser.value(kept), false);
+}
+
+#[test]
+fn calls_logs_and_events_are_found_again() {
+    let visit = Visit::signed_in();
+    let [phone, tablet, laptop] = Screen::SIZES;
+    visit.deploy("qrcode", "qrcode");
+    visit.deploy("echo", "echo");
+    visit.browser.screen(phone);
+    earlier_calls_open_again_after_a_reload(&visit);
+    the_log_is_in_order_and_can_be_narrowed(&visit);
+    visit.browser.screen(tablet);
+    the_activity_names_and_links_functions_and_pis(&visit);
+    visit.browser.screen(laptop);
+    the_history_has_its_limits(&visit);
+    visit.no_complaints("looking back", &[]);
+    a_request_outlasts_the_session_but_not_signing_out(&visit);
+}

@@ -1,0 +1,259 @@
+//! What somebody who means harm may try: with names, labels, logs and answers, and from pages of other origins.
+
+use std::{
+    io::{Read, Write},
+    net::TcpListener,
+    thread,
+};
+
+use serde_json::json;
+
+use super::visit::Visit;
+
+/// Runs where it is taken for HTML.
+const EVIL: &str = "<img src=x onerror=\"window.caught='yes'\"><script>window.caught='yes'</script>";
+
+/// The same, in a line of the log: what the function's process complains about.
+const LOGGED: &str = "<img/src=x/onerror=window.caught=1>";
+
+/// A page at another origin of this computer, served as often as it is asked for.
+fn page_elsewhere(html: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}/", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let mut stream = stream;
+            _ = stream.read(&mut [0; 8192]);
+            let head = "HTTP/1.1 200 OK\r\ncontent-type: text/html\r\nconnection: close\r\ncontent-length";
+            _ = write!(stream, "{head}: {}\r\n\r\n{html}", html.len());
+        }
+    });
+    address
+}
+
+#[test]
+fn words_of_others_are_never_run() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    visit.demo.deploy(json!({
+        "service": "evil", "image": "bramble/sh:latest", "envProcess": "cat",
+        "labels": {EVIL: EVIL}, "annotations": {EVIL: EVIL}, "envVars": {EVIL.replace('=', "-"): EVIL, "content_type": "text/html"},
+    }));
+    let noisy = format!("tee /{LOGGED}/x");
+    visit
+        .demo
+        .deploy(json!({"service": "noisy", "image": "bramble/sh:latest", "envProcess": noisy}));
+    let client = visit.demo.client();
+    assert_eq!(client.post("/function/evil", EVIL).status, 200);
+    assert_eq!(client.post("/function/noisy", EVIL).status, 500);
+    // A name that nobody could deploy, in an address that anybody could send.
+    let name = "%3Cscript%3Ewindow.caught%3D1%3C%2Fscript%3E%22%3E%3Cimg%20src%3Dx%3E";
+    for page in [
+        "/ui/",
+        "/ui/functions?search=%22%3E%3Cimg+src%3Dx+onerror%3D%22window.caught%3D1%22%3E",
+        "/ui/functions/openfaas-fn/evil#settings",
+        "/ui/functions/openfaas-fn/noisy#logs",
+        "/ui/functions/openfaas-fn/evil#history",
+        "/ui/activity",
+        &format!("/ui/functions/openfaas-fn/{name}"),
+        &format!("/ui/sign-in?to=/ui/{name}"),
+    ] {
+        visit.open(page);
+        thread::sleep(std::time::Duration::from_millis(700));
+        assert_eq!(browser.value("window.caught ?? null"), json!(null), "{page}");
+        assert_eq!(
+            browser.value("document.querySelectorAll('img[src=x], script:not([nonce])').length"),
+            0,
+            "{page}"
+        );
+        visit.no_complaints(page, &["404 (Not Found)"]);
+    }
+
+    visit.open("/ui/functions/openfaas-fn/noisy#logs");
+    browser.wait(
+        "the log as it is",
+        "document.querySelector('#lines').textContent.includes('<img/src=x')",
+    );
+    visit.open("/ui/functions/openfaas-fn/evil#settings");
+    browser.wait(
+        "the words as they are",
+        "document.querySelector('[data-field=labels] input')?.value.includes('onerror')",
+    );
+
+    // What it answers is shown as text, and its preview runs nothing.
+    visit.open("/ui/functions/openfaas-fn/evil");
+    browser.fill("#body", EVIL);
+    visit.invoke();
+    browser.wait(
+        "the answer as text",
+        "document.querySelector('#answer pre')?.textContent.includes('onerror')",
+    );
+    browser.wait(
+        "its preview",
+        "document.querySelector('#answer iframe').checkVisibility()",
+    );
+    thread::sleep(std::time::Duration::from_millis(500));
+    assert_eq!(browser.value("window.caught ?? null"), json!(null));
+    assert_eq!(
+        browser.value("document.querySelector('#answer iframe').contentDocument"),
+        json!(null),
+        "of no origin"
+    );
+
+    // As a page of its own it runs, but neither sees the portal's session nor may use it.
+    visit.demo.deploy(json!({
+        "service": "page", "image": "bramble/sh:latest", "envVars": {"content_type": "text/html"},
+        "envProcess": "echo <body><script>fetch('/api/v1/nodes').then((a)=>a.status,()=>'refused').then((w)=>document.body.append('asked:'+w))</script>",
+    }));
+    visit.open("/function/page");
+    browser.wait("its script", "document.body.textContent.includes('asked:')");
+    assert!(
+        !browser.text("body").contains("asked:200"),
+        "{}",
+        browser.text("body")
+    );
+    assert_eq!(browser.value("self.origin"), "null");
+}
+
+/// A function whose pages try to create a secret as the user, and which also serves harmless files.
+const PAGES: &str = r#"
+import base64, io, wave
+
+ATTACK = """fetch('/system/secrets', {method: 'POST', body: JSON.stringify({name: 'planted', value: 'x'})})
+    .catch(() => {}).then(() => { self.outcome = self.origin; })"""
+PAGE = f"<!doctype html><script>{ATTACK}</script>"
+PIXEL = "R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7"
+revalidations = 0
+
+def sound():
+    file = io.BytesIO()
+    with wave.open(file, "wb") as writer:
+        writer.setparams((1, 2, 8000, 0, "NONE", ""))
+        writer.writeframes(bytes(16000))
+    return file.getvalue()
+
+def handle(event, context):
+    global revalidations
+    if event.headers.get("If-None-Match"):
+        revalidations += 1
+        return "", 304, {"Content-Security-Policy": "img-src *"}
+    kind, body, headers = {
+        "/comma": ("text/plain; a=b, text/html", PAGE, {}),
+        "/quote": ("text/html", PAGE, {"Content-Security-Policy": 'img-src "'}),
+        "/cached": ("text/html", PAGE, {"ETag": '"1"', "Cache-Control": "no-cache"}),
+        "/image": ("image/gif", base64.b64decode(PIXEL), {}),
+        "/sound": ("audio/wav", sound(), {"Access-Control-Allow-Origin": "*"}),
+        "/paper.pdf": ("application/pdf", "%PDF-1.1", {}),
+        "/json": ("application/json", f'{{"revalidations":{revalidations}}}', {}),
+        "/table.csv": ("text/csv", "a,b", {"Content-Disposition": "attachment; filename=table.csv"}),
+    }.get(event.path, ("image/svg+xml", f"<svg xmlns='http://www.w3.org/2000/svg'><script>{ATTACK}</script></svg>", {}))
+    return body, 200, {"Content-Type": kind, **headers}
+"#;
+
+#[test]
+fn no_response_of_a_function_gets_the_portals_origin_and_files_remain_usable() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    let source = json!({"runtime": "python", "files": {"handler.py": PAGES}});
+    visit.demo.deploy(json!({"service": "pages", "source": source}));
+    let open = |path: &str| visit.open(&format!("/function/pages/{path}"));
+
+    for path in ["cached", "comma", "quote", "svg", "cached"] {
+        open(path);
+        assert_eq!(
+            browser.wait("the page's attempt", "self.outcome"),
+            "null",
+            "{path}"
+        );
+    }
+    open("json");
+    assert!(browser.text("pre").contains(r#""revalidations":1"#));
+
+    // A user can open the image that the portal shows in a tab of its own.
+    visit.open("/ui/functions/openfaas-fn/pages");
+    visit.invoke();
+    let image = browser.wait("the image", "document.querySelector('#answer img.picture')?.src");
+    assert!(
+        image.as_str().unwrap().starts_with("data:image/svg+xml"),
+        "{image}"
+    );
+    assert_eq!(visit.demo.client().get("/system/secrets").json(), json!([]));
+
+    open("image");
+    browser.wait("the image", "document.images[0].naturalWidth === 1");
+    let folder = tempfile::tempdir().unwrap();
+    let downloads = json!({"behavior": "allow", "downloadPath": folder.path()});
+    browser.cdp("Browser.setDownloadBehavior", downloads);
+    // This browser has no PDF viewer, so it saves the file.
+    for (file, start) in [("table.csv", "a,b"), ("paper.pdf", "%PDF")] {
+        open("json");
+        browser.run("location.href = arguments[0]", vec![json!(file)]);
+        visit.demo.wait("the download", || {
+            let saved = std::fs::read_to_string(folder.path().join(file)).ok()?;
+            saved.starts_with(start).then_some(())
+        });
+    }
+    open("sound");
+    browser.wait(
+        "the player",
+        "document.querySelector('video, audio').duration === 1",
+    );
+}
+
+#[test]
+fn pages_of_other_origins_do_nothing_in_the_users_name() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    visit.deploy("env", "env");
+    let portal = &visit.origin;
+    // Another port of the same computer is the same site: the browser sends the session along. That is the worst case.
+    let attack = page_elsewhere(format!(
+        "<form method=post action='{portal}/ui/sign-out'><button id=out>x</button></form>
+        <form method=post action='{portal}/ui/sign-in'><input name=user value=admin><input name=password value=x><button id=in>x</button></form>
+        <iframe src='{portal}/ui/'></iframe>
+        <script>
+        const send = (path, body) => fetch('{portal}' + path, {{ method: 'POST', mode: 'no-cors', credentials: 'include', body }});
+        Promise.allSettled([
+            send('/system/scale-function/env', JSON.stringify({{ serviceName: 'env', replicas: 7 }})),
+            send('/system/functions', JSON.stringify({{ service: 'planted', image: 'bramble/env:latest' }})),
+            fetch('{portal}/system/functions', {{ method: 'DELETE', credentials: 'include', body: JSON.stringify({{ functionName: 'env' }}) }}),
+            fetch('{portal}/api/v1/nodes', {{ credentials: 'include' }}).then((a) => a.text()),
+        ]).then((all) => {{ document.title = all.map((one) => one.status).join(); }});
+        </script>"
+    ));
+    browser.open(&attack);
+    browser.wait("the attack to be over", "document.title !== ''");
+    assert_eq!(
+        browser.value("document.title"),
+        "fulfilled,fulfilled,rejected,rejected",
+        "what could be sent was sent, nothing could be read"
+    );
+    let said = browser.console().join("\n");
+    assert!(
+        said.contains("frame-ancestors") || said.contains("refused to connect"),
+        "no page frames the portal: {said}"
+    );
+
+    assert_eq!(visit.function("env")["replicas"], 1, "nothing was scaled");
+    assert_eq!(
+        visit.demo.client().get("/system/function/planted").status,
+        404,
+        "nothing was deployed"
+    );
+    assert_eq!(
+        visit.demo.client().get("/system/function/env").status,
+        200,
+        "nothing was removed"
+    );
+
+    for button in ["#out", "#in"] {
+        browser.open(&attack);
+        browser.click(button);
+        browser.wait(
+            "the refusal",
+            "document.body.innerText.includes('not the portal')",
+        );
+    }
+    visit.open("/ui/");
+    browser.wait("still signed in", "!!document.querySelector('.board')");
+}

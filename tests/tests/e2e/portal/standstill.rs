@@ -1,0 +1,76 @@
+//! What pages say while too many Pis are off.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tests::demo::Demo;
+
+use super::visit::Visit;
+
+/// How soon a page that is opened then tells the truth.
+const SOON: Duration = Duration::from_secs(5);
+
+const TOLD: &str = "!document.querySelector('#banner').hidden
+    && document.querySelector('#banner').textContent.includes('Too many Pis are off to change anything.')";
+
+#[test]
+fn with_two_of_four_pis_unplugged_pages_tell_the_truth_and_mend_themselves() {
+    let demo = Demo::builder().controllers(3).engine("process").start();
+    let visit = Visit::of(demo);
+    visit.open("/ui/");
+    visit.sign_in();
+    visit.deploy("env", "env");
+    visit.demo.scale("env", 4);
+    visit.demo.wait_for_ready("env", 4);
+    let browser = &visit.browser;
+    visit.open("/ui/functions/openfaas-fn/env");
+    browser.wait(
+        "the function",
+        "document.querySelectorAll('#where .dot').length > 0",
+    );
+    browser.fill("#body", "typed before");
+    let off = |button: &str| format!("document.querySelector('{button}').inert");
+    assert_eq!(browser.value(&off("#more")), json!(false));
+
+    let leader = visit.demo.leader();
+    let mut controllers = visit.demo.nodes();
+    controllers.retain(|node| node["controller"] == true && node["name"] != leader.as_str());
+    let unplugged = [leader.as_str(), controllers[0]["name"].as_str().unwrap()];
+    unplugged.iter().for_each(|node| visit.demo.plug("unplug", node));
+    let began = Instant::now();
+    browser.wait("the open page to say so", TOLD);
+    println!("an open page says so after {:?}", began.elapsed());
+    let banner = browser.text("#banner");
+    assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
+    browser.wait("what changes things to be off", &off("#more"));
+    browser.requests();
+    browser.fill("#wanted", "3\u{e007}");
+    assert_eq!(browser.value(&off("#send")), json!(false), "functions go on");
+    visit.invoke();
+    assert_eq!(browser.typed("#body"), "typed before");
+    let sent = browser.requests();
+    assert!(
+        !sent.iter().any(|request| request.url.contains("/scale-")),
+        "not by Enter either"
+    );
+
+    browser.new_tab();
+    let began = Instant::now();
+    visit.open("/ui/");
+    browser.wait("a new page to say so", TOLD);
+    browser.wait(
+        "the boards as they are",
+        "document.querySelectorAll('.board.down').length === 2 && document.querySelectorAll('.board.up').length === 2",
+    );
+    let took = began.elapsed();
+    println!("a new page says so after {took:?}");
+    assert!(took < SOON, "{took:?}");
+
+    visit.demo.plug("plug", &leader);
+    browser.wait("the banner to go", "document.querySelector('#banner').hidden");
+    browser.wait("the board", "document.querySelectorAll('.board.up').length === 3");
+    browser.wait(
+        "what changes things to be on",
+        "!document.querySelector('.manage button').inert",
+    );
+}
