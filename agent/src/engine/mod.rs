@@ -186,13 +186,7 @@ pub enum EngineError {
 impl EngineError {
     /// The error with all its causes, as one sentence.
     pub fn in_words(&self) -> String {
-        let mut text = self.to_string();
-        let mut source = self.source();
-        while let Some(cause) = source {
-            text = format!("{text}: {cause}");
-            source = cause.source();
-        }
-        text
+        api::text::with_causes(self)
     }
 }
 

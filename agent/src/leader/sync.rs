@@ -249,7 +249,7 @@ impl Sync {
                 Exchange::Last
             }
             Err(error) => {
-                self.complain(peer, &in_words(&error));
+                self.complain(peer, &api::text::with_causes(&error));
                 self.missed = Some(peer.id);
                 self.try_next()
             }
@@ -420,14 +420,4 @@ async fn ask(client: &Client, peer: Peer, request: Vec<u8>) -> Result<SyncAnswer
     timeout(ANSWER_LIMIT, exchange)
         .await
         .unwrap_or(Err(ExchangeError::Late))
-}
-
-fn in_words(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }

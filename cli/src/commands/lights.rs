@@ -162,7 +162,7 @@ async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failu
                 "the light `none` shows nothing: choose another one with --light",
             ));
         }
-        Err(error) => return Err(Failure::failed(with_source(&error))),
+        Err(error) => return Err(Failure::failed(api::text::with_causes(&error))),
     };
     let complain = |error: hardware::light::LightError| complain_of(&error);
     let player = Player::on(lamp, complain)
@@ -186,16 +186,8 @@ async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failu
     Ok(())
 }
 
-/// Lights that do not work, with the reasons.
-fn with_source(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
-    }
-}
-
 /// A light that does not work is said where errors go.
 #[expect(clippy::print_stderr, reason = "complaints of a command belong there")]
 fn complain_of(error: &dyn std::error::Error) {
-    eprintln!("bramble: {}", with_source(error));
+    eprintln!("bramble: {}", api::text::with_causes(error));
 }

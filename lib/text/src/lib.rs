@@ -8,6 +8,7 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
+mod causes;
 pub mod duration;
 mod files;
 pub mod glob;
@@ -16,6 +17,7 @@ pub mod ignored;
 pub mod metrics;
 mod replace;
 
+pub use causes::with_causes;
 pub use files::{decode, is_unmarked_utf16, letters, marked, straighten};
 pub use hex::{hex, unhex};
 pub use replace::replace;

@@ -108,7 +108,7 @@ async fn put(
     }
     let namespace = namespace(controller, &deployment.namespace, &query.namespace)?;
     let spec = FunctionSpec::check(&deployment, namespace)
-        .map_err(|error| ApiError::bad_request(error_text(&error)))?;
+        .map_err(|error| ApiError::bad_request(api::text::with_causes(&error)))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
         controller.state().secret(&name).is_none()
@@ -135,20 +135,6 @@ async fn put(
     };
     controller.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
-}
-
-/// An error with its chain of causes, in one line.
-fn error_text(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !text.contains(&cause_text) {
-            text = format!("{text}: {cause_text}");
-        }
-        source = cause.source();
-    }
-    text
 }
 
 /// DELETE: remove a function and its replicas.

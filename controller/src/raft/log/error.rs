@@ -87,13 +87,6 @@ impl StoreError {
 
     /// Converts the error for openraft; the whole chain is in the text, because openraft keeps only that.
     pub(crate) fn into_io(self) -> io::Error {
-        let mut text = self.to_string();
-        let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(&self);
-        while let Some(error) = cause {
-            text.push_str(": ");
-            text.push_str(&error.to_string());
-            cause = error.source();
-        }
-        io::Error::other(text)
+        io::Error::other(api::text::with_causes(&self))
     }
 }
