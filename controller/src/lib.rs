@@ -43,7 +43,6 @@ mod nodes;
 mod outbound;
 mod placement;
 mod queue;
-pub mod raft;
 mod settings;
 mod updates;
 mod views;

@@ -5,12 +5,10 @@ use std::{io, net::SocketAddr};
 use agent::Members;
 use api::NodeId;
 use bytes::Bytes;
-use controller::{
-    RAFT_PREFIX,
-    raft::{BoxFuture, Peers},
-};
+use controller::RAFT_PREFIX;
 use http::Request;
 use http_body_util::{BodyExt, Limited};
+use raft::{BoxFuture, Peers};
 use transport::{Body, Client, ClientError, ConnectError, Peer};
 
 /// Longest answer that is read, in bytes: answers are "yes", "no" and log positions.

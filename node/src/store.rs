@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A directory moves as a whole, so that a power cut leaves the one or the other and never a part. Why the next log has
-//! to know of the last: `controller::raft`, `succession`.
+//! to know of the last: `raft`, `succession`.
 
 use std::{
     fs::{self, File},
@@ -20,7 +20,7 @@ use std::{
 use anyhow::{Context, Result};
 use api::{NodeId, join::BrambleId};
 use cluster::{Recovery, State};
-use controller::raft::{Store, begin_alone, begin_successor, log::RealDisk, others_have_it};
+use raft::{Store, begin_alone, begin_successor, log::RealDisk, others_have_it};
 
 use crate::home::NodeDirectory;
 
@@ -147,7 +147,7 @@ fn remove(directory: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use controller::raft::log::{Disk, sim::SimDisk};
+    use raft::log::{Disk, sim::SimDisk};
 
     use super::*;
     use crate::home::tests::{home, joins};

@@ -11,12 +11,12 @@ use cluster::{
     state::outcome::Stale,
 };
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use raft::ProposeError;
 
 use crate::{
     VaultError,
     access::auth::{AuthError, is_browser},
     backup::BadBackup,
-    raft::ProposeError,
 };
 
 /// An error message for users, as plain text.

@@ -20,13 +20,14 @@ use cluster::{
     kv::{Allowances, Change, Plan, Refused, Write, plan},
     state::versions::{SOURCE, controllers_before},
 };
+use raft::ProposeError;
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{Controller, raft::ProposeError};
+use crate::Controller;
 
 /// Path prefix on the node-to-node port at which the leader takes the requests of functions. The function's full name and
 /// the key follow: `/v1/kv/env.openfaas-fn/visits`.

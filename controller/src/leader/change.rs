@@ -8,8 +8,9 @@ use cluster::{
     updates,
 };
 use http::StatusCode;
+use raft::ProposeError;
 
-use crate::{Controller, http::ApiError, raft::ProposeError};
+use crate::{Controller, http::ApiError};
 
 impl Controller {
     /// Proposes a change requested by `user`; returns when this controller has applied it.

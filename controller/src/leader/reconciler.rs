@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use raft::{Leadership, Raft};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval},
@@ -12,10 +13,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::{
-    leader::{clock::Clock, sync_server::SyncServer},
-    raft::{Leadership, Raft},
-};
+use crate::leader::{clock::Clock, sync_server::SyncServer};
 
 /// Time between passes without a change: silent nodes are detected by a pass.
 const TICK: Duration = Duration::from_millis(250);

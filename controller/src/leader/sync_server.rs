@@ -17,17 +17,14 @@ use cluster::{
     Action, Command, LeaderMemory, Moment, State, leader::sync, nodes::standstill::unheard,
     placement::autoscale,
 };
+use raft::{Leadership, ProposeError, Raft};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, timeout_at},
 };
 use tracing::{info, warn};
 
-use crate::{
-    leader::clock::Clock,
-    nodes::standstill::StandstillMonitor,
-    raft::{Leadership, ProposeError, Raft},
-};
+use crate::{leader::clock::Clock, nodes::standstill::StandstillMonitor};
 
 /// The leader's memory and access to it. Clones share everything.
 #[derive(Clone, Debug)]

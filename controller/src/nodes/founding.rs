@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster::{Action, access::permissions::Role};
+use raft::ProposeError;
 use subtle::ConstantTimeEq as _;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,6 @@ use crate::{
     Controller, ControllerConfig, ControllerError,
     access::{auth, code_rate_limiter::Visitor},
     http::ApiError,
-    raft::ProposeError,
 };
 
 /// The name of the user who may do everything.

@@ -11,11 +11,12 @@ use cluster::{
     nodes::autopilot::{Membership, MembershipStep, Patience, Progress, candidates, step},
     state::NodePhase,
 };
+use raft::MembersError;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::{Controller, http::ApiError, raft::MembersError};
+use crate::{Controller, http::ApiError};
 
 /// Time between passes without a change.
 const LOOK: Duration = Duration::from_millis(250);

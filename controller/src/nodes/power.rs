@@ -13,9 +13,10 @@ use cluster::{
     nodes::power::{CannotOrder, order},
 };
 use http::StatusCode;
+use raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
-use crate::{Controller, access::auth::SignedIn, raft::ProposeError};
+use crate::{Controller, access::auth::SignedIn};
 use crate::{
     http::{ApiError, V1Error, read},
     nodes::http::node,

@@ -18,6 +18,7 @@ use cluster::{
     state::versions::{QUEUE, controllers_before},
 };
 use futures_util::future::join_all;
+use raft::ProposeError;
 use tokio::{
     sync::{Mutex, mpsc, oneshot},
     task::JoinSet,
@@ -29,7 +30,6 @@ use crate::{
     Controller,
     access::shares::{Permit, Permits},
     http::ApiError,
-    raft::ProposeError,
 };
 
 /// How many calls and bytes are stored together; a longer request is stored alone.

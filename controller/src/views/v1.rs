@@ -7,11 +7,12 @@ use axum::{
 };
 use cluster::{access::permissions::Permission, queue::triggers, views};
 use http::StatusCode;
+use raft::ProposeError;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::http::{ApiError, V1Error};
-use crate::{Controller, access::auth::SignedIn, raft::ProposeError};
+use crate::{Controller, access::auth::SignedIn};
 
 /// Default number of events in an answer.
 const EVENTS_SHOWN: usize = 50;

@@ -41,9 +41,7 @@ impl Journal {
     pub(crate) fn begin(prints: bool) -> Self {
         let journal = Self::default();
         journal.lock().prints = prints;
-        let wanted: Targets = "info,openraft=error,controller::raft::machine=trace"
-            .parse()
-            .unwrap();
+        let wanted: Targets = "info,openraft=error,raft::machine=trace".parse().unwrap();
         tracing_subscriber::registry()
             .with(journal.clone())
             .with(wanted)

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use cluster::State;
-use controller::raft::{
+use raft::{
     Types,
     log::{Disk as _, Record, StoreError, Wal, sim::SimDisk},
 };

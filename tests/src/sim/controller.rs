@@ -22,14 +22,14 @@ use cluster::{
     nodes::lights,
     state::command::{FunctionPrecondition, NodePrecondition},
 };
-use controller::raft::{
-    Enveloped, Types,
-    log::{Disk, Record, Wal, sim::SimDisk},
-};
 use openraft::{
     EntryPayload, LogId,
     entry::RaftEntry,
     impls::{Entry, leader_id_adv::LeaderId},
+};
+use raft::{
+    Enveloped, Types,
+    log::{Disk, Record, Wal, sim::SimDisk},
 };
 
 use super::{Bug, checks};

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! What is simulated is the world; what decides is the real thing: `cluster`, `agent::Replicas` and the log of
-//! `controller::raft`. Everything follows from a seed, so that a run which finds something can be run again.
+//! `raft`. Everything follows from a seed, so that a run which finds something can be run again.
 //!
 //! First comes a busy time with faults, then a quiet one in which everything has to come right:
 //!

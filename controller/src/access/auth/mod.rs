@@ -23,6 +23,7 @@ use cluster::{
     state::Token,
 };
 use http::{HeaderMap, Method};
+use raft::{ProposeError, Raft};
 use tokio::sync::Mutex;
 use transport::join::as_it_looks;
 use zeroize::Zeroizing;
@@ -36,10 +37,7 @@ use credentials::Credentials;
 use remembered::PasswordCheck;
 use sessions::Sessions;
 
-use crate::{
-    leader::{clock::Clock, sync_server::SyncServer},
-    raft::{ProposeError, Raft},
-};
+use crate::leader::{clock::Clock, sync_server::SyncServer};
 
 /// How soon a streaming response ends after its session did.
 const ASK_AGAIN: Duration = Duration::from_secs(5);

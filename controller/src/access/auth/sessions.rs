@@ -12,12 +12,10 @@ use cluster::{
     access::sessions,
     state::versions::{SOURCE, controllers_before},
 };
+use raft::{ProposeError, Raft};
 
 use super::{AuthError, SESSION_COOKIE};
-use crate::{
-    leader::{clock::Clock, sync_server::SyncServer},
-    raft::{ProposeError, Raft},
-};
+use crate::leader::{clock::Clock, sync_server::SyncServer};
 
 /// Most sessions that begin here during a standstill: a class.
 const MAX_PROVISIONAL: usize = 64;

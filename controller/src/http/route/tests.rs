@@ -15,6 +15,7 @@ use gateway::{Gateway, GatewayConfig};
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use raft::{BoxFuture, Peers};
 use transport::{Authority, Client, Identity};
 use zeroize::Zeroizing;
 
@@ -23,7 +24,6 @@ use crate::{
     ControllerConfig,
     access::auth::{SessionToken, new_token},
     http::routes,
-    raft::{BoxFuture, Peers},
 };
 
 /// Who may use which routes.

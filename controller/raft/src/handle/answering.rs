@@ -1,0 +1,200 @@
+//! The server side of the calls between controllers.
+//!
+//! The transport identifies the caller (`from`, by its certificate); a call on behalf of another member is refused
+//! here, so that no member can vote or lead for another. So is one of another era: see `recovery`.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use api::{
+    NodeId,
+    versioned::{self, DecodeError, Versioned},
+};
+use bytes::Bytes;
+use openraft::{
+    Instant as _,
+    alias::{SnapshotOf, VoteOf},
+    async_runtime::WatchReceiver,
+    raft::AppendEntriesResponse,
+};
+
+use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
+use crate::{
+    machine::{SnapshotData, Source},
+    network::{
+        AppendAnswer, AppendRequest, ProposeAnswer, ProposeRequest, SnapshotAnswer, SnapshotRequest,
+        TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
+    },
+    recovery::era,
+    types::{Machine, Types},
+};
+
+pub(super) fn read<T: Versioned>(rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
+    versioned::decode(body).map_err(|source| CallError::Unreadable { rpc, source })
+}
+
+fn answer<T: Versioned>(value: &T) -> Bytes {
+    Bytes::from(versioned::encode(value))
+}
+
+pub(super) fn stopped(error: impl std::fmt::Display) -> CallError {
+    CallError::Fatal {
+        reason: error.to_string(),
+    }
+}
+
+impl<M: Machine> RaftHandle<M> {
+    /// Answers the call `rpc` (one of [`call`]) of the node `from`, which another controller made with
+    /// [`Peers::call`](crate::Peers::call).
+    ///
+    /// # Errors
+    /// [`CallError`]; the caller treats each as no answer.
+    pub async fn handle(&self, from: NodeId, rpc: &str, body: Bytes) -> Result<Bytes, CallError> {
+        let (raft, elections) = (&self.inner.raft, &self.inner.elections);
+        if self.is_behind() && matches!(rpc, call::VOTE | call::PRE_VOTE | call::TRANSFER) {
+            return Err(CallError::Learns);
+        }
+        match rpc {
+            call::APPEND => Ok(answer(&AppendAnswer::<M>(self.append(from, &body).await?))),
+            call::PIECE => Ok(answer(&self.receive(from, body).await?)),
+            call::VOTE => {
+                let VoteRequest::<M>(request) = read(call::VOTE, &body)?;
+                self.check_vote(from, call::VOTE, &request.vote)?;
+                elections.called_with(&request.vote);
+                Ok(answer(&VoteAnswer::<M>(
+                    raft.vote(request).await.map_err(stopped)?,
+                )))
+            }
+            call::PRE_VOTE => {
+                let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
+                self.check_vote(from, call::PRE_VOTE, &request.vote)?;
+                let mut answered = raft.pre_vote(request.clone()).await.map_err(stopped)?;
+                // Only now: Raft may have been writing a vote while the request waited.
+                if answered.vote_granted && elections.let_finish().await {
+                    answered = raft.pre_vote(request).await.map_err(stopped)?;
+                }
+                answered.vote_granted &= !self.hears_leader(from).await?;
+                Ok(answer(&VoteAnswer::<M>(answered)))
+            }
+            call::SNAPSHOT => {
+                let SnapshotRequest::<M> { vote, meta, state } =
+                    self.understand(from, call::SNAPSHOT, &body)?;
+                drop(body);
+                self.check_vote(from, call::SNAPSHOT, &vote)?;
+                let snapshot = SnapshotOf::<Types<M>, _> {
+                    meta,
+                    snapshot: SnapshotData(Source::Memory(Arc::new(state.0))),
+                };
+                let installed = raft
+                    .install_full_snapshot(vote, snapshot)
+                    .await
+                    .map_err(stopped)?;
+                Ok(answer(&SnapshotAnswer::<M>(installed)))
+            }
+            call::TRANSFER => {
+                let TransferRequest::<M>(request) = read(call::TRANSFER, &body)?;
+                self.check_vote(from, call::TRANSFER, request.from_leader())?;
+                Ok(answer(&TransferAnswer::<M>(
+                    raft.handle_transfer_leader(request).await.map_err(stopped)?,
+                )))
+            }
+            call::PROPOSE => {
+                let ProposeRequest::<M>(command) = read(call::PROPOSE, &body)?;
+                if !self.is_member(from) {
+                    return Err(CallError::NotYours {
+                        from,
+                        rpc: call::PROPOSE,
+                    });
+                }
+                let answered = match self.write(command.0).await {
+                    Ok(Attempt::Applied { index, outcome }) => ProposeAnswer::<M>::Applied { index, outcome },
+                    Ok(Attempt::NotTaken { leader }) => ProposeAnswer::NotLeader { leader },
+                    Err(ProposeError::Fatal { reason }) => return Err(CallError::Fatal { reason }),
+                    Err(_) => ProposeAnswer::Unconfirmed,
+                };
+                Ok(answer(&answered))
+            }
+            call::PING => Ok(Bytes::new()),
+            other => Err(CallError::Unknown(other.to_owned())),
+        }
+    }
+
+    /// Hands an encoded append request to Raft.
+    pub(super) async fn append(
+        &self,
+        from: NodeId,
+        body: &[u8],
+    ) -> Result<AppendEntriesResponse<Types<M>>, CallError> {
+        let AppendRequest::<M>(request) = self.understand(from, call::APPEND, body)?;
+        self.check_vote(from, call::APPEND, &request.vote)?;
+        self.inner.elections.called_with(&request.vote);
+        self.inner.raft.append_entries(request).await.map_err(stopped)
+    }
+
+    /// Whether a leader other than `candidate` has just been heard. Raft goes by its lease, which stays off for the rest of the term
+    /// once the lookout has given it up by mistake.
+    async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
+        let raft = &self.inner.raft;
+        let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
+        let (vote, heard) = state.await.map_err(stopped)?;
+        let is_led = vote.committed && ![candidate, self.inner.id].contains(&vote.leader_id.node_id);
+        Ok(is_led && heard.is_some_and(|heard| heard.elapsed() < self.inner.timings.missed()))
+    }
+
+    /// Refuses a call whose vote belongs to another member than the caller, or to another era. A member with an empty log
+    /// follows any later one.
+    pub(super) fn check_vote(
+        &self,
+        from: NodeId,
+        rpc: &'static str,
+        vote: &VoteOf<Types<M>>,
+    ) -> Result<(), CallError> {
+        if vote.leader_id.node_id != from {
+            return Err(CallError::NotYours { from, rpc });
+        }
+        let log = self.inner.log.memory();
+        let own = log.vote.map_or(0, |vote| era(vote.leader_id.term));
+        let theirs = era(vote.leader_id.term);
+        if theirs == own || log.last.is_none() && theirs > own {
+            return Ok(());
+        }
+        if theirs > own {
+            self.inner.left_behind.store(true, Ordering::Relaxed);
+        }
+        Err(CallError::Recovered)
+    }
+
+    /// Reads what this controller is to store.
+    fn understand<T: Versioned>(&self, from: NodeId, rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
+        versioned::decode(body).map_err(|source| self.not_understood(from, rpc, source))
+    }
+
+    /// The error for something that this controller should store and cannot read. If only a newer version can, this one is
+    /// outdated: its log ends before what it does not know, so that it neither votes for less than the others have nor applies
+    /// anything differently.
+    pub(super) fn not_understood(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
+        if source.is_newer() && self.may_be_followed(from) {
+            self.inner.outdated.send_if_modified(|outdated| {
+                let is_news = outdated.is_none();
+                outdated.get_or_insert_with(|| source.to_string());
+                is_news
+            });
+        }
+        CallError::Unreadable { rpc, source }
+    }
+
+    /// Whether `id` is a member, or this controller is so new that it knows none.
+    fn may_be_followed(&self, id: NodeId) -> bool {
+        let is_new = {
+            let metrics = self.inner.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            metrics.membership_config.nodes().next().is_none()
+        };
+        is_new || self.is_member(id)
+    }
+
+    fn is_member(&self, id: NodeId) -> bool {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.nodes().any(|(member, _)| *member == id)
+    }
+}

@@ -1,0 +1,118 @@
+//! The task beside Raft: publishes the leadership and whether Raft still runs, requests a snapshot when the log has
+//! grown, lets a member that had to catch up stand for election, and stops Raft when the disk failed.
+
+use std::sync::Arc;
+
+use api::NodeId;
+use openraft::{Raft, ServerState, async_runtime::WatchReceiver};
+use tokio::sync::{mpsc, watch};
+
+use crate::{
+    election::Elections,
+    log::{LogNews, LogStore},
+    machine::MachineStore,
+    types::{Machine, Types},
+};
+
+/// The leadership, as far as this controller knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// The leader; `None` while none is known.
+    pub leader: Option<NodeId>,
+    /// Whether this controller leads, and has applied everything committed under earlier leaders: until then it would
+    /// decide and answer from an old state.
+    pub is_me: bool,
+    /// The term: grows with every election.
+    pub term: u64,
+}
+
+/// The attendant's published status.
+pub(crate) struct AttendantStatus {
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    /// Why Raft stopped, once it has.
+    pub(crate) stopped: watch::Receiver<Option<String>>,
+}
+
+/// Starts the task; it ends with `raft`.
+pub(crate) fn start<M: Machine>(
+    raft: Raft<Types<M>, MachineStore<M>>,
+    log: LogStore<Types<M>>,
+    elections: Arc<Elections<M>>,
+    mut log_news: mpsc::UnboundedReceiver<LogNews>,
+) -> (AttendantStatus, tokio::task::JoinHandle<()>) {
+    let (tell_leadership, leadership) = watch::channel(Leadership::default());
+    let (tell_stopped, stopped) = watch::channel(None);
+    let task = tokio::spawn(async move {
+        let reason = attend(&raft, &log, &elections, &mut log_news, &tell_leadership).await;
+        tell_leadership.send_modify(|last| {
+            *last = Leadership {
+                term: last.term,
+                ..Leadership::default()
+            }
+        });
+        tell_stopped.send_replace(Some(reason));
+    });
+    (AttendantStatus { leadership, stopped }, task)
+}
+
+/// Returns the reason when Raft has stopped.
+async fn attend<M: Machine>(
+    raft: &Raft<Types<M>, MachineStore<M>>,
+    log: &LogStore<Types<M>>,
+    elections: &Elections<M>,
+    log_news: &mut mpsc::UnboundedReceiver<LogNews>,
+    leadership: &watch::Sender<Leadership>,
+) -> String {
+    let mut metrics = raft.metrics();
+    let mut learns = log.is_behind();
+    // Set while a snapshot is due because the log has grown: the last entry of the snapshot before.
+    let mut outgrown: Option<Option<u64>> = None;
+    loop {
+        let snapshot = {
+            let metrics = metrics.borrow_watched();
+            if let Err(fatal) = &metrics.running_state {
+                return fatal.to_string();
+            }
+            let applied = metrics.last_applied.as_ref();
+            let now = Leadership {
+                leader: metrics.current_leader,
+                // Not by id alone: during a transfer of leadership, the old leader is still named.
+                is_me: metrics.state == ServerState::Leader
+                    && metrics.current_leader == Some(metrics.id)
+                    && applied.is_some_and(|id| *id.committed_leader_id() == metrics.vote.leader_id),
+                term: metrics.current_term,
+            };
+            leadership.send_if_modified(|last| std::mem::replace(last, now) != now);
+            metrics.snapshot.as_ref().map(|id| id.index)
+        };
+        if learns && !log.is_behind() {
+            learns = false;
+            elections.stand(raft);
+        }
+        if let Some(before) = outgrown
+            && let Some(last) = snapshot
+            && snapshot > before
+        {
+            // Purge everything, not only down to the few hundred entries that usually stay: these are large ones.
+            _ = raft.trigger().purge_log(last).await;
+            outgrown = None;
+        }
+        tokio::select! {
+            changed = metrics.changed() => if changed.is_err() {
+                return "it was shut down".to_owned();
+            },
+            Some(news) = log_news.recv() => match news {
+                LogNews::Grown => {
+                    outgrown = Some(snapshot);
+                    // If Raft has stopped, the metrics report it next.
+                    _ = raft.trigger().snapshot().await;
+                }
+                LogNews::Failed { reason } => {
+                    // Raft is informed of failed entries and votes only; the failed write may have been neither.
+                    _ = raft.shutdown().await;
+                    return reason;
+                }
+            },
+        }
+    }
+}

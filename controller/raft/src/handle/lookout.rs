@@ -1,0 +1,106 @@
+//! Notices a leader whose program has ended, long before its silence would tell.
+//!
+//! Silence may be a busy Pi, and has to be waited out. A port that refuses connections is no such thing. So a follower that
+//! misses a heartbeat calls the leader, and if it is refused, gives up the leader's lease and stands for election. That
+//! begins with a pre-vote like any other: one follower that is mistaken deposes nobody.
+
+use std::sync::Arc;
+
+use api::NodeId;
+use openraft::{
+    Instant as _, Raft, alias::VoteOf, async_runtime::WatchReceiver, error::Fatal,
+    raft::TransferLeaderRequest,
+};
+use tokio::time::sleep;
+
+use super::Timings;
+use crate::{
+    election::Elections,
+    machine::MachineStore,
+    network::{Peer, Peers},
+    types::{Machine, Types},
+};
+
+/// Watches the leader on behalf of one member.
+pub(super) struct Lookout<M: Machine> {
+    pub(super) id: NodeId,
+    pub(super) raft: Raft<Types<M>, MachineStore<M>>,
+    pub(super) elections: Arc<Elections<M>>,
+    pub(super) peers: Arc<dyn Peers>,
+    pub(super) timings: Timings,
+}
+
+impl<M: Machine> Lookout<M> {
+    /// Runs until Raft has stopped.
+    pub(super) async fn run(self) {
+        while self.look().await.is_ok() {}
+    }
+
+    /// Looks once, and returns when it is time to look again.
+    async fn look(&self) -> Result<(), Fatal<Types<M>>> {
+        let Timings {
+            heartbeat,
+            election_max,
+            ..
+        } = self.timings;
+        let missed = self.timings.missed();
+        let state = self
+            .raft
+            .with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
+        let (vote, heard) = state.await?;
+        let leader = vote.leader_id.node_id;
+        // After the lease and the longest election timeout, Raft's own timer has taken over.
+        let silence = heard
+            .map(|heard| heard.elapsed())
+            .filter(|silence| *silence < election_max * 2);
+        let pause = match silence {
+            Some(silence) if silence < missed => missed - silence,
+            Some(_) if vote.committed && leader != self.id => {
+                if let Some(place) = self.place(leader)
+                    && Peer::new(Arc::clone(&self.peers), leader)
+                        .refuses(election_max)
+                        .await
+                {
+                    self.replace(vote, place).await?;
+                }
+                heartbeat / 2
+            }
+            _ => missed,
+        };
+        sleep(pause).await;
+        Ok(())
+    }
+
+    /// This member's place among the voters that may succeed `leader`, from 1; `None` if it does not vote. The highest id is
+    /// first, because it wins against the others of the same term.
+    fn place(&self, leader: NodeId) -> Option<u32> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let mut heirs: Vec<_> = metrics
+            .membership_config
+            .voter_ids()
+            .filter(|id| *id != leader)
+            .collect();
+        heirs.sort_unstable();
+        (1..)
+            .zip(heirs.into_iter().rev())
+            .find_map(|(place, id)| (id == self.id).then_some(place))
+    }
+
+    /// Gives up the lease of the leader that has `vote`, and stands for election when it is this member's turn.
+    async fn replace(&self, vote: VoteOf<Types<M>>, place: u32) -> Result<(), Fatal<Types<M>>> {
+        // A transfer to another member does nothing but end the lease, and not even that if the vote has changed meanwhile.
+        let release = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
+        _ = self.raft.handle_transfer_leader(release).await?;
+        // The first one waits too, for the others to give up the lease.
+        sleep(self.timings.heartbeat / 5 * place).await;
+        let is_vacant = self
+            .raft
+            .with_raft_state(move |state| *state.vote_ref() == vote)
+            .await?;
+        if is_vacant && self.elections.stands() {
+            self.raft.trigger().elect(true).await?;
+        }
+        Ok(())
+    }
+}

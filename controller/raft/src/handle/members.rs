@@ -1,0 +1,183 @@
+//! Reads Raft's membership, and changes it one step at a time.
+//!
+//! A new member is first a *learner*: it receives everything, and has no vote. Once it has caught up it can become a
+//! *voter*; a command counts when a majority of the voters has it. The choice of members is made elsewhere.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::NodeId;
+use cluster::nodes::autopilot::{Membership, MembershipStep, Position};
+use openraft::{
+    ChangeMembers, Instant as _,
+    async_runtime::WatchReceiver,
+    error::{ChangeMembershipError, ClientWriteError, RaftError},
+};
+use tokio::time::timeout;
+
+use super::RaftHandle;
+use crate::types::{Machine, Member};
+
+/// Time limit for a change of the membership: a majority of both the old and the new voters has to store it.
+const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A member that lacks no more entries than this has caught up, provided that they are small: about as many arrive while
+/// it receives the last ones.
+const CAUGHT_UP_WITHIN: u64 = 16;
+
+/// A leader that no majority has answered for this long does not count on one any more: three times as long as the
+/// others take to notice its absence and elect another.
+const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
+
+/// Why a membership change failed, or is unconfirmed.
+#[derive(Debug, thiserror::Error)]
+pub enum MembersError {
+    /// Only the leader changes the membership.
+    #[error("this controller does not lead")]
+    NotLeader,
+    /// One change at a time: another one is under way, or this leader is new and has not committed anything yet.
+    #[error("another change of the controllers is under way")]
+    Underway,
+    /// The change is not possible: there would be no voter left, or a new voter was no learner before.
+    #[error("this change of the controllers is not possible: {reason}")]
+    Refused {
+        /// Raft's reason.
+        reason: String,
+    },
+    /// No majority confirmed it in time. Whether it was made or will be is unknown; [`RaftHandle::members`] tells.
+    #[error("too few controllers confirmed the change in time; whether it was made is not known")]
+    Unconfirmed,
+    /// This controller has stopped and has to be started again.
+    #[error("this controller has stopped: {reason}")]
+    Fatal {
+        /// Why it stopped.
+        reason: String,
+    },
+}
+
+impl<M: Machine> RaftHandle<M> {
+    /// The present membership, as far as this member knows; only the leader knows which members have caught up.
+    pub fn members(&self) -> Membership {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let last = metrics.last_log_index.unwrap_or_default();
+        let has_all =
+            |matched: u64| matched + CAUGHT_UP_WITHIN >= last && self.inner.log.has_little_after(matched);
+        let caught_up = metrics.replication.iter().flatten();
+        let (voters, before) = match &membership.get_joint_config()[..] {
+            [] => (BTreeSet::new(), None),
+            [voters] => (voters.clone(), None),
+            [before, .., voters] => (voters.clone(), Some(before.clone())),
+        };
+        Membership {
+            voters,
+            voters_before: before,
+            learners: membership.learner_ids().collect(),
+            caught_up: caught_up
+                .filter(|(_, matched)| matched.as_ref().is_some_and(|matched| has_all(matched.index)))
+                .map(|(id, _)| *id)
+                .collect(),
+            leader: metrics.current_leader.unwrap_or(self.inner.id),
+        }
+    }
+
+    /// The other members that lack entries, and how far each has come; empty unless this member leads.
+    pub fn lagging(&self) -> BTreeMap<NodeId, Position> {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let members = metrics.replication.iter().flatten();
+        members
+            .map(|(id, matched)| (*id, matched.as_ref().map(|matched| matched.index)))
+            .filter(|(id, entry)| *id != self.inner.id && *entry < metrics.last_log_index)
+            .map(|(id, entry)| {
+                let pieces = self.inner.transfers.pieces(id);
+                (id, Position { entry, pieces })
+            })
+            .collect()
+    }
+
+    /// Whether a majority of the voters answers this member, provided that it leads. A leader that is cut off still
+    /// considers itself the leader, while the others have elected another.
+    pub fn has_majority(&self) -> bool {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let alone = metrics.membership_config.membership().voter_ids().count() == 1;
+        let answered = metrics.last_quorum_acked.as_ref();
+        alone || answered.is_some_and(|at| at.into_inner().elapsed() < MAJORITY_WITHIN)
+    }
+
+    /// Carries out a step that `cluster::nodes::autopilot` decided.
+    ///
+    /// # Errors
+    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    pub async fn take(&self, step: &MembershipStep) -> Result<(), MembersError> {
+        match step {
+            MembershipStep::Nothing => Ok(()),
+            MembershipStep::AddLearner(id) => self.add_learner(*id).await,
+            MembershipStep::SetVoters(voters) => self.set_voters(voters.clone()).await,
+            MembershipStep::Remove(id) => self.remove_learner(*id).await,
+            MembershipStep::TransferLeadership(id) => {
+                let asked = self.transfer_leadership(*id).await;
+                asked.map_err(|error| MembersError::Fatal {
+                    reason: error.to_string(),
+                })
+            }
+        }
+    }
+
+    /// Adds `node` as a learner. Returns when that is committed, not when the node has caught up: see
+    /// [`Membership::caught_up`]. Does nothing if it is a member already.
+    ///
+    /// # Errors
+    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    pub async fn add_learner(&self, node: NodeId) -> Result<(), MembersError> {
+        self.change(ChangeMembers::AddNodes(BTreeMap::from([(node, Member {})])))
+            .await
+    }
+
+    /// Makes `voters` the voters; each has to be a member already. Former voters that are not among them leave. Raft
+    /// takes two entries for this; an interruption between them leaves [`Membership::voters_before`] set, and the
+    /// same call with the same voters finishes the change.
+    ///
+    /// # Errors
+    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), MembersError> {
+        self.change(ChangeMembers::ReplaceAllVoters(voters)).await
+    }
+
+    /// Removes `node`, a learner.
+    ///
+    /// # Errors
+    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    pub async fn remove_learner(&self, node: NodeId) -> Result<(), MembersError> {
+        self.change(ChangeMembers::RemoveNodes(BTreeSet::from([node])))
+            .await
+    }
+
+    async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), MembersError> {
+        // `false`: a former voter does not stay as a learner.
+        let changed = self.inner.raft.change_membership(change, false);
+        let Ok(changed) = timeout(CHANGE_PATIENCE, changed).await else {
+            return Err(MembersError::Unconfirmed);
+        };
+        match changed {
+            Ok(_) => Ok(()),
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(MembersError::NotLeader),
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+            ))) => Err(MembersError::Underway),
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(refused))) => {
+                Err(MembersError::Refused {
+                    reason: refused.to_string(),
+                })
+            }
+            Err(RaftError::APIError(_)) => Err(MembersError::Unconfirmed),
+            Err(RaftError::Fatal(fatal)) => Err(MembersError::Fatal {
+                reason: fatal.to_string(),
+            }),
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Asks the other members whether they could elect a leader.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use api::NodeId;
+use futures_util::future::join_all;
+use openraft::{
+    Vote,
+    alias::{LeaderIdOf, LogIdOf},
+    raft,
+    vote::RaftLeaderId,
+};
+
+use super::RaftHandle;
+use crate::{
+    log::Memory,
+    network::{AskError, Peer, VoteAnswer, VoteRequest, call},
+    types::{Machine, Types},
+};
+
+/// Time limit for an answer. One that is there answers within milliseconds, without its card.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The last entry of a member's log.
+type Last<M> = Option<LogIdOf<Types<M>>>;
+
+/// What the other members answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survey {
+    /// The members that can vote, as far as they answered, and this one.
+    pub able: BTreeSet<NodeId>,
+    /// One that has entries which this one lacks.
+    pub ahead: Option<NodeId>,
+}
+
+impl<M: Machine> RaftHandle<M> {
+    /// Asks all other members what they are asked before an election. Changes nothing.
+    pub async fn survey(&self) -> Survey {
+        let me = self.inner.id;
+        let Memory { vote, last, .. } = self.inner.log.memory();
+        let term = vote.map_or(0, |vote| vote.leader_id.term);
+        let vote = Vote {
+            leader_id: LeaderIdOf::<Types<M>>::new(term + 1, me),
+            committed: false,
+        };
+        let request = VoteRequest::<M>(raft::VoteRequest::new(vote, last));
+        let members = self.members();
+        let before = members.voters_before.unwrap_or_default();
+        let mut others: BTreeSet<NodeId> = members.voters;
+        others.extend(before.into_iter().chain(members.learners));
+        others.remove(&me);
+        let asked = others.iter().map(|id| self.ask_for_last(*id, &request));
+        let answers: Vec<(NodeId, Last<M>)> = join_all(asked).await.into_iter().flatten().collect();
+        let ahead = answers.iter().filter(|(_, theirs)| *theirs > last);
+        Survey {
+            ahead: ahead.max_by_key(|(_, theirs)| *theirs).map(|(id, _)| *id),
+            able: answers.iter().map(|(id, _)| *id).chain([me]).collect(),
+        }
+    }
+
+    async fn ask_for_last(&self, id: NodeId, request: &VoteRequest<M>) -> Option<(NodeId, Last<M>)> {
+        let peer = Peer::new(Arc::clone(&self.inner.peers), id);
+        let answer: Result<VoteAnswer<M>, AskError> = peer.ask(call::PRE_VOTE, request, PATIENCE).await;
+        Some((id, answer.ok()?.0.last_log_id))
+    }
+}

@@ -1,0 +1,229 @@
+//! Frames: `[length u32][crc32 u32][payload]`, little-endian; the checksum covers length and payload.
+//!
+//! The log writes one frame per batch, and begins a frame only when all earlier ones are durable. Unwritten parts of
+//! its files are zeros. A power cut can therefore corrupt the last frame, and no other: a bad frame with a good one
+//! behind it is damage, a bad one with none behind it is a torn write.
+//!
+//! Reading is pure: bytes in, offsets out.
+
+use std::{
+    io::{self, BufWriter, Write},
+    iter,
+};
+
+use api::versioned::{self, Versioned};
+
+use super::disk::DiskFile;
+use crate::types::Envelope;
+
+/// Length and checksum.
+pub(crate) const HEADER_BYTES: usize = 8;
+
+/// The first bytes of every payload (the envelope of `api::versioned`); avoids checking for a frame at every byte.
+const PAYLOAD_BEGINS: &[u8] = b"{\"v\":";
+
+/// Size of the buffer for a frame that is written straight to a file.
+const WRITE_BYTES: usize = 128 << 10;
+
+/// Frames the versioned form of `value`.
+///
+/// # Panics
+/// If the value's form has 4 GiB or more.
+pub(crate) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
+    let payload = versioned::encode(value);
+    let length = u32::try_from(payload.len())
+        .expect("commands and states are far below 4 GiB")
+        .to_le_bytes();
+    let mut frame = Vec::with_capacity(HEADER_BYTES + payload.len());
+    frame.extend_from_slice(&length);
+    frame.extend_from_slice(&checksum(length, &payload).to_le_bytes());
+    frame.extend_from_slice(&payload);
+    frame
+}
+
+/// Writes the same frame as [`encode`] at `offset` of `file`, without holding it in memory; returns the offset behind it.
+pub(crate) fn write<T: Versioned>(file: &mut dyn DiskFile, offset: u64, value: &T) -> io::Result<u64> {
+    let start = offset + HEADER_BYTES as u64;
+    let payload = Payload {
+        file,
+        end: start,
+        sum: crc32fast::Hasher::new(),
+    };
+    let mut payload = BufWriter::with_capacity(WRITE_BYTES, payload);
+    serde_json::to_writer(&mut payload, &Envelope::of(value))?;
+    let Payload { file, end, sum } = payload.into_inner()?;
+    let length = u32::try_from(end - start).map_err(io::Error::other)?;
+    let mut total = crc32fast::Hasher::new();
+    total.update(&length.to_le_bytes());
+    total.combine(&sum);
+    let header = [length.to_le_bytes(), total.finalize().to_le_bytes()];
+    file.write_at(offset, header.as_flattened())?;
+    Ok(end)
+}
+
+/// A payload that is being written, and its checksum so far.
+struct Payload<'a> {
+    file: &'a mut dyn DiskFile,
+    end: u64,
+    sum: crc32fast::Hasher,
+}
+
+impl Write for Payload<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_at(self.end, bytes)?;
+        self.end += bytes.len() as u64;
+        self.sum.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&length);
+    hasher.update(payload);
+    hasher.finalize()
+}
+
+/// The content at some offset of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Found<'a> {
+    /// A whole frame; the next one would begin at `next`.
+    Frame {
+        /// The framed bytes.
+        payload: &'a [u8],
+        /// Offset behind the frame.
+        next: usize,
+    },
+    /// No frame: zeros, or the end of the file.
+    LogEnd,
+    /// Neither, and no whole frame behind it: a torn write.
+    Torn,
+    /// Neither, though a whole frame follows: the content was durable once, and is lost.
+    Damaged,
+}
+
+/// Reads a file's content at `offset`.
+pub(crate) fn look(file: &[u8], offset: usize) -> Found<'_> {
+    if let Some((payload, next)) = whole(file, offset) {
+        return Found::Frame { payload, next };
+    }
+    if file[offset..].iter().all(|&byte| byte == 0) {
+        return Found::LogEnd;
+    }
+    let behind = offset + 1..file.len();
+    if behind.into_iter().any(|offset| whole(file, offset).is_some()) {
+        Found::Damaged
+    } else {
+        Found::Torn
+    }
+}
+
+/// The payloads of all intact frames, whatever is between them.
+pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut at = 0;
+    iter::from_fn(move || {
+        while at < file.len() {
+            match whole(file, at) {
+                Some((payload, next)) => {
+                    at = next;
+                    return Some(payload);
+                }
+                None => at += 1,
+            }
+        }
+        None
+    })
+}
+
+/// The payload of the intact frame at `offset`, if there is one, and the offset behind it.
+fn whole(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
+    let (header, rest) = file.get(offset..)?.split_at_checked(HEADER_BYTES)?;
+    if !rest.starts_with(PAYLOAD_BEGINS) {
+        return None;
+    }
+    let length: [u8; 4] = header[..4].try_into().expect("four bytes");
+    let sum: [u8; 4] = header[4..].try_into().expect("four bytes");
+    let payload = rest.get(..usize::try_from(u32::from_le_bytes(length)).ok()?)?;
+    (checksum(length, payload) == u32::from_le_bytes(sum))
+        .then_some((payload, offset + HEADER_BYTES + payload.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Text(String);
+
+    impl Versioned for Text {
+        const NAME: &'static str = "text";
+        const VERSION: u32 = 1;
+    }
+
+    fn frame(text: &str) -> Vec<u8> {
+        encode(&Text(text.to_owned()))
+    }
+
+    #[test]
+    fn a_frame_is_found_whole_and_then_the_end() {
+        let mut file = frame("hello");
+        let next = file.len();
+        file.extend([0; 100]);
+        let Found::Frame {
+            payload,
+            next: behind,
+        } = look(&file, 0)
+        else {
+            panic!("no frame")
+        };
+        assert_eq!(payload, br#"{"v":1,"body":"hello"}"#);
+        assert_eq!(behind, next);
+        assert_eq!(look(&file, next), Found::LogEnd);
+        assert_eq!(look(&file[..next], next), Found::LogEnd);
+    }
+
+    #[test]
+    fn a_flipped_byte_is_damage_with_a_frame_behind_it_and_a_cut_without() {
+        let (first, second) = (frame("first"), frame("second"));
+        for at in 0..first.len() {
+            let mut file = [first.clone(), second.clone(), vec![0; 64]].concat();
+            file[at] ^= 0x5a;
+            assert_eq!(look(&file, 0), Found::Damaged, "byte {at}");
+
+            let mut file = [first.clone(), vec![0; 64]].concat();
+            file[at] ^= 0x5a;
+            assert_eq!(look(&file, 0), Found::Torn, "byte {at}");
+        }
+    }
+
+    #[test]
+    fn a_frame_cut_anywhere_is_torn_or_was_never_there() {
+        let whole = frame("hello");
+        for cut in 0..whole.len() {
+            let expected = if cut == 0 { Found::LogEnd } else { Found::Torn };
+            assert_eq!(look(&whole[..cut], 0), expected, "cut at {cut}");
+        }
+    }
+
+    #[test]
+    fn a_frame_written_straight_to_a_file_has_the_same_bytes() {
+        use crate::log::{Disk, sim::SimDisk};
+        for text in [String::new(), "a\n".repeat(WRITE_BYTES)] {
+            let disk = SimDisk::new();
+            let end = write(&mut *disk.create("file").unwrap(), 3, &Text(text.clone())).unwrap();
+            let file = disk.read("file").unwrap();
+            assert_eq!(end, file.len() as u64);
+            assert!(file[3..] == frame(&text));
+        }
+    }
+
+    #[test]
+    fn zeros_before_a_whole_frame_are_damage() {
+        let file = [vec![0; 20], frame("hello")].concat();
+        assert_eq!(look(&file, 0), Found::Damaged);
+    }
+}

@@ -1,0 +1,460 @@
+//! Stores snapshots as files: `snapshot-<index of the next entry>`, with one frame for the header and one for the
+//! state.
+//!
+//! A snapshot is written under another name, synced, renamed, and its name synced; only then are older ones removed,
+//! and only after that does the log purge the entries that it covers. So there is an intact snapshot at every moment.
+//!
+//! The leader sends its file as it is, and the receiver writes it to its own disk piece by piece.
+//!
+//! Synchronous, like the disk.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::versioned::{self, Versioned};
+use openraft::{RaftTypeConfig, alias::SnapshotMetaOf};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::{
+    log::{
+        Disk, DiskFile, StoreError,
+        frame::{self, Found},
+        segment_number,
+    },
+    types::{Machine, MemberId, Types},
+};
+
+/// A snapshot is written once the log has at least one part in so many of the size of the last one. Otherwise small changes
+/// would write a large state, with all source code and keys, to the card every few minutes.
+const PART_OF_SNAPSHOT: u64 = 2;
+
+/// The name of an unfinished snapshot.
+const UNFINISHED: &str = "snapshot.unfinished";
+
+/// The name of a snapshot that is arriving from the leader.
+const INCOMING: &str = "snapshot.incoming";
+
+/// A snapshot counts as being sent for this long after a piece of it was read.
+const SENDING: Duration = Duration::from_secs(60);
+
+/// While a snapshot is being sent, the log may grow to the snapshot's size, or to this many bytes if that is more. A new
+/// snapshot would purge the entries that the receiver needs next, and the transfer would start over.
+const LOG_WHILE_SENDING: u64 = 32 << 20;
+
+/// The header of a snapshot file.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct SnapshotHeader<C: RaftTypeConfig> {
+    /// The last entry contained in the state, and the membership at that point.
+    pub meta: SnapshotMetaOf<C>,
+}
+
+impl<C: RaftTypeConfig> Versioned for SnapshotHeader<C> {
+    const NAME: &'static str = "snapshot header";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// A snapshot that was read back.
+pub(crate) struct Stored<M: Machine, N: MemberId> {
+    pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
+    pub(crate) state: M,
+}
+
+/// The index of the first entry that is not in the snapshot.
+fn next_index<C: RaftTypeConfig>(meta: &SnapshotMetaOf<C>) -> u64 {
+    meta.last_log_id.as_ref().map_or(0, |id| id.index + 1)
+}
+
+fn file_name(next_index: u64) -> String {
+    format!("snapshot-{next_index:016x}")
+}
+
+fn next_index_in(name: &str) -> Option<u64> {
+    let digits = name
+        .strip_prefix("snapshot-")
+        .filter(|digits| digits.len() == 16)?;
+    u64::from_str_radix(digits, 16).ok()
+}
+
+/// The newest snapshot on the disk.
+#[derive(Clone)]
+pub(crate) struct Newest<M: Machine, N: MemberId> {
+    pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
+    /// The size of its file.
+    pub(crate) bytes: u64,
+    /// When another member last took a piece of it.
+    sent: Option<Instant>,
+}
+
+impl<M: Machine, N: MemberId> Newest<M, N> {
+    /// The index of the first entry that is not in it.
+    pub(crate) fn next_index(&self) -> u64 {
+        next_index::<Types<M, N>>(&self.meta)
+    }
+}
+
+/// The snapshots on a disk.
+pub(crate) struct Snapshots<M: Machine, N: MemberId = api::NodeId> {
+    disk: Arc<dyn Disk>,
+    /// Only one is written at a time: this member's own snapshot may be under way while the leader sends another.
+    saving: Mutex<()>,
+    /// Changes before the file that it names is removed. Never held during disk operations.
+    newest: Mutex<Option<Newest<M, N>>>,
+}
+
+impl<M: Machine, N: MemberId> Snapshots<M, N> {
+    /// Finds the newest intact snapshot on `disk` and removes leftovers of a stop or a dying card. `needed` is the
+    /// index of the first entry that the log still has: a snapshot that ends before it is of no use.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the disk reports an error, or a snapshot is needed and there is no intact one.
+    pub(crate) fn open(disk: Arc<dyn Disk>, needed: u64) -> Result<(Self, Option<Stored<M, N>>), StoreError> {
+        let snapshots = Self {
+            disk,
+            saving: Mutex::new(()),
+            newest: Mutex::new(None),
+        };
+        let found = snapshots.load_newest(needed)?;
+        let kept = snapshots.newest().map_or(0, |newest| newest.next_index());
+        snapshots.remove_if_present(UNFINISHED)?;
+        snapshots.remove_incoming()?;
+        for damaged in snapshots.list()?.into_iter().filter(|next| *next > kept) {
+            tracing::warn!(
+                file = file_name(damaged),
+                "removed a damaged snapshot; an older one and the log replace it"
+            );
+            snapshots.remove(&file_name(damaged))?;
+        }
+        Ok((snapshots, found))
+    }
+
+    /// Runs `work` on the snapshots, in a thread of its own if the disk may stall.
+    pub(crate) async fn on_disk<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        if !self.disk.stalls() {
+            return work(self);
+        }
+        let snapshots = Arc::clone(self);
+        let done = tokio::task::spawn_blocking(move || work(&snapshots)).await;
+        done.unwrap_or(Err(StoreError::Stopped))
+    }
+
+    /// The newest snapshot, without touching the disk.
+    pub(crate) fn newest(&self) -> Option<Newest<M, N>> {
+        self.lock_newest().clone()
+    }
+
+    fn lock_newest(&self) -> MutexGuard<'_, Option<Newest<M, N>>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_newest(&self, meta: &SnapshotMetaOf<Types<M, N>>, bytes: u64) {
+        let (meta, sent) = (meta.clone(), None);
+        *self.lock_newest() = Some(Newest { meta, bytes, sent });
+    }
+
+    /// Notes that another member has taken a piece of the newest snapshot and needs more.
+    pub(crate) fn note_sending(&self) {
+        if let Some(newest) = &mut *self.lock_newest() {
+            newest.sent = Some(Instant::now());
+        }
+    }
+
+    /// Whether to write another one now: it replaces enough of the log, and the disk has space for both.
+    pub(crate) fn are_due(&self) -> bool {
+        let (last, sent) = self.newest().map_or((0, None), |it| (it.bytes, it.sent));
+        let names = self.disk.list().unwrap_or_default();
+        let segments = names.iter().filter(|name| segment_number(name).is_some());
+        // A segment may be purged at any time.
+        let log: u64 = segments.filter_map(|name| self.disk.size_of(name).ok()).sum();
+        let enough = match sent.is_some_and(|sent| sent.elapsed() < SENDING) {
+            true => last.max(LOG_WHILE_SENDING),
+            false => last / PART_OF_SNAPSHOT,
+        };
+        // The next one is larger, by some of the log at most.
+        log >= enough && self.disk.has_room(last + log)
+    }
+
+    /// Stores `state` durably as the only snapshot, unless there is a newer one.
+    pub(crate) fn save(&self, meta: &SnapshotMetaOf<Types<M, N>>, state: &M) -> Result<(), StoreError> {
+        self.replace(meta, UNFINISHED, || {
+            self.remove_if_present(UNFINISHED)?;
+            let created = self.disk.create(UNFINISHED);
+            let mut file = created.map_err(StoreError::disk("create", UNFINISHED))?;
+            let header = frame::encode(&SnapshotHeader::<Types<M, N>> { meta: meta.clone() });
+            file.write_at(0, &header)
+                .and_then(|()| frame::write(&mut *file, header.len() as u64, state))
+                .map_err(StoreError::disk("write", UNFINISHED))?;
+            file.sync().map_err(StoreError::disk("sync", UNFINISHED))
+        })
+    }
+
+    /// Has `write` complete the file `from`, and makes that the only snapshot; does nothing if there is a newer one.
+    fn replace(
+        &self,
+        meta: &SnapshotMetaOf<Types<M, N>>,
+        from: &str,
+        write: impl FnOnce() -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = next_index::<Types<M, N>>(meta);
+        if self.list()?.first() > Some(&next) {
+            return Ok(());
+        }
+        write()?;
+        let name = file_name(next);
+        let bytes = self.disk.size_of(from);
+        let bytes = bytes.map_err(StoreError::disk("measure", from))?;
+        self.disk
+            .rename(from, &name)
+            .map_err(StoreError::disk("rename", &name))?;
+        self.disk
+            .sync_names()
+            .map_err(StoreError::disk("sync the directory of", &name))?;
+        self.set_newest(meta, bytes);
+        let older = self.list()?.into_iter().filter(|other| *other < next);
+        older.map(file_name).try_for_each(|name| self.remove(&name))
+    }
+
+    /// Reads `length` bytes of the snapshot before entry `next`; `None` if a newer one has replaced it.
+    pub(crate) fn piece(&self, next: u64, offset: u64, length: usize) -> Result<Option<Vec<u8>>, StoreError> {
+        let name = file_name(next);
+        let piece = self.disk.read_at(&name, offset, length);
+        self.unless_replaced(next, piece.map_err(StoreError::disk("read", &name)))
+    }
+
+    /// Reads the snapshot before entry `next`; `None` if a newer one has replaced it.
+    pub(crate) fn load(&self, next: u64) -> Result<Option<Stored<M, N>>, StoreError> {
+        self.unless_replaced(next, self.load_file(&file_name(next)))
+    }
+
+    /// Checks the checksums of the snapshot before entry `next`, unless a newer one has replaced it.
+    pub(crate) fn verify(&self, next: u64) -> Result<(), StoreError> {
+        let name = file_name(next);
+        let content = self.disk.read(&name).map_err(StoreError::disk("read", &name));
+        let checked = content.and_then(|content| {
+            let mut frames = Frames::of(&name, &content);
+            frames.payload().and_then(|_| frames.payload()).map(drop)
+        });
+        self.unless_replaced(next, checked).map(drop)
+    }
+
+    /// A snapshot may be replaced while it is being read, which is no fault of the disk.
+    fn unless_replaced<T>(&self, next: u64, read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+        match read {
+            Err(_) if self.newest().is_some_and(|newest| newest.next_index() > next) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// Creates the file for a snapshot of `bytes` that the leader is about to send.
+    pub(crate) fn create_incoming(&self, bytes: u64) -> Result<IncomingFile, StoreError> {
+        self.remove_incoming()?;
+        let created = match self.disk.has_room(bytes) {
+            true => self.disk.create(INCOMING),
+            false => Err(std::io::ErrorKind::StorageFull.into()),
+        };
+        let file = created.map_err(StoreError::disk("create", INCOMING))?;
+        Ok(IncomingFile { file, unsynced: 0 })
+    }
+
+    /// Syncs the snapshot that has arrived, and reads it back.
+    pub(crate) fn load_incoming(&self, mut incoming: IncomingFile) -> Result<Stored<M, N>, StoreError> {
+        incoming.sync()?;
+        self.load_file(INCOMING)
+    }
+
+    /// Makes the snapshot from [`Self::load_incoming`] the only one, unless there is a newer one.
+    pub(crate) fn adopt_incoming(&self, meta: &SnapshotMetaOf<Types<M, N>>) -> Result<(), StoreError> {
+        self.replace(meta, INCOMING, || Ok(()))
+    }
+
+    /// Removes what has arrived of a snapshot, if anything.
+    pub(crate) fn remove_incoming(&self) -> Result<(), StoreError> {
+        self.remove_if_present(INCOMING)
+    }
+
+    fn load_file(&self, name: &str) -> Result<Stored<M, N>, StoreError> {
+        read(
+            name,
+            &self.disk.read(name).map_err(StoreError::disk("read", name))?,
+        )
+    }
+
+    fn load_newest(&self, needed: u64) -> Result<Option<Stored<M, N>>, StoreError> {
+        let mut refused = None;
+        for next in self.list()?.into_iter().filter(|next| *next >= needed) {
+            let name = file_name(next);
+            let content = self.disk.read(&name).map_err(StoreError::disk("read", &name))?;
+            match read(&name, &content) {
+                Ok(stored) => {
+                    self.set_newest(&stored.meta, content.len() as u64);
+                    return Ok(Some(stored));
+                }
+                Err(error) => refused = refused.or(Some(error)),
+            }
+        }
+        match refused {
+            Some(error) => Err(error),
+            None if needed > 0 => Err(StoreError::Missing {
+                file: file_name(needed),
+            }),
+            None => Ok(None),
+        }
+    }
+
+    /// The snapshots by the index of the next entry, newest first.
+    fn list(&self) -> Result<Vec<u64>, StoreError> {
+        let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
+        let mut found: Vec<u64> = names.iter().filter_map(|name| next_index_in(name)).collect();
+        found.sort_unstable_by(|a, b| b.cmp(a));
+        Ok(found)
+    }
+
+    fn remove(&self, name: &str) -> Result<(), StoreError> {
+        self.disk.remove(name).map_err(StoreError::disk("remove", name))
+    }
+
+    fn remove_if_present(&self, name: &str) -> Result<(), StoreError> {
+        let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
+        match names.iter().any(|present| present == name) {
+            true => self.remove(name),
+            false => Ok(()),
+        }
+    }
+}
+
+/// The file of a snapshot that is arriving from the leader.
+pub(crate) struct IncomingFile {
+    file: Box<dyn DiskFile>,
+    unsynced: usize,
+}
+
+impl IncomingFile {
+    /// Bytes between two syncs. They keep the sender to the card's pace, and the log's own syncs from waiting for long.
+    const SYNC_BYTES: usize = 2 << 20;
+
+    pub(crate) fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        let written = self.file.write_at(offset, bytes);
+        written.map_err(StoreError::disk("write", INCOMING))?;
+        self.unsynced += bytes.len();
+        match self.unsynced >= Self::SYNC_BYTES {
+            true => self.sync(),
+            false => Ok(()),
+        }
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.unsynced = 0;
+        self.file.sync().map_err(StoreError::disk("sync", INCOMING))
+    }
+}
+
+fn read<M: Machine, N: MemberId>(name: &str, content: &[u8]) -> Result<Stored<M, N>, StoreError> {
+    let mut frames = Frames::of(name, content);
+    let SnapshotHeader { meta } = frames.next::<SnapshotHeader<Types<M, N>>>()?;
+    let state = frames.next::<M>()?;
+    Ok(Stored { meta, state })
+}
+
+struct Frames<'a> {
+    name: &'a str,
+    content: &'a [u8],
+    at: usize,
+}
+
+impl<'a> Frames<'a> {
+    fn of(name: &'a str, content: &'a [u8]) -> Self {
+        Self { name, content, at: 0 }
+    }
+
+    fn payload(&mut self) -> Result<&'a [u8], StoreError> {
+        let Found::Frame { payload, next } = frame::look(self.content, self.at) else {
+            return Err(StoreError::damaged(self.name, self.at));
+        };
+        self.at = next;
+        Ok(payload)
+    }
+
+    fn next<T: Versioned>(&mut self) -> Result<T, StoreError> {
+        let (file, offset) = (self.name.to_owned(), self.at);
+        versioned::decode(self.payload()?).map_err(|source| StoreError::Unreadable { file, offset, source })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::NodeId;
+    use cluster::State;
+    use openraft::{LogId, alias::LeaderIdOf, vote::RaftLeaderId};
+
+    use super::*;
+    use crate::log::sim::SimDisk;
+
+    fn open(disk: &SimDisk) -> Snapshots<State> {
+        Snapshots::open(Arc::new(disk.clone()), 0).unwrap().0
+    }
+
+    fn up_to(index: u64) -> SnapshotMetaOf<Types<State>> {
+        let leader = LeaderIdOf::<Types<State>>::new(1, NodeId::from_number(1));
+        SnapshotMetaOf::<Types<State>> {
+            last_log_id: Some(LogId::new(leader, index)),
+            ..Default::default()
+        }
+    }
+
+    fn add_segment(disk: &SimDisk, number: u64, kib: usize) {
+        let mut file = disk.create(&format!("log-{number:016x}")).unwrap();
+        file.write_at(0, &vec![0; kib << 10]).unwrap();
+    }
+
+    #[test]
+    fn a_large_state_is_written_again_only_once_the_log_has_grown_accordingly() {
+        let disk = SimDisk::new();
+        let snapshots = open(&disk);
+        add_segment(&disk, 1, 512);
+        assert!(snapshots.are_due(), "there was none, or a small one");
+        snapshots.set_newest(&up_to(1), 4 << 20);
+        add_segment(&disk, 2, 512);
+        assert!(!snapshots.are_due(), "1 MiB of log for 4 MiB of state");
+        add_segment(&disk, 3, 1400);
+        assert!(snapshots.are_due(), "a segment counts with its real size");
+        disk.set_full(true);
+        assert!(!snapshots.are_due());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_is_not_replaced_while_it_is_being_sent() {
+        let disk = SimDisk::new();
+        let snapshots = open(&disk);
+        snapshots.set_newest(&up_to(1), 1 << 20);
+        add_segment(&disk, 1, 1024);
+        snapshots.note_sending();
+        assert!(!snapshots.are_due());
+        tokio::time::advance(SENDING).await;
+        assert!(snapshots.are_due(), "the receiver has gone away");
+    }
+
+    #[test]
+    fn a_snapshot_that_is_replaced_before_it_is_read_is_no_storage_error() {
+        let disk = SimDisk::new();
+        let snapshots = open(&disk);
+        snapshots.save(&up_to(1), &State::default()).unwrap();
+        let first = snapshots.newest().unwrap().next_index();
+        snapshots.save(&up_to(5), &State::default()).unwrap();
+        assert!(snapshots.piece(first, 0, 10).unwrap().is_none());
+        assert!(snapshots.load(first).unwrap().is_none());
+        snapshots.verify(first).unwrap();
+
+        let second = snapshots.newest().unwrap().next_index();
+        assert!(snapshots.load(second).unwrap().is_some());
+        disk.remove(&file_name(second)).unwrap();
+        assert!(snapshots.piece(second, 0, 10).unwrap_err().is_damage());
+    }
+}

@@ -1,0 +1,197 @@
+//! The messages between controllers in their sent form: every body in the versioned envelope.
+//!
+//! Read exactly, apart from the answer to a proposal: who went on without an unknown part would have another log.
+
+use api::{NodeId, versioned::Versioned};
+use openraft::{
+    alias::{SnapshotMetaOf, VoteOf},
+    raft,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::types::{Enveloped, Machine, Types};
+
+/// Largest call that a controller accepts, in bytes. Only versions before 0.7 come near it, because they send a whole state
+/// or 256 entries of any size at once.
+pub const MAX_CALL_BYTES: usize = 256 << 20;
+
+/// The names of the calls, as used in paths and log lines.
+pub mod call {
+    /// Append entries; also the leader's heartbeat.
+    pub const APPEND: &str = "append";
+    /// Ask for a vote.
+    pub const VOTE: &str = "vote";
+    /// Ask whether a vote would be given.
+    pub const PRE_VOTE: &str = "pre_vote";
+    /// Send one piece of a snapshot, or of a large append request. Versions before 0.7 do not know it.
+    pub const PIECE: &str = "piece";
+    /// Send the whole state at once; used only by and for versions before 0.7.
+    pub const SNAPSHOT: &str = "snapshot";
+    /// Transfer leadership.
+    pub const TRANSFER: &str = "transfer";
+    /// Ask the leader to propose a command.
+    pub const PROPOSE: &str = "propose";
+    /// Find out whether a program listens there. Without a body; the error of a version before 0.6 tells as much.
+    pub const PING: &str = "ping";
+}
+
+/// Gives openraft's messages a name and a version. They are wrapped because neither they nor the trait are ours.
+macro_rules! message {
+    ($(#[$doc:meta])* $type:ident($inner:ty), $name:literal) => {
+        $(#[$doc])*
+        #[derive(Debug, Serialize, Deserialize)]
+        #[serde(transparent, bound = "")]
+        pub struct $type<M: Machine>(pub $inner);
+
+        impl<M: Machine> Versioned for $type<M> {
+            const NAME: &'static str = $name;
+            const VERSION: u32 = 1;
+            const EXACT: bool = true;
+        }
+    };
+}
+
+message!(
+    /// Body of [`call::APPEND`].
+    AppendRequest(raft::AppendEntriesRequest<Types<M>>), "append request"
+);
+message!(
+    /// Answer to [`call::APPEND`].
+    AppendAnswer(raft::AppendEntriesResponse<Types<M>>), "append answer"
+);
+message!(
+    /// Body of [`call::VOTE`] and [`call::PRE_VOTE`].
+    VoteRequest(raft::VoteRequest<Types<M>>), "vote request"
+);
+message!(
+    /// Answer to [`call::VOTE`] and [`call::PRE_VOTE`].
+    VoteAnswer(raft::VoteResponse<Types<M>>), "vote answer"
+);
+message!(
+    /// Answer to [`call::SNAPSHOT`].
+    SnapshotAnswer(raft::SnapshotResponse<Types<M>>), "snapshot answer"
+);
+message!(
+    /// Body of [`call::TRANSFER`].
+    TransferRequest(raft::TransferLeaderRequest<Types<M>>), "transfer request"
+);
+message!(
+    /// Answer to [`call::TRANSFER`].
+    TransferAnswer(raft::TransferLeaderResponse<Types<M>>), "transfer answer"
+);
+
+/// Body of [`call::SNAPSHOT`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct SnapshotRequest<M: Machine> {
+    /// The leader's vote.
+    pub vote: VoteOf<Types<M>>,
+    /// The last entry contained in the state, and the membership at that point.
+    pub meta: SnapshotMetaOf<Types<M>>,
+    /// The state.
+    pub state: Enveloped<M>,
+}
+
+impl<M: Machine> Versioned for SnapshotRequest<M> {
+    const NAME: &'static str = "snapshot request";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// What is sent in pieces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Content {
+    /// An encoded [`AppendRequest`].
+    Append {
+        /// Its CRC-32, which tells it apart from other requests.
+        checksum: u32,
+    },
+    /// The leader's snapshot file.
+    Snapshot {
+        /// The index of the first entry that is not in it.
+        next_index: u64,
+    },
+}
+
+/// The first line of the body of [`call::PIECE`]; the bytes of the piece follow.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct PieceHeader<M: Machine> {
+    /// The leader's vote.
+    pub vote: VoteOf<Types<M>>,
+    /// What the piece is a part of.
+    pub content: Content,
+    /// The size of the whole content, in bytes.
+    pub total: u64,
+    /// Where in it the piece begins.
+    pub offset: u64,
+}
+
+impl<M: Machine> Versioned for PieceHeader<M> {
+    const NAME: &'static str = "piece header";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// Answer to [`call::PIECE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", bound = "")]
+pub enum PieceAnswer<M: Machine> {
+    /// The receiver needs more.
+    Continue {
+        /// How many bytes it has, including those of earlier attempts.
+        offset: u64,
+    },
+    /// The append request is complete, and this is its answer.
+    Appended(raft::AppendEntriesResponse<Types<M>>),
+    /// The snapshot is complete, and Raft has dealt with it.
+    Installed {
+        /// The receiver's vote.
+        vote: VoteOf<Types<M>>,
+    },
+    /// The snapshot is complete but fails its checksum, so one of the two cards is at fault.
+    Damaged,
+}
+
+impl<M: Machine> Versioned for PieceAnswer<M> {
+    const NAME: &'static str = "piece answer";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// Body of [`call::PROPOSE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent, bound = "")]
+pub struct ProposeRequest<M: Machine>(pub Enveloped<M::Command>);
+
+impl<M: Machine> Versioned for ProposeRequest<M> {
+    const NAME: &'static str = "propose request";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// Answer to [`call::PROPOSE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", bound = "")]
+pub enum ProposeAnswer<M: Machine> {
+    /// The leader has applied the command.
+    Applied {
+        /// Index of its entry, for waiting until it is applied elsewhere.
+        index: u64,
+        /// Its outcome.
+        outcome: M::Outcome,
+    },
+    /// Not accepted: the receiver does not lead (any more).
+    NotLeader {
+        /// The leader, as far as it knows.
+        leader: Option<NodeId>,
+    },
+    /// Accepted, but with unknown outcome: no majority confirmed it in time, or the leadership changed.
+    Unconfirmed,
+}
+
+impl<M: Machine> Versioned for ProposeAnswer<M> {
+    const NAME: &'static str = "propose answer";
+    const VERSION: u32 = 1;
+}

@@ -1,0 +1,191 @@
+//! Sends snapshots and large append requests in pieces.
+//!
+//! Each piece has its own time limit, so a transfer may take as long as it needs. The receiver answers with how much it has, so
+//! an interrupted transfer continues where it stopped. The size of the pieces follows the speed of the link: heartbeats use the
+//! same connection, and wait behind the piece that is on its way.
+//!
+//! The receiving side is `handle::receiving`.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::{NodeId, versioned};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::{
+    client::{AskError, Peer, patience_for},
+    messages::{PieceAnswer, PieceHeader, call},
+};
+use crate::types::Machine;
+
+/// The smallest and the largest size of a piece, in bytes.
+const PIECE_BYTES: (usize, usize) = (16 << 10, 1 << 20);
+
+/// Pieces grow while they take less than the first of these on top of the quickest round trip, and shrink when they take more
+/// than the second. Both are well below an election timeout.
+const PIECE_TIME: (Duration, Duration) = (Duration::from_millis(75), Duration::from_millis(200));
+
+/// The size of the pieces for one peer.
+#[derive(Clone, Copy, Debug)]
+struct Pace {
+    bytes: usize,
+    quickest: Duration,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self {
+            bytes: PIECE_BYTES.0,
+            quickest: Duration::MAX,
+        }
+    }
+}
+
+impl Pace {
+    fn adapt(&mut self, took: Duration) {
+        self.quickest = self.quickest.min(took);
+        let bytes = match took - self.quickest {
+            extra if extra < PIECE_TIME.0 => self.bytes * 2,
+            extra if extra > PIECE_TIME.1 => self.bytes / 2,
+            _ => self.bytes,
+        };
+        self.bytes = bytes.clamp(PIECE_BYTES.0, PIECE_BYTES.1);
+    }
+}
+
+/// How far the transfers to each peer have come. Raft's own metrics do not change during a transfer.
+#[derive(Debug, Default)]
+pub(crate) struct Transfers(Mutex<BTreeMap<NodeId, Progress>>);
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The size of the content being sent, and the most that the peer has had of it. Sending the same bytes again is no progress.
+    total: u64,
+    furthest: u64,
+    /// The number of pieces that were progress.
+    pieces: u64,
+}
+
+impl Transfers {
+    /// A number that grows whenever a transfer to `peer` makes progress.
+    pub(crate) fn pieces(&self, peer: NodeId) -> u64 {
+        self.lock().get(&peer).map_or(0, |progress| progress.pieces)
+    }
+
+    fn note(&self, peer: NodeId, total: u64, offset: u64) {
+        let mut all = self.lock();
+        let progress = all.entry(peer).or_default();
+        if total != progress.total || offset > progress.furthest {
+            (progress.total, progress.furthest) = (total, offset);
+            progress.pieces += 1;
+        }
+    }
+
+    /// Lets the next transfer to `peer` count from its start.
+    fn reset(&self, peer: NodeId) {
+        self.lock().entry(peer).or_default().furthest = 0;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Progress>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Sends pieces to one peer.
+pub(super) struct PieceSender {
+    pace: Pace,
+    transfers: Arc<Transfers>,
+}
+
+impl PieceSender {
+    pub(super) fn new(transfers: Arc<Transfers>) -> Self {
+        let pace = Pace::default();
+        Self { pace, transfers }
+    }
+
+    /// The most that one call should carry at present, in bytes.
+    pub(super) fn piece_bytes(&self) -> usize {
+        self.pace.bytes
+    }
+
+    /// The length of the piece that `header` introduces.
+    pub(super) fn length<M: Machine>(&self, header: &PieceHeader<M>) -> usize {
+        let rest = usize::try_from(header.total - header.offset);
+        rest.unwrap_or(usize::MAX).min(self.pace.bytes)
+    }
+
+    /// Goes back to the smallest pieces, because a call failed.
+    pub(super) fn slow_down(&mut self) {
+        self.pace = Pace::default();
+    }
+
+    /// Sends one piece. Returns the peer's final answer, or moves `header` on to the next piece.
+    pub(super) async fn send<M: Machine>(
+        &mut self,
+        peer: &Peer,
+        header: &mut PieceHeader<M>,
+        piece: &[u8],
+    ) -> Result<Option<PieceAnswer<M>>, AskError> {
+        let body = Bytes::from([&versioned::encode(header), &b"\n"[..], piece].concat());
+        // The answer to the last piece comes when everything is stored.
+        let is_last = header.offset + piece.len() as u64 == header.total;
+        let patience = patience_for(if is_last { header.total } else { piece.len() as u64 });
+        let began = Instant::now();
+        match peer.send(call::PIECE, body, patience).await {
+            Ok(PieceAnswer::Continue { offset }) => {
+                self.pace.adapt(began.elapsed());
+                header.offset = offset.min(header.total);
+                self.transfers.note(peer.id(), header.total, header.offset);
+                Ok(None)
+            }
+            Ok(PieceAnswer::Damaged) => Ok(Some(PieceAnswer::Damaged)),
+            Ok(answer) => {
+                self.transfers.reset(peer.id());
+                Ok(Some(answer))
+            }
+            Err(error) => {
+                self.slow_down();
+                // A peer that restarts has lost its pieces.
+                if error.nothing_was_asked() {
+                    self.transfers.reset(peer.id());
+                }
+                Err(error)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The size of the pieces once it has settled, on a link with this round trip time and speed.
+    fn settled(round_trip_ms: u64, bytes_per_ms: u64) -> usize {
+        let mut pace = Pace::default();
+        for _ in 0..20 {
+            let took = round_trip_ms + pace.bytes as u64 / bytes_per_ms;
+            pace.adapt(Duration::from_millis(took));
+        }
+        pace.bytes
+    }
+
+    #[test]
+    fn pieces_are_small_on_a_slow_link_and_large_on_a_fast_one_whatever_its_latency() {
+        assert_eq!(settled(1, 125), 32 << 10);
+        assert_eq!(settled(1, 100_000), PIECE_BYTES.1);
+        assert_eq!(settled(300, 100_000), PIECE_BYTES.1);
+    }
+
+    #[test]
+    fn sending_the_same_bytes_again_is_no_progress() {
+        let (transfers, peer) = (Transfers::default(), NodeId::from_number(1));
+        for offset in [10, 20, 10, 20] {
+            transfers.note(peer, 100, offset);
+        }
+        assert_eq!(transfers.pieces(peer), 2);
+    }
+}

@@ -1,0 +1,228 @@
+//! Tests how a member catches up with a large state: over slow and broken links, on full and damaged cards, and next to
+//! version 0.6. The clock is paused.
+
+use std::{sync::atomic::Ordering::SeqCst, time::Duration};
+
+use api::{NodeId, versioned};
+use openraft::{Vote, impls::leader_id_adv::LeaderId, vote::RaftLeaderId as _};
+use raft::{
+    CallError, Timings, call,
+    log::Disk as _,
+    network::{Content, PieceHeader},
+};
+use tokio::time::{sleep, timeout};
+
+use crate::raft_support::{KEEP, Numbers, Tell, lan::Bramble, tell};
+
+const KIB: usize = 1024;
+
+/// The size of the state that a member has missed.
+const STATE: usize = 3000 * KIB;
+
+struct Case {
+    bramble: Bramble,
+    leader: NodeId,
+    late: NodeId,
+}
+
+impl Case {
+    async fn new() -> Self {
+        let bramble = Bramble::of(3, Timings::default(), None, 1).await;
+        let leader = bramble.settled().await;
+        let late = *bramble.ids().iter().find(|id| **id != leader).unwrap();
+        Self {
+            bramble,
+            leader,
+            late,
+        }
+    }
+
+    /// One member is off, and needs a snapshot and a large entry after it.
+    async fn far_behind() -> Self {
+        let mut case = Self::new().await;
+        case.bramble.kill(case.late);
+        // Each makes a snapshot due as soon as it is in the log, before it is applied.
+        for bytes in [STATE - 1100 * KIB, 1100 * KIB] {
+            case.add(bytes).await;
+            sleep(Duration::from_secs(5)).await;
+        }
+        case
+    }
+
+    async fn add(&self, bytes: usize) {
+        let command = Tell {
+            number: KEEP,
+            ballast: "x".repeat(bytes),
+        };
+        self.bramble.at(self.leader).propose(command).await.unwrap();
+    }
+
+    fn limit_link(&self, kib_per_second: u64) {
+        let speed = &self.bramble.link(self.late).bytes_per_second;
+        speed.store(kib_per_second * 1024, SeqCst);
+    }
+
+    fn received(&self, rpc: &str) -> usize {
+        self.bramble.link(self.late).bytes_of(rpc)
+    }
+
+    async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
+        let waiting = async {
+            while !condition(self) {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(Duration::from_secs(600), waiting).await.expect(what);
+    }
+
+    async fn catches_up(&self) {
+        let state = |id| self.bramble.at(id).watch().borrow().clone();
+        self.until("it catches up", |case| {
+            state(case.late).applied == state(case.leader).applied
+        })
+        .await;
+        assert!(state(self.late) == state(self.leader));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
+    let mut case = Case::far_behind().await;
+    // More than a minute for the snapshot, and more than five seconds for the entry.
+    case.limit_link(25);
+    case.bramble.start(case.late).await;
+    case.until("it begins", |case| case.received(call::PIECE) > 0)
+        .await;
+    let leader = case.bramble.at(case.leader);
+    let (position, leadership) = (leader.lagging()[&case.late], *leader.leadership().borrow());
+    sleep(Duration::from_secs(5)).await;
+    assert_ne!(leader.lagging()[&case.late], position, "its progress shows");
+    assert!(
+        !leader.members().caught_up.contains(&case.late),
+        "few entries, but large"
+    );
+    case.until("half", |case| case.received(call::PIECE) > STATE / 2)
+        .await;
+    // Enough for a new snapshot, which would make the transfer start over.
+    case.add(STATE * 2 / 3).await;
+
+    case.catches_up().await;
+    assert_eq!(*leader.leadership().borrow(), leadership);
+    let calls = case.bramble.link(case.late).calls.lock().unwrap().clone();
+    assert!(calls.iter().all(|(_, bytes)| *bytes < 65 * KIB));
+    assert!(case.received(call::PIECE) < 2 * STATE);
+    case.bramble.kill(case.late);
+    case.bramble.start(case.late).await;
+    assert!(!case.bramble.at(case.late).watch().borrow().ballast.is_empty());
+    case.catches_up().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_continues_after_an_interruption_and_starts_over_after_a_power_cut() {
+    let mut case = Case::far_behind().await;
+    case.limit_link(500);
+    case.bramble.start(case.late).await;
+    case.until("a third", |case| case.received(call::PIECE) > STATE / 3)
+        .await;
+    case.bramble.kill(case.late);
+    let lost = case.received(call::PIECE);
+    case.bramble.start(case.late).await;
+    case.until("half", |case| case.received(call::PIECE) > lost + STATE / 2)
+        .await;
+    case.bramble.cut(case.late);
+    sleep(Duration::from_secs(20)).await;
+    case.bramble.mend(case.late);
+    case.catches_up().await;
+    assert!(case.received(call::PIECE) < lost + STATE * 5 / 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn version_0_6_gets_snapshots_and_entries_in_the_calls_that_it_knows() {
+    let mut case = Case::far_behind().await;
+    case.bramble.link(case.late).is_old.store(true, SeqCst);
+    case.limit_link(100);
+    case.bramble.start(case.late).await;
+    // The receiver is really this version, which thereby shows that it accepts these calls from 0.6.
+    case.catches_up().await;
+    assert!(case.received(call::SNAPSHOT) > STATE / 2);
+    assert!(case.received(call::APPEND) > 1100 * KIB);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_append_carries_a_limited_number_of_bytes() {
+    let mut case = Case::new().await;
+    case.bramble.link(case.late).is_old.store(true, SeqCst);
+    case.bramble.kill(case.late);
+    // Too little for a snapshot.
+    for _ in 0..9 {
+        case.add(100 * KIB).await;
+    }
+    case.bramble.start(case.late).await;
+    case.catches_up().await;
+    let calls = case.bramble.link(case.late).calls.lock().unwrap().clone();
+    assert!(calls.iter().all(|(_, bytes)| *bytes < 520 * KIB));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_without_room_for_the_snapshot_makes_no_progress_until_it_has_room() {
+    let mut case = Case::far_behind().await;
+    case.bramble.disks[&case.late].set_full(true);
+    case.bramble.start(case.late).await;
+    let position = || case.bramble.at(case.leader).lagging()[&case.late];
+    case.until("an attempt", |case| case.received(call::PIECE) > 0)
+        .await;
+    let before = position();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(position(), before);
+    case.bramble.disks[&case.late].set_full(false);
+    case.catches_up().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_snapshot_is_damaged_stops_and_another_one_sends_its_own() {
+    let mut case = Case::far_behind().await;
+    let disk = &case.bramble.disks[&case.leader];
+    let names = disk.list().unwrap();
+    let name = names.iter().find(|name| name.starts_with("snapshot-")).unwrap();
+    disk.damage(name, |content| content[STATE / 2] ^= 1);
+    case.bramble.start(case.late).await;
+    let leader = case.bramble.at(case.leader);
+    let reason = timeout(Duration::from_secs(60), leader.stopped()).await.unwrap();
+    assert!(reason.contains("is damaged"), "{reason}");
+    let is_other = |id: &&NodeId| ![case.leader, case.late].contains(id);
+    case.leader = *case.bramble.ids().iter().find(is_other).unwrap();
+    case.catches_up().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pieces_that_do_not_fit_or_come_from_a_former_leader_are_refused() {
+    let case = Case::new().await;
+    let member = case.bramble.at(case.late);
+    member.propose(tell(1)).await.unwrap();
+    let term = member.leadership().borrow().term;
+    let send = async |term, total, offset| {
+        let header = PieceHeader::<Numbers> {
+            vote: Vote {
+                leader_id: LeaderId::new(term, case.leader),
+                committed: true,
+            },
+            content: Content::Append { checksum: 0 },
+            total,
+            offset,
+        };
+        let body = [&versioned::encode(&header), &b"\nfour"[..]].concat();
+        member.handle(case.leader, call::PIECE, body.into()).await
+    };
+    for (total, offset) in [(3, 0), (10, 7), (10, u64::MAX), (u64::MAX, 0)] {
+        assert!(matches!(
+            send(term, total, offset).await,
+            Err(CallError::BadPiece)
+        ));
+    }
+    assert!(matches!(send(term - 1, 10, 0).await, Err(CallError::Deposed)));
+    assert!(matches!(
+        send(term, 4, 0).await,
+        Err(CallError::Unreadable { .. })
+    ));
+    member.propose(tell(2)).await.unwrap();
+}

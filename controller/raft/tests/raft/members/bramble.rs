@@ -1,0 +1,267 @@
+//! Three members in one process, over a network that can be cut.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use api::{Memory, NodeId};
+use bytes::Bytes;
+use cluster::nodes::autopilot::{ControllerCandidate, ControllerPreference, Membership, step};
+use raft::{BoxFuture, Peers, RaftHandle, Store, Timings, begin_alone, begin_successor, log::sim::SimDisk};
+
+use crate::raft_support::Numbers;
+
+/// Waits until `condition` holds, for twenty seconds at most.
+pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
+    let until = Instant::now() + Duration::from_secs(20);
+    while !condition() {
+        assert!(Instant::now() < until, "never: {what}");
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+pub(crate) const IDS: [NodeId; 3] = [
+    NodeId::from_number(1),
+    NodeId::from_number(2),
+    NodeId::from_number(3),
+];
+
+/// The running members, the cut connections, and the number of calls of each kind.
+#[derive(Default)]
+struct Lan {
+    running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
+    unplugged: Mutex<BTreeSet<NodeId>>,
+    calls: Mutex<BTreeMap<&'static str, u64>>,
+    /// The members that do not know [`NEW`].
+    outdated: Mutex<BTreeSet<NodeId>>,
+}
+
+/// A command of a kind that only newer members know.
+pub(crate) const NEW: u64 = 7777;
+
+/// The LAN as one member sees it.
+struct Port {
+    lan: Arc<Lan>,
+    me: NodeId,
+}
+
+impl Peers for Port {
+    fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            *self.lan.calls.lock().unwrap().entry(rpc).or_default() += 1;
+            let peer = {
+                let unplugged = self.lan.unplugged.lock().unwrap();
+                if unplugged.contains(&self.me) || unplugged.contains(&to) {
+                    return Err(io::ErrorKind::HostUnreachable.into());
+                }
+                self.lan.running.lock().unwrap().get(&to).cloned()
+            };
+            let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
+            let body = match self.lan.outdated.lock().unwrap().contains(&to) {
+                true => {
+                    let text = String::from_utf8(body.to_vec()).unwrap();
+                    text.replace(r#""number":7777"#, r#""numeral":"MMMMMMMDCCLXXVII""#)
+                        .into()
+                }
+                false => body,
+            };
+            peer.handle(self.me, rpc, body).await.map_err(io::Error::other)
+        })
+    }
+}
+
+/// Three members, each with a disk of its own.
+pub(crate) struct Bramble {
+    lan: Arc<Lan>,
+    pub(crate) disks: BTreeMap<NodeId, SimDisk>,
+}
+
+impl Bramble {
+    pub(crate) async fn of_three() -> Self {
+        Self::founded_by(&IDS).await
+    }
+
+    /// Starts three controllers; `first` are the first members.
+    pub(crate) async fn founded_by(first: &[NodeId]) -> Self {
+        let bramble = Self::on(IDS.map(|id| (id, SimDisk::new()))).await;
+        bramble
+            .at(IDS[0])
+            .initialize(first.iter().copied())
+            .await
+            .unwrap();
+        bramble
+    }
+
+    /// Starts three controllers on these disks.
+    pub(crate) async fn on(disks: [(NodeId, SimDisk); 3]) -> Self {
+        let bramble = Self {
+            lan: Arc::default(),
+            disks: disks.into(),
+        };
+        for id in IDS {
+            bramble.start(id).await;
+        }
+        bramble
+    }
+
+    /// Whether `member` lacks the update that knows [`NEW`].
+    pub(crate) fn set_outdated(&self, member: NodeId, is_outdated: bool) {
+        let mut outdated = self.lan.outdated.lock().unwrap();
+        match is_outdated {
+            true => outdated.insert(member),
+            false => outdated.remove(&member),
+        };
+    }
+
+    /// Adds `member` as a learner, and waits until it has caught up.
+    pub(crate) async fn learn(&self, leader: NodeId, member: NodeId) {
+        let raft = self.at(leader);
+        raft.add_learner(member).await.unwrap();
+        eventually("a learner catches up", || {
+            raft.members().caught_up.contains(&member)
+        })
+        .await;
+    }
+
+    /// Has `leader` begin to make `voters` the voters, and interrupts it half-way: before the last of the two entries
+    /// that it takes.
+    pub(crate) async fn begin_to_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
+        let others = || IDS.into_iter().filter(|id| *id != leader);
+        // No member confirms the first entry, so that the second one has to wait.
+        others().for_each(|id| self.unplug(id));
+        let raft = self.at(leader);
+        let begun = eventually("the change begins", || raft.members().voters_before.is_some());
+        tokio::select! {
+            done = raft.set_voters(voters.clone()) => panic!("nobody was there to confirm it: {done:?}"),
+            () = begun => {}
+        }
+        others().for_each(|id| self.plug(id));
+        eventually("another member hears of the change", || {
+            others().any(|id| self.at(id).members().voters_before.is_some())
+        })
+        .await;
+    }
+
+    /// Runs the leader's loop until no change of the voters is unfinished.
+    pub(crate) async fn go_on(&self) -> Membership {
+        let nodes = IDS.map(|id| ControllerCandidate {
+            id,
+            memory: Memory::from_mib(1024),
+            up: true,
+            up_for: Duration::ZERO,
+            silent_for: Duration::ZERO,
+            wired: None,
+            throttled: false,
+            fsync_p50: None,
+            fsync_p99: None,
+            set_aside: false,
+            returned: false,
+            fails: false,
+            wish: ControllerPreference::None,
+        });
+        let until = Instant::now() + Duration::from_secs(20);
+        loop {
+            let leads = |id: &NodeId| {
+                self.lan
+                    .running
+                    .lock()
+                    .unwrap()
+                    .get(id)
+                    .is_some_and(|raft| raft.leadership().borrow().is_me)
+            };
+            if let Some(leader) = IDS.into_iter().find(leads) {
+                let members = self.at(leader).members();
+                if members.voters_before.is_none() {
+                    return members;
+                }
+                // A step that is refused at this moment is tried again.
+                _ = self.at(leader).take(&step(&nodes, &members, None)).await;
+            }
+            assert!(Instant::now() < until, "it stays half done");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    pub(crate) async fn start(&self, id: NodeId) {
+        let peers = Arc::new(Port {
+            lan: Arc::clone(&self.lan),
+            me: id,
+        });
+        let disk = Arc::new(self.disks[&id].clone());
+        let raft = RaftHandle::open_on(disk, id, Timings::default(), peers)
+            .await
+            .unwrap();
+        self.lan.running.lock().unwrap().insert(id, raft);
+    }
+
+    pub(crate) async fn stop(&self, id: NodeId) {
+        let raft = self.lan.running.lock().unwrap().remove(&id).unwrap();
+        raft.shutdown().await;
+    }
+
+    /// Replaces the log of `id`, which is stopped, by its successor.
+    pub(crate) fn begin_next_log(&mut self, id: NodeId, state: Store) {
+        let next = SimDisk::new();
+        begin_successor::<Numbers>(id, &self.disks[&id], state, Arc::new(next.clone())).unwrap();
+        self.disks.insert(id, next);
+    }
+
+    /// Replaces the store of `id`, which is stopped, by that of a bramble of its own, in this era.
+    pub(crate) fn recover(&mut self, id: NodeId, era: u64) {
+        let next = SimDisk::new();
+        let last = Arc::new(self.disks[&id].clone());
+        begin_alone::<Numbers>(id, last, Arc::new(next.clone()), |_| era).unwrap();
+        self.disks.insert(id, next);
+    }
+
+    pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
+        self.lan.running.lock().unwrap()[&id].clone()
+    }
+
+    pub(crate) fn unplug(&self, id: NodeId) {
+        self.lan.unplugged.lock().unwrap().insert(id);
+    }
+
+    pub(crate) fn plug(&self, id: NodeId) {
+        self.lan.unplugged.lock().unwrap().remove(&id);
+    }
+
+    pub(crate) fn calls(&self, rpc: &str) -> u64 {
+        self.lan.calls.lock().unwrap().get(rpc).copied().unwrap_or(0)
+    }
+
+    /// The leader, by its own account and that of `member`.
+    pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
+        let until = Instant::now() + Duration::from_secs(10);
+        while Instant::now() < until {
+            if let Some(leader) = self.at(member).leadership().borrow().leader {
+                let itself = self.lan.running.lock().unwrap().get(&leader).cloned();
+                if itself.is_some_and(|raft| raft.leadership().borrow().is_me) {
+                    return leader;
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        panic!("no leader");
+    }
+
+    pub(crate) async fn leader_and_followers(&self) -> (NodeId, [NodeId; 2]) {
+        let leader = self.leader_seen_by(IDS[0]).await;
+        let followers: Vec<_> = IDS.into_iter().filter(|id| *id != leader).collect();
+        (leader, followers.try_into().unwrap())
+    }
+
+    /// Waits until `member` has applied `commands`, and returns its state.
+    pub(crate) async fn applied(&self, member: NodeId, commands: u64) -> Arc<Numbers> {
+        let mut watch = self.at(member).watch();
+        let wait = watch.wait_for(|state| state.applied >= commands);
+        let state = tokio::time::timeout(Duration::from_secs(20), wait).await;
+        state
+            .unwrap_or_else(|_| panic!("{member} never applied {commands}"))
+            .unwrap()
+            .clone()
+    }
+}

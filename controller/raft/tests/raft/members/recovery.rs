@@ -1,0 +1,88 @@
+//! A bramble that goes on from one controller's copy, and the others that return late.
+
+use std::time::{Duration, Instant};
+
+use raft::{Store, Survey};
+
+use crate::{
+    members::bramble::{Bramble, IDS, eventually},
+    raft_support::tell,
+};
+
+#[tokio::test]
+async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_disturbs_it() {
+    let mut bramble = Bramble::of_three().await;
+    let (leader, [survivor, other]) = bramble.leader_and_followers().await;
+    for number in 0..20 {
+        bramble.at(leader).propose(tell(number)).await.unwrap();
+    }
+    bramble.applied(survivor, 20).await;
+    for id in IDS {
+        bramble.stop(id).await;
+    }
+    bramble.recover(survivor, 2);
+    bramble.start(survivor).await;
+    assert_eq!(bramble.leader_seen_by(survivor).await, survivor);
+    bramble.at(survivor).propose(tell(20)).await.unwrap();
+    let leads = *bramble.at(survivor).leadership().borrow();
+
+    // Two of three come back, and elect one of them: nobody has told them.
+    bramble.start(leader).await;
+    bramble.start(other).await;
+    let late = bramble.leader_seen_by(other).await;
+    assert_ne!(late, survivor);
+    bramble.at(late).propose(tell(99)).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(*bramble.at(survivor).leadership().borrow(), leads);
+    let state = bramble.applied(survivor, 21).await;
+    assert!(
+        state.told.contains_key(&20) && !state.told.contains_key(&99),
+        "{state:?}"
+    );
+
+    // One that is to take part hears that its log is of no use, and begins anew.
+    bramble.at(survivor).add_learner(other).await.unwrap();
+    eventually("it knows", || bramble.at(other).is_left_behind()).await;
+    assert!(!bramble.at(survivor).is_left_behind());
+    for id in [leader, other] {
+        bramble.stop(id).await;
+        bramble.begin_next_log(id, Store::Whole);
+        bramble.start(id).await;
+        bramble.learn(survivor, id).await;
+    }
+    bramble.at(survivor).set_voters(IDS.into()).await.unwrap();
+    bramble.at(other).propose(tell(21)).await.unwrap();
+    assert_eq!(
+        bramble.applied(leader, 22).await,
+        bramble.applied(survivor, 22).await
+    );
+
+    // They outlive it as any others.
+    bramble.stop(survivor).await;
+    let until = Instant::now() + Duration::from_secs(20);
+    while bramble.at(other).propose(tell(22)).await.is_err() {
+        assert!(Instant::now() < until, "they elect nobody");
+    }
+}
+
+#[tokio::test]
+async fn a_controller_learns_who_could_vote_and_who_has_more_than_it() {
+    let bramble = Bramble::of_three().await;
+    let (leader, [behind, other]) = bramble.leader_and_followers().await;
+    bramble.at(leader).propose(tell(1)).await.unwrap();
+    bramble.applied(behind, 1).await;
+    bramble.unplug(behind);
+    bramble.at(leader).propose(tell(2)).await.unwrap();
+    bramble.applied(other, 2).await;
+    let alone = Survey {
+        able: [behind].into(),
+        ahead: None,
+    };
+    assert_eq!(bramble.at(behind).survey().await, alone);
+
+    bramble.stop(leader).await;
+    bramble.plug(behind);
+    let survey = bramble.at(behind).survey().await;
+    assert_eq!(survey.able, [behind, other].into());
+    assert!(survey.ahead.is_none_or(|ahead| ahead == other), "{survey:?}");
+}

@@ -1,0 +1,238 @@
+//! Tests how quickly a lost leader is replaced, and that slow cards cause no election: three controllers in one
+//! process, with a paused clock where a test covers a long time. `cargo bench -p raft --bench failover` shows
+//! the distributions.
+
+use std::time::Duration;
+
+use api::NodeId;
+use raft::{ProposeError, Timings, log::sim::Pace};
+use tokio::time::{Instant, sleep};
+
+use crate::raft_support::{
+    lan::{Bramble, Loss},
+    tell,
+};
+
+/// The slowest card to expect: 100 ms per sync, and one sync in twenty takes 800 ms.
+const SLOW: Pace = Pace {
+    usual: Duration::from_millis(100),
+    stall: Duration::from_millis(800),
+    stall_one_in: 20,
+};
+
+/// A sync of a good card.
+const QUICK: Duration = Duration::from_millis(5);
+
+/// By the paused clock; the bench covers a whole hour.
+const WHILE: Duration = Duration::from_secs(5 * 60);
+
+#[tokio::test(start_paused = true)]
+async fn slow_cards_make_nobody_stand_for_election() {
+    let bramble = Bramble::of(3, Timings::default(), Some(SLOW), 1).await;
+    let leader = bramble.settled().await;
+    let (before, calls) = (bramble.leaderships(), bramble.elections());
+    let commands = bramble.write_for(leader, WHILE).await;
+    assert!(commands > 200, "{commands} commands");
+    assert_eq!(bramble.elections(), calls);
+    assert_eq!(bramble.leaderships(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cards_that_take_five_seconds_hold_up_commands_and_no_heartbeats() {
+    for seed in 0..10 {
+        let bramble = Bramble::of(3, Timings::default(), Some(SLOW), seed).await;
+        let leader = bramble.settled().await;
+        let (before, calls) = (bramble.leaderships(), bramble.elections());
+        let stuck = Pace {
+            usual: Duration::from_secs(5),
+            stall_one_in: 0,
+            ..SLOW
+        };
+        for disk in bramble.disks.values() {
+            disk.slow(stuck, seed);
+        }
+        let asked = Instant::now();
+        bramble.at(leader).propose(tell(1)).await.unwrap();
+        assert!(asked.elapsed() > Duration::from_secs(4), "the cards were slow");
+        assert_eq!(bramble.elections(), calls, "seed {seed}");
+        assert_eq!(bramble.leaderships(), before, "seed {seed}");
+    }
+}
+
+/// Loses the leader this many times; returns the median and the longest time to replace it.
+async fn median_and_worst(bramble: &mut Bramble, loss: Loss, times: usize) -> [Duration; 2] {
+    let mut took = Vec::new();
+    for _ in 0..times {
+        took.push(bramble.failover(loss).await);
+    }
+    took.sort();
+    [took[times / 2], took[times - 1]]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
+    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let [median, worst] = median_and_worst(&mut bramble, Loss::Silent, 30).await;
+    assert!(median <= Duration::from_secs(1), "{median:?}");
+    assert!(worst <= Duration::from_secs(3), "{worst:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
+    for members in [3, 5] {
+        let mut bramble = Bramble::of(members, Timings::default(), None, 7).await;
+        let [_, worst] = median_and_worst(&mut bramble, Loss::Killed, 15).await;
+        assert!(worst < Timings::default().election_max, "{members}: {worst:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_slow_cards_it_takes_a_few_syncs_longer() {
+    let mut bramble = Bramble::of(3, Timings::default(), Some(SLOW), 7).await;
+    let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 30).await;
+    assert!(median <= Duration::from_secs(1), "{median:?}");
+}
+
+/// A card on which every sync takes `time`.
+fn steady(time: Duration) -> Pace {
+    Pace {
+        usual: time,
+        stall: time,
+        stall_one_in: 1,
+    }
+}
+
+/// Three members at rest, whose followers' cards then take `syncs`; the leader, and the followers by their ids.
+async fn with_followers_cards(syncs: [Duration; 2], seed: u64) -> (Bramble, NodeId, Vec<NodeId>) {
+    let bramble = Bramble::of(3, Timings::default(), Some(steady(QUICK)), seed).await;
+    let leader = bramble.settled().await;
+    bramble.at(leader).propose(tell(0)).await.unwrap();
+    sleep(SLOW.stall).await;
+    let followers: Vec<_> = bramble.ids().iter().copied().filter(|id| *id != leader).collect();
+    for (id, sync) in followers.iter().zip(syncs) {
+        bramble.disks[id].slow(steady(sync), seed);
+    }
+    (bramble, leader, followers)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
+    let stall = SLOW.stall;
+    for seed in 0..5 {
+        for syncs in [[stall, QUICK], [QUICK, stall], [stall, stall]] {
+            let (mut bramble, leader, followers) = with_followers_cards(syncs, seed).await;
+            let term = bramble.leaderships()[0].term;
+            bramble.kill(leader);
+            let killed = Instant::now();
+            while !bramble.leaderships().iter().any(|now| now.is_me) {
+                // The votes, and the leader's first entry.
+                let limit = stall * 2 + Timings::default().election_max;
+                assert!(killed.elapsed() < limit, "seed {seed}, {syncs:?}");
+                sleep(QUICK).await;
+            }
+            let now = *bramble.at(followers[0]).leadership().borrow();
+            assert_eq!(now.term, term + 1, "seed {seed}, {syncs:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_candidate_does_not_lead_before_its_own_vote_is_durable_and_may_lose_it() {
+    let (mut bramble, leader, followers) = with_followers_cards([QUICK, SLOW.stall], 7).await;
+    let (voter, candidate) = (followers[0], followers[1]);
+    let term = bramble.leaderships()[0].term;
+    bramble.kill(leader);
+    sleep(SLOW.stall * 3 / 4).await;
+    let now = *bramble.at(voter).leadership().borrow();
+    assert_eq!((now.term, now.leader), (term + 1, None), "it has voted already");
+
+    bramble.kill(candidate);
+    bramble.start(candidate).await;
+    bramble.start(leader).await;
+    let next = bramble.at(bramble.settled().await);
+    assert_eq!(next.propose(tell(0)).await.unwrap().times, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_alone_is_refused_deposes_nobody() {
+    for follower in 0..2 {
+        let (bramble, leader, followers) = with_followers_cards([QUICK; 2], 7).await;
+        let (before, calls) = (bramble.leaderships(), bramble.elections());
+        bramble.bar(leader, followers[follower]);
+        bramble.write_for(leader, Duration::from_secs(10)).await;
+        assert!(bramble.elections() > calls, "it has tried");
+        assert_eq!(bramble.leaderships(), before);
+
+        // Nor does it help the other one later, when that is refused and has as long a log.
+        bramble.bar(leader, leader);
+        sleep(Duration::from_secs(5)).await;
+        bramble.bar(leader, followers[1 - follower]);
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(bramble.leaderships(), before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_silent_for_a_few_heartbeats_makes_nobody_stand() {
+    let (bramble, leader, _) = with_followers_cards([QUICK; 2], 7).await;
+    let calls = bramble.elections();
+    for _ in 0..10 {
+        bramble.cut(leader);
+        sleep(Duration::from_millis(450)).await;
+        bramble.mend(leader);
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(bramble.elections(), calls);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn by_the_real_clock_too() {
+    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let [median, worst] = median_and_worst(&mut bramble, Loss::Killed, 5).await;
+    assert!(worst <= Duration::from_secs(5), "{worst:?}, median {median:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn leadership_is_handed_over_before_anybody_could_have_missed_the_old_leader() {
+    let bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let leader = bramble.settled().await;
+    let heir = *bramble.ids().iter().find(|id| **id != leader).unwrap();
+    let asked = Instant::now();
+    bramble.at(leader).transfer_leadership(heir).await.unwrap();
+    let mut leadership = bramble.at(heir).leadership();
+    leadership.wait_for(|now| now.is_me).await.unwrap();
+    assert!(
+        asked.elapsed() < Timings::default().election_max,
+        "{:?}",
+        asked.elapsed()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn who_asks_for_a_change_when_the_leader_has_just_died_waits_for_the_next_one() {
+    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    for change in 0..5 {
+        let leader = bramble.settled().await;
+        let other = *bramble.ids().iter().find(|id| **id != leader).unwrap();
+        bramble.kill(leader);
+        let told = bramble.at(other).propose(tell(change)).await;
+        assert!(told.is_ok(), "{told:?}");
+        bramble.start(leader).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn who_asked_a_leader_that_fell_silent_hears_soon_that_the_outcome_is_not_known() {
+    let bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let leader = bramble.settled().await;
+    let other = bramble.ids().iter().find(|id| **id != leader).unwrap();
+    bramble.cut(leader);
+    let asked = Instant::now();
+    let answer = bramble.at(*other).propose(tell(1)).await;
+    assert!(
+        matches!(answer, Err(ProposeError::Unreachable { .. })),
+        "{answer:?}"
+    );
+    assert!(asked.elapsed() < Duration::from_secs(3), "{:?}", asked.elapsed());
+    bramble.at(*other).propose(tell(2)).await.unwrap();
+}

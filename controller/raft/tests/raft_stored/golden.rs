@@ -1,0 +1,262 @@
+//! Checks that controllers' stored data and messages stay readable: every form, against golden files.
+//!
+//! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
+//! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` rewrites them.
+
+use std::collections::BTreeMap;
+
+use ::raft::{
+    Enveloped, Member, Types,
+    log::{Batch, Begin, Record},
+    machine::SnapshotHeader,
+    network::{
+        AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, ProposeAnswer, ProposeRequest,
+        SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    },
+};
+use api::{NodeId, versioned::Versioned};
+use fixtures::golden;
+use openraft::{
+    Entry, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
+    alias::EntryOf,
+    raft::{self, TransferLeaderError},
+    vote::RaftLeaderId,
+};
+
+use crate::{
+    raft_support::{Numbers, Tell, Told},
+    released,
+};
+
+type Leader = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>;
+type C = Types<Numbers>;
+
+const ONE: NodeId = NodeId::from_number(1);
+const TWO: NodeId = NodeId::from_number(2);
+
+fn matches_golden<T: Versioned>(name: &str, value: &T) {
+    golden(env!("CARGO_MANIFEST_DIR"), &format!("raft-{name}"), value);
+}
+
+fn vote(committed: bool) -> Vote<Leader> {
+    Vote {
+        leader_id: Leader::new(3, ONE),
+        committed,
+    }
+}
+
+fn id(index: u64) -> LogId<Leader> {
+    LogId::new(Leader::new(3, ONE), index)
+}
+
+fn command() -> Enveloped<Tell> {
+    Enveloped(Tell {
+        number: 42,
+        ballast: "x".to_owned(),
+    })
+}
+
+fn members() -> Membership<NodeId, Member> {
+    Membership::new(
+        vec![[ONE, TWO].into()],
+        BTreeMap::from([(ONE, Member {}), (TWO, Member {})]),
+    )
+    .unwrap()
+}
+
+fn entries() -> Vec<EntryOf<C>> {
+    vec![
+        Entry {
+            log_id: id(8),
+            payload: EntryPayload::Blank,
+        },
+        Entry {
+            log_id: id(9),
+            payload: EntryPayload::Membership(members()),
+        },
+        Entry {
+            log_id: id(10),
+            payload: EntryPayload::Normal(command()),
+        },
+    ]
+}
+
+fn meta() -> SnapshotMeta<Leader, NodeId, Member> {
+    SnapshotMeta {
+        last_log_id: Some(id(10)),
+        last_membership: StoredMembership::new(Some(id(9)), members()),
+    }
+}
+
+fn state() -> Numbers {
+    Numbers {
+        told: BTreeMap::from([(42, 1)]),
+        applied: 1,
+        ballast: Vec::new(),
+    }
+}
+
+#[test]
+fn the_log() {
+    let mut records = vec![Record::Begin(Box::new(Begin {
+        vote: Some(vote(true)),
+        purged: Some(id(6)),
+        last: Some(id(7)),
+        committed: Some(id(7)),
+        acknowledged: None,
+    }))];
+    records.push(Record::Vote(vote(false)));
+    records.extend(entries().into_iter().map(Record::Entry));
+    records.push(Record::Committed(id(9)));
+    records.push(Record::Truncate { after: Some(id(9)) });
+    records.push(Record::Truncate { after: None });
+    records.push(Record::Purge(id(9)));
+    matches_golden("log-batch", &Batch::<C>(records));
+    let after_another = Record::Begin(Box::new(Begin {
+        vote: Some(vote(false)),
+        purged: None,
+        last: None,
+        committed: None,
+        acknowledged: Some(id(7)),
+    }));
+    matches_golden("log-after-another", &Batch::<C>(vec![after_another]));
+}
+
+#[test]
+fn pieces() {
+    let vote = vote(true);
+    for (name, content) in [
+        ("append", Content::Append { checksum: 7 }),
+        ("snapshot", Content::Snapshot { next_index: 11 }),
+    ] {
+        let header = PieceHeader::<Numbers> {
+            vote,
+            content,
+            total: 50_000,
+            offset: 16_384,
+        };
+        matches_golden(&format!("piece-header-{name}"), &header);
+    }
+    for (name, answer) in [
+        ("continue", PieceAnswer::<Numbers>::Continue { offset: 16_384 }),
+        (
+            "appended",
+            PieceAnswer::Appended(raft::AppendEntriesResponse::Success),
+        ),
+        ("installed", PieceAnswer::Installed { vote }),
+        ("damaged", PieceAnswer::Damaged),
+    ] {
+        matches_golden(&format!("piece-answer-{name}"), &answer);
+    }
+}
+
+#[test]
+fn snapshots() {
+    matches_golden("snapshot-header", &SnapshotHeader::<C> { meta: meta() });
+    let request = SnapshotRequest::<Numbers> {
+        vote: vote(true),
+        meta: meta(),
+        state: Enveloped(state()),
+    };
+    matches_golden("snapshot-request", &request);
+    matches_golden(
+        "snapshot-answer",
+        &SnapshotAnswer::<Numbers>(raft::SnapshotResponse::new(vote(true))),
+    );
+}
+
+#[test]
+fn appending() {
+    let request = raft::AppendEntriesRequest {
+        vote: vote(true),
+        prev_log_id: Some(id(7)),
+        entries: entries(),
+        leader_commit: Some(id(8)),
+    };
+    matches_golden("append-request", &AppendRequest::<Numbers>(request));
+    let answers = [
+        ("success", raft::AppendEntriesResponse::Success),
+        (
+            "partial",
+            raft::AppendEntriesResponse::PartialSuccess(Some(id(8))),
+        ),
+        ("conflict", raft::AppendEntriesResponse::Conflict),
+        (
+            "higher-vote",
+            raft::AppendEntriesResponse::HigherVote(vote(false)),
+        ),
+    ];
+    for (name, answer) in answers {
+        matches_golden(&format!("append-answer-{name}"), &AppendAnswer::<Numbers>(answer));
+    }
+}
+
+#[test]
+fn voting() {
+    let request = raft::VoteRequest::new(vote(false), Some(id(10)));
+    matches_golden("vote-request", &VoteRequest::<Numbers>(request));
+    let answer = raft::VoteResponse::new(vote(false), Some(id(10)), true);
+    matches_golden("vote-answer", &VoteAnswer::<Numbers>(answer));
+}
+
+#[test]
+fn handing_over() {
+    let request = raft::TransferLeaderRequest::new(vote(true), TWO, Some(id(10)));
+    matches_golden("transfer-request", &TransferRequest::<Numbers>(request));
+    matches_golden("transfer-answer", &TransferAnswer::<Numbers>(Ok(())));
+    let refused = TransferLeaderError::LogNotFlushed {
+        expected: Some(id(10)),
+        actual: Some(id(9)),
+    };
+    matches_golden(
+        "transfer-answer-refused",
+        &TransferAnswer::<Numbers>(Err(refused)),
+    );
+}
+
+#[test]
+fn proposing() {
+    matches_golden("propose-request", &ProposeRequest::<Numbers>(command()));
+    let applied = ProposeAnswer::<Numbers>::Applied {
+        index: 10,
+        outcome: Told { times: 1 },
+    };
+    matches_golden("propose-answer-applied", &applied);
+    matches_golden(
+        "propose-answer-not-leader",
+        &ProposeAnswer::<Numbers>::NotLeader { leader: Some(TWO) },
+    );
+    matches_golden(
+        "propose-answer-unconfirmed",
+        &ProposeAnswer::<Numbers>::Unconfirmed,
+    );
+}
+
+#[test]
+fn what_a_released_version_wrote_is_read_as_it_was_and_an_unknown_field_changes_nothing() {
+    for (name, message) in released::messages(include_str!("../released/4e2c220.json")) {
+        let read = match name.strip_prefix("raft-").unwrap() {
+            "append-request" => released::read_back::<AppendRequest<Numbers>>,
+            "log-batch" => released::read_back::<Batch<C>>,
+            "propose-request" => released::read_back::<ProposeRequest<Numbers>>,
+            "snapshot-answer" => released::read_back::<SnapshotAnswer<Numbers>>,
+            "snapshot-header" => released::read_back::<SnapshotHeader<C>>,
+            "snapshot-request" => released::read_back::<SnapshotRequest<Numbers>>,
+            "transfer-request" => released::read_back::<TransferRequest<Numbers>>,
+            "vote-answer" => released::read_back::<VoteAnswer<Numbers>>,
+            "vote-request" => released::read_back::<VoteRequest<Numbers>>,
+            name if name.starts_with("append-answer") => released::read_back::<AppendAnswer<Numbers>>,
+            name if name.starts_with("propose-answer") => released::read_back::<ProposeAnswer<Numbers>>,
+            name if name.starts_with("transfer-answer") => released::read_back::<TransferAnswer<Numbers>>,
+            _ => panic!("of what type is {name}?"),
+        };
+        assert_eq!(read(&message).unwrap(), message, "{name}");
+        let mut newer = message.clone();
+        released::add_unknown(&mut newer);
+        // Others are variants, which have no other field.
+        if newer["body"].as_object().is_some_and(|body| body.len() > 1) {
+            released::add_unknown(&mut newer["body"]);
+        }
+        assert_eq!(read(&newer).unwrap(), message, "{name}");
+    }
+}

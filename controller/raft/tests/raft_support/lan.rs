@@ -1,0 +1,347 @@
+//! Runs several controllers in one process: on disks that may be slow, over a network that can be cut, with members
+//! that can lose power. Everything uses tokio's clock, so that it can be paused.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::pending,
+    io,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use api::NodeId;
+use bytes::Bytes;
+use raft::{
+    BoxFuture, Leadership, Peers, RaftHandle, Timings, call,
+    log::sim::{Pace, SimDisk},
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{Numbers, tell};
+
+/// Longest latency of a message; the shortest is a tenth of it.
+const LATENCY: Duration = Duration::from_millis(2);
+
+/// Interval at which clients ask for a new leader.
+const ASK: Duration = Duration::from_millis(10);
+
+/// The running members, the cut cables, and the number of requests for votes.
+struct Lan {
+    running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
+    cut: Mutex<BTreeSet<NodeId>>,
+    /// Callers that are refused, and by whom.
+    barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    elections: AtomicU64,
+    luck: Mutex<fastrand::Rng>,
+    links: BTreeMap<NodeId, Link>,
+}
+
+/// The link to one member.
+#[derive(Default)]
+pub(crate) struct Link {
+    /// Its speed; 0: unlimited.
+    pub(crate) bytes_per_second: AtomicU64,
+    /// Whether the member runs version 0.6, which knows no pieces.
+    pub(crate) is_old: AtomicBool,
+    /// The name and size of each call that has arrived.
+    pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
+    /// Calls wait for the ones before them.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Link {
+    async fn carry(&self, bytes: usize) {
+        let speed = self.bytes_per_second.load(Ordering::SeqCst);
+        if let Some(micros) = (bytes as u64 * 1_000_000).checked_div(speed) {
+            let _turn = self.turn.lock().await;
+            sleep(Duration::from_micros(micros)).await;
+        }
+    }
+
+    /// The bytes that have arrived in calls named `rpc`.
+    pub(crate) fn bytes_of(&self, rpc: &str) -> usize {
+        let calls = self.calls.lock().unwrap();
+        calls.iter().filter(|call| call.0 == rpc).map(|call| call.1).sum()
+    }
+}
+
+/// The LAN as one member sees it, from one start to the next.
+struct Port {
+    lan: Arc<Lan>,
+    me: NodeId,
+    powered: Arc<AtomicBool>,
+}
+
+impl Lan {
+    async fn travel(&self) {
+        let share = self.luck.lock().unwrap().u32(10..=100);
+        sleep(LATENCY * share / 100).await;
+    }
+
+    fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
+        let cut = self.cut.lock().unwrap();
+        cut.contains(&one) || cut.contains(&other)
+    }
+}
+
+impl Port {
+    /// One way of a message; it is lost silently if the cable is cut.
+    async fn way(&self, to: NodeId) {
+        self.lan.travel().await;
+        if self.lan.is_cut(self.me, to) || !self.powered.load(Ordering::SeqCst) {
+            pending::<()>().await;
+        }
+    }
+}
+
+impl Peers for Port {
+    fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            if matches!(rpc, call::PRE_VOTE | call::VOTE) {
+                self.lan.elections.fetch_add(1, Ordering::SeqCst);
+            }
+            let link = &self.lan.links[&to];
+            link.carry(body.len()).await;
+            self.way(to).await;
+            let peer = self.lan.running.lock().unwrap().get(&to).cloned();
+            let peer = peer.filter(|_| !self.lan.barred.lock().unwrap().contains(&(self.me, to)));
+            let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
+            link.calls.lock().unwrap().push((rpc, body.len()));
+            if rpc == call::PIECE && link.is_old.load(Ordering::SeqCst) {
+                return Err(io::Error::other(
+                    "this controller knows no call `piece`: update it",
+                ));
+            }
+            let answer = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
+            self.way(to).await;
+            if !self.lan.running.lock().unwrap().contains_key(&to) {
+                return Err(io::ErrorKind::ConnectionReset.into());
+            }
+            answer
+        })
+    }
+}
+
+/// How a leader is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// Its process is killed, and its disk keeps what was synced: callers are refused.
+    Killed,
+    /// Its cable is pulled at the switch: callers get no answer.
+    Silent,
+}
+
+/// A set of controllers.
+pub(crate) struct Bramble {
+    lan: Arc<Lan>,
+    ids: Vec<NodeId>,
+    timings: Timings,
+    pub(crate) disks: BTreeMap<NodeId, SimDisk>,
+    powered: BTreeMap<NodeId, Arc<AtomicBool>>,
+    luck: fastrand::Rng,
+}
+
+impl Bramble {
+    /// `count` controllers, on disks of this pace (none: they take no time), with an established leader.
+    pub(crate) async fn of(count: u8, timings: Timings, pace: Option<Pace>, seed: u64) -> Self {
+        let mut luck = fastrand::Rng::with_seed(seed);
+        let ids: Vec<_> = (1..=count).map(|id| NodeId::from_number(id.into())).collect();
+        let disk = |id: &NodeId| {
+            let disk = SimDisk::new();
+            if let Some(pace) = pace {
+                disk.slow(pace, luck.u64(..));
+            }
+            (*id, disk)
+        };
+        let disks = ids.iter().map(disk).collect();
+        let lan = Lan {
+            running: Mutex::default(),
+            cut: Mutex::default(),
+            barred: Mutex::default(),
+            elections: AtomicU64::new(0),
+            luck: Mutex::new(luck.fork()),
+            links: ids.iter().map(|id| (*id, Link::default())).collect(),
+        };
+        let mut bramble = Self {
+            lan: Arc::new(lan),
+            ids,
+            timings,
+            disks,
+            powered: BTreeMap::new(),
+            luck,
+        };
+        for id in bramble.ids.clone() {
+            bramble.start(id).await;
+        }
+        let first = bramble.at(bramble.ids[0]);
+        first.initialize(bramble.ids.iter().copied()).await.unwrap();
+        bramble.settled().await;
+        bramble
+    }
+
+    pub(crate) fn ids(&self) -> &[NodeId] {
+        &self.ids
+    }
+
+    pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
+        self.lan.running.lock().unwrap()[&id].clone()
+    }
+
+    pub(crate) fn link(&self, to: NodeId) -> &Link {
+        &self.lan.links[&to]
+    }
+
+    /// Number of requests for votes and pre-votes.
+    pub(crate) fn elections(&self) -> u64 {
+        self.lan.elections.load(Ordering::SeqCst)
+    }
+
+    /// Sends the leader a command every now and then; returns how many it accepted.
+    ///
+    /// Panics if one is refused.
+    pub(crate) async fn write_for(&self, leader: NodeId, duration: Duration) -> u64 {
+        let until = Instant::now() + duration;
+        let mut number = 0;
+        while Instant::now() < until {
+            self.at(leader).propose(tell(number)).await.unwrap();
+            number += 1;
+            sleep(Duration::from_millis(700)).await;
+        }
+        number
+    }
+
+    /// The leadership as seen by each running member.
+    pub(crate) fn leaderships(&self) -> Vec<Leadership> {
+        let running = self.lan.running.lock().unwrap();
+        running.values().map(|raft| *raft.leadership().borrow()).collect()
+    }
+
+    pub(crate) async fn start(&mut self, id: NodeId) {
+        let powered = Arc::new(AtomicBool::new(true));
+        let port = Port {
+            lan: Arc::clone(&self.lan),
+            me: id,
+            powered: Arc::clone(&powered),
+        };
+        self.powered.insert(id, powered);
+        let disk = Arc::new(self.disks[&id].clone());
+        let raft = RaftHandle::open_on(disk, id, self.timings, Arc::new(port))
+            .await
+            .unwrap();
+        self.lan.running.lock().unwrap().insert(id, raft);
+    }
+
+    /// Kills a member's process; what it had not synced is lost.
+    pub(crate) fn kill(&mut self, id: NodeId) {
+        self.powered[&id].store(false, Ordering::SeqCst);
+        let raft = self.lan.running.lock().unwrap().remove(&id).unwrap();
+        let disk = self.disks[&id].crash(self.luck.u64(..));
+        self.disks.insert(id, disk);
+        tokio::spawn(async move { raft.shutdown().await });
+    }
+
+    pub(crate) fn cut(&self, id: NodeId) {
+        self.lan.cut.lock().unwrap().insert(id);
+    }
+
+    /// Has these two members, and no others, refuse each other's connections, as a firewall may.
+    pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
+        *self.lan.barred.lock().unwrap() = [(one, other), (other, one)].into();
+    }
+
+    pub(crate) fn mend(&self, id: NodeId) {
+        self.lan.cut.lock().unwrap().remove(&id);
+    }
+
+    /// Waits until there is a leader that all follow and that all have caught up with; returns it.
+    pub(crate) async fn settled(&self) -> NodeId {
+        let settled = async {
+            loop {
+                let views = self.leaderships();
+                let agreed = views
+                    .windows(2)
+                    .all(|pair| (pair[0].leader, pair[0].term) == (pair[1].leader, pair[1].term));
+                if let Some(leader) = views[0]
+                    .leader
+                    .filter(|_| agreed && views.len() == self.ids.len())
+                {
+                    let raft = self.at(leader);
+                    let is_me = raft.leadership().borrow().is_me;
+                    // The leader's own progress is not part of its replication metrics.
+                    if is_me
+                        && self
+                            .ids
+                            .iter()
+                            .all(|id| *id == leader || raft.members().caught_up.contains(id))
+                    {
+                        return leader;
+                    }
+                }
+                sleep(ASK).await;
+            }
+        };
+        timeout(Duration::from_secs(60), settled)
+            .await
+            .expect("they agree on a leader")
+    }
+
+    /// Loses the leader during other writes, and measures the time until the others have committed the next command;
+    /// one of them is asked every few milliseconds. Then brings the lost member back.
+    pub(crate) async fn failover(&mut self, loss: Loss) -> Duration {
+        let leader = self.settled().await;
+        let writer = self.at(leader);
+        let writing = tokio::spawn(async move {
+            for number in 0.. {
+                if writer.propose(tell(number)).await.is_err() {
+                    return;
+                }
+                sleep(ASK).await;
+            }
+        });
+        sleep(Duration::from_millis(self.luck.u64(300..1300))).await;
+        match loss {
+            Loss::Killed => self.kill(leader),
+            Loss::Silent => self.cut(leader),
+        }
+        let lost = Instant::now();
+        let others: Vec<_> = self.ids.iter().copied().filter(|id| *id != leader).collect();
+        let mut asked = JoinSet::new();
+        let took = loop {
+            let one = others[self.luck.usize(..others.len())];
+            let asks = self.at(one);
+            asked.spawn(async move {
+                asks.propose(tell(lost.elapsed().as_millis().try_into().unwrap()))
+                    .await
+            });
+            let next = sleep(ASK);
+            tokio::pin!(next);
+            let committed = loop {
+                tokio::select! {
+                    Some(answer) = asked.join_next() => if answer.unwrap().is_ok() { break true },
+                    () = &mut next => break false,
+                }
+            };
+            if committed {
+                break lost.elapsed();
+            }
+            assert!(
+                lost.elapsed() < Duration::from_secs(60),
+                "nobody leads: {:?}",
+                self.leaderships()
+            );
+        };
+        writing.abort();
+        asked.shutdown().await;
+        match loss {
+            Loss::Killed => self.start(leader).await,
+            Loss::Silent => self.mend(leader),
+        }
+        took
+    }
+}
