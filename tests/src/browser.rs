@@ -86,14 +86,6 @@ impl Screen {
 
     /// What pupils have.
     pub const SIZES: [Self; 3] = [Self::phone(false), Self::TABLET, Self::LAPTOP];
-
-    /// Both sizes in both colours.
-    pub const ALL: [Self; 4] = [
-        Self::phone(false),
-        Self::phone(true),
-        Self::projector(false),
-        Self::projector(true),
-    ];
 }
 
 /// A command beyond the standard's, below the session's address.

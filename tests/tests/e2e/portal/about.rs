@@ -1,4 +1,4 @@
-//! What a board is and how it is, and which of its devices functions may use, as people look it up.
+//! A Pi's card on the overview: its details, devices, light and graphs.
 
 use serde_json::json;
 use tests::{
@@ -6,12 +6,12 @@ use tests::{
     demo::{Demo, machine_says, node_folders},
 };
 
-use super::visit::Visit;
+use super::{graphs, lights, visit::Visit};
 
 const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
 
 #[test]
-fn a_board_tells_all_that_is_known_of_it_and_keeps_it_up_to_date() {
+fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     machine_says(
@@ -57,9 +57,7 @@ fn a_board_tells_all_that_is_known_of_it_and_keeps_it_up_to_date() {
     visit.no_complaints("what is known of a board", &[]);
 }
 
-#[test]
-fn what_functions_may_use_of_a_board_is_taken_back_with_one_press() {
-    let visit = Visit::signed_in();
+fn access_to_a_device_is_revoked(visit: &Visit) {
     let (browser, demo) = (&visit.browser, &visit.demo);
     let name = demo.node_names().remove(0);
     let board = |what: &str| format!(".board:has(summary[aria-label='Manage {name}']) .manage {what}");
@@ -92,4 +90,12 @@ fn what_functions_may_use_of_a_board_is_taken_back_with_one_press() {
         (allowed() == json!(["i2c"])).then_some(())
     });
     visit.no_complaints("devices", &[]);
+}
+
+#[test]
+fn the_card_of_a_pi_controls_its_light_and_devices_and_shows_graphs() {
+    let visit = Visit::signed_in();
+    lights::a_pi_is_identified_by_its_light(&visit);
+    access_to_a_device_is_revoked(&visit);
+    graphs::the_last_hour_is_drawn_for_a_function_and_a_pi(&visit);
 }

@@ -1,17 +1,11 @@
-//! Backups, on the page of settings.
+//! The backup section of the settings page.
 
 use serde_json::json;
-use tests::demo::Demo;
 
-use super::{settings::wait_until_loaded, visit::Visit};
+use super::visit::Visit;
 
-#[test]
-fn with_a_long_passphrase_a_backup_is_saved_and_restored_and_usb_sticks_get_theirs() {
-    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(visit: &Visit) {
     let browser = &visit.browser;
-    visit.open("/ui/settings");
-    visit.sign_in();
-    wait_until_loaded(browser);
     let choose = |form: &str, passphrase: &str| {
         browser.fill(&format!("{form} [name=passphrase]"), passphrase);
         browser.fill(&format!("{form} [name=again]"), passphrase);

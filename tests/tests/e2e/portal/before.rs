@@ -1,4 +1,4 @@
-//! What the portal says before something is deployed; stack files; secrets.
+//! Deployment previews, stack files and secrets.
 
 use serde_json::{Value, json};
 use tests::{
@@ -36,7 +36,7 @@ fn save_secret(browser: &Browser, value: &str) {
 }
 
 #[test]
-fn a_form_says_what_would_become_of_it_while_it_is_filled_in() {
+fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
     let visit = signed_in();
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("figlet", "figlet");
@@ -133,7 +133,7 @@ functions:
 ";
 
 #[test]
-fn a_dropped_stack_file_is_deployed_by_ticks_and_its_secret_made_replaced_and_removed() {
+fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_removed() {
     let visit = signed_in();
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("env", "env");

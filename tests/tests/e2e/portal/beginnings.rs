@@ -1,5 +1,4 @@
-//! Who is part of a bramble, as people decide it in the portal: the first visit, Pis at the door, new cards, and brambles
-//! that meet.
+//! Membership in the portal: the first visit, admitting a Pi, replacing an SD card and merging two brambles.
 
 use serde_json::json;
 use tests::{
@@ -40,7 +39,7 @@ pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
 }
 
 #[test]
-fn the_first_visitor_chooses_a_password_and_lets_a_pi_in_also_with_a_new_card() {
+fn the_first_visitor_sets_a_password_and_admits_a_pi_before_and_after_a_card_change() {
     let mut table = Table::set(2, KEY);
     table.pis[1].rewrite(|card| card.replace(KEY, ""));
     table.pis[0].power_on();
@@ -79,7 +78,7 @@ fn the_first_visitor_chooses_a_password_and_lets_a_pi_in_also_with_a_new_card() 
 }
 
 #[test]
-fn a_pi_with_a_new_card_goes_on_as_what_it_was_with_one_press() {
+fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     let browser = Browser::start();
@@ -103,7 +102,7 @@ fn a_pi_with_a_new_card_goes_on_as_what_it_was_with_one_press() {
 }
 
 #[test]
-fn whoever_gives_a_bramble_up_for_another_one_is_asked_twice() {
+fn leaving_a_bramble_for_another_one_needs_confirmation() {
     let (mut one, mut other) = (Table::set(1, KEY), Table::set_elsewhere(1, KEY));
     one.power_on();
     other.power_on();

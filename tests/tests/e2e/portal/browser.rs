@@ -1,4 +1,4 @@
-//! The tests' browser itself.
+//! Checks the browser that the other tests use.
 
 use std::{
     io::{BufRead, BufReader, Write},

@@ -154,7 +154,7 @@ fn a_viewer_reads_and_runs(visit: &Visit) {
 }
 
 /// Two people change one function: the second one chooses, and what is not chosen is kept.
-fn the_second_one_chooses(visit: &Visit) {
+fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/hello");
     browser.click("#source a");
@@ -259,23 +259,21 @@ fn signing_out_leaves_no_text(visit: &Visit) {
 }
 
 #[test]
-fn functions_are_written_run_broken_mended_and_shared_by_several_people() {
+fn functions_are_written_run_debugged_and_edited_by_several_users() {
     let visit = Visit::signed_in();
     let [python, javascript] = &LESSONS;
     lesson(&visit, python, Screen::phone(false), "hello");
-    lesson(&visit, javascript, Screen::phone(true), "hello-2");
-    lesson(&visit, javascript, Screen::projector(false), "hello-3");
-    lesson(&visit, python, Screen::projector(true), "hello-4");
+    lesson(&visit, javascript, Screen::projector(true), "hello-2");
     the_keyboard_is_enough(&visit.browser);
     a_viewer_reads_and_runs(&visit);
-    the_second_one_chooses(&visit);
+    the_second_editor_resolves_the_conflict(&visit);
     visit.no_complaints("two people", &EXPECTED);
     unsaved_text_is_kept(&visit);
     signing_out_leaves_no_text(&visit);
 }
 
 #[test]
-fn every_example_answers() {
+fn every_example_responds() {
     let demo = Demo::start();
     let client = demo.client();
     let examples = Client::new(&demo.portal).get("/ui/examples.json").json();

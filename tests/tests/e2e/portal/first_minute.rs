@@ -1,4 +1,4 @@
-//! What a Pi shows that has no controller: before it is part of a bramble, and when the controllers are off.
+//! The pages of a Pi without a controller: before it has joined, and while the controllers are off.
 
 use serde_json::json;
 use tests::{
@@ -56,7 +56,7 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
 }
 
 #[test]
-fn a_pi_without_a_controller_shows_what_it_knows_and_goes_on_to_the_portal_by_itself() {
+fn a_pi_without_a_controller_shows_its_status_and_then_redirects_to_the_portal() {
     let mut table = Table::set(2, "bramble = \"class-4b\"\n");
     let [first, second] = &mut table.pis[..] else {
         unreachable!()

@@ -1,12 +1,10 @@
-//! The last hour, as people see it.
+//! Graphs of the last hour.
 
 use tests::browser::Screen;
 
 use super::visit::Visit;
 
-#[test]
-fn the_last_hour_of_a_function_and_of_a_board_is_drawn_with_its_numbers() {
-    let visit = Visit::signed_in();
+pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
     let browser = &visit.browser;
     visit.deploy("env", "env");
     let client = visit.demo.client();

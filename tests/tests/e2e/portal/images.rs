@@ -1,4 +1,4 @@
-//! Building an image of what somebody chooses.
+//! Building an image from uploaded files.
 
 use serde_json::json;
 use tests::demo::Demo;
@@ -6,7 +6,7 @@ use tests::demo::Demo;
 use super::visit::Visit;
 
 #[test]
-fn a_chosen_dockerfile_reaches_the_builder_and_its_words_the_page() {
+fn an_uploaded_dockerfile_reaches_the_builder_and_its_errors_are_shown() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     visit.open("/ui/images");

@@ -1,4 +1,4 @@
-//! A lesson: a teacher at the projector, and three pupils, one after the other at a tablet and a laptop that are handed on.
+//! A lesson with a teacher at the projector and three pupils who share one browser.
 
 use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
@@ -61,8 +61,8 @@ fn is_seen(browser: &Browser, selector: &str) -> Value {
 }
 
 #[test]
-fn a_class_joins_writes_is_helped_paused_and_goes_home() {
-    let visit = Visit::signed_in();
+fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
+    let visit = Visit::signed_in_with_nodes(4);
     let (teacher, pupil) = (&visit.browser, Browser::start());
     teacher.screen(Screen::projector(false));
     visit.open("/ui/lessons");

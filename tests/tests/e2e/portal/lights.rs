@@ -1,11 +1,11 @@
-//! Lights, as people change them in the portal.
+//! Status light controls on the settings page and the overview.
 
 use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
 
 use super::{settings::wait_until_loaded, visit::Visit};
 
-/// Moves a control as a person does: to this value, heard by the page.
+/// Sets the value of a control and fires its `input` event.
 fn put(browser: &Browser, selector: &str, value: &str) {
     let script = "const control = document.querySelector(arguments[0]); control.value = arguments[1]; \
                   control.dispatchEvent(new Event('input', { bubbles: true }));";
@@ -16,13 +16,9 @@ fn lights(visit: &Visit) -> Value {
     visit.demo.client().get("/api/v1/lights").json()
 }
 
-#[test]
-fn all_lights_are_dimmed_and_rest_at_night() {
-    let visit = Visit::signed_in();
+pub(super) fn brightness_and_quiet_hours_are_saved(visit: &Visit) {
     let browser = &visit.browser;
     browser.screen(Screen::phone(true));
-    visit.open("/ui/settings");
-    wait_until_loaded(browser);
     browser.wait(
         "how they shine",
         "document.querySelector('#brightness-words').textContent === '50 %'",
@@ -31,7 +27,7 @@ fn all_lights_are_dimmed_and_rest_at_night() {
     assert_eq!(browser.text("#brightness-words"), "20 %");
     browser.click("#lights-form button");
     visit.demo.wait("them to be dimmed", || {
-        (lights(&visit) == json!({"brightness": 20})).then_some(())
+        (lights(visit) == json!({"brightness": 20})).then_some(())
     });
 
     browser.click("#quiet");
@@ -39,11 +35,11 @@ fn all_lights_are_dimmed_and_rest_at_night() {
     put(browser, "#quiet-until", "06:45");
     browser.click("#lights-form button");
     let night = json!({"brightness": 20, "quiet": "21:30-06:45"});
-    visit.demo.wait("them to rest at night", || {
-        (lights(&visit) == night).then_some(())
-    });
+    visit
+        .demo
+        .wait("them to rest at night", || (lights(visit) == night).then_some(()));
 
-    // Who looks again sees it, and ends it.
+    // The quiet hours are still shown after a reload, and can be turned off.
     browser.reload();
     wait_until_loaded(browser);
     browser.wait(
@@ -53,14 +49,12 @@ fn all_lights_are_dimmed_and_rest_at_night() {
     browser.click("#quiet");
     browser.click("#lights-form button");
     visit.demo.wait("the nights to end", || {
-        (lights(&visit) == json!({"brightness": 20})).then_some(())
+        (lights(visit) == json!({"brightness": 20})).then_some(())
     });
     visit.no_complaints("lights", &[]);
 }
 
-#[test]
-fn a_board_is_found_by_its_light() {
-    let visit = Visit::signed_in();
+pub(super) fn a_pi_is_identified_by_its_light(visit: &Visit) {
     let browser = &visit.browser;
     let says = |what: &str| {
         visit

@@ -1,4 +1,4 @@
-//! What is seen without loading anything again.
+//! Pages update without being reloaded.
 
 use serde_json::json;
 use tests::demo::{Client, wait_for};
@@ -6,10 +6,19 @@ use tests::demo::{Client, wait_for};
 use super::visit::Visit;
 
 #[test]
-fn scaling_and_a_pulled_plug_are_seen_live() {
-    let visit = Visit::signed_in();
-    let browser = &visit.browser;
+fn pages_follow_replicas_nodes_logs_and_the_session() {
+    let visit = Visit::signed_in_with_nodes(4);
     visit.deploy("env", "env");
+    scaling_and_an_unplugged_pi_are_shown(&visit);
+    logs_are_followed_and_can_be_paused(&visit);
+    a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(&visit);
+    visit.open("/ui/");
+    visit.sign_in();
+    tabs_of_one_browser_do_not_block_each_other(&visit);
+}
+
+fn scaling_and_an_unplugged_pi_are_shown(visit: &Visit) {
+    let browser = &visit.browser;
     browser.run("window.sameAsBefore = true;", Vec::new());
     browser.wait(
         "the first replica",
@@ -65,17 +74,16 @@ fn scaling_and_a_pulled_plug_are_seen_live() {
     visit.no_complaints("scaling", &[]);
 }
 
-#[test]
-fn logs_are_followed_and_can_be_paused() {
-    let visit = Visit::signed_in();
+fn logs_are_followed_and_can_be_paused(visit: &Visit) {
     let browser = &visit.browser;
-    visit.deploy("noisy", "env");
+    // Leave the function's page, so that the link to its logs loads it again.
+    visit.open("/ui/");
     let invoke = |words: &str| {
-        let answer = visit.demo.client().get(&format!("/function/noisy/{words}"));
+        let answer = visit.demo.client().get(&format!("/function/env/{words}"));
         assert_eq!(answer.status, 200);
     };
     let shown = |words: &str| format!("document.querySelector('#lines').textContent.includes('{words}')");
-    visit.open("/ui/functions/openfaas-fn/noisy#logs");
+    visit.open("/ui/functions/openfaas-fn/env#logs");
     invoke("first-words");
     browser.wait("a line", &shown("first-words"));
     invoke("second");
@@ -92,11 +100,8 @@ fn logs_are_followed_and_can_be_paused() {
     visit.no_complaints("logs", &[]);
 }
 
-#[test]
-fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
-    let visit = Visit::signed_in();
+fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit: &Visit) {
     let browser = &visit.browser;
-    visit.deploy("env", "env");
     visit.open("/ui/functions?search=env");
     browser.wait("the list", "document.querySelectorAll('#list > li').length === 1");
 
@@ -111,7 +116,7 @@ fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
     browser.wait("the banner to go", "document.querySelector('#banner').hidden");
     assert_eq!(browser.value("document.querySelectorAll('#list > li').length"), 1);
 
-    // It is ended elsewhere.
+    // Another client ends the session.
     let session = |visit: &Visit| {
         let cookie = visit
             .browser
@@ -119,7 +124,7 @@ fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
         let value = cookie["cookies"][0]["value"].as_str().unwrap();
         Client::new(&visit.origin).with("cookie", &format!("bramble_session={value}"))
     };
-    let elsewhere = session(&visit).with("sec-fetch-site", "same-origin");
+    let elsewhere = session(visit).with("sec-fetch-site", "same-origin");
     assert_eq!(elsewhere.post("/ui/sign-out", "").status, 303);
     browser.wait(
         "the sign-in page",
@@ -133,8 +138,8 @@ fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
     );
     browser.wait("the list", "document.querySelectorAll('#list > li').length === 1");
 
-    // Signing out ends it for good.
-    let client = session(&visit);
+    // Signing out invalidates the session.
+    let client = session(visit);
     let with_it = || client.get("/api/v1/nodes").status;
     assert_eq!(with_it(), 200);
     browser.click("[aria-label^='Sign out']");
@@ -151,9 +156,7 @@ fn a_lost_connection_is_said_and_a_lost_session_leads_back_to_the_same_page() {
     );
 }
 
-#[test]
-fn many_tabs_of_one_browser_do_not_keep_each_other_waiting() {
-    let visit = Visit::signed_in();
+fn tabs_of_one_browser_do_not_block_each_other(visit: &Visit) {
     let browser = &visit.browser;
     // More than the connections that a browser makes to one place.
     for tab in 2..=9 {

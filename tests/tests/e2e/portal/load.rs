@@ -1,4 +1,4 @@
-//! A function that is a page: it makes load from the browser.
+//! The `load-page` function, which generates load from the browser.
 
 use std::{thread::sleep, time::Duration};
 
@@ -30,7 +30,7 @@ fn make_load(visit: &Visit, calls: u64) {
 }
 
 #[test]
-fn a_page_makes_load_with_start_stop_and_a_counter() {
+fn the_load_page_starts_stops_and_counts_calls() {
     let visit = Visit::start();
     let browser = &visit.browser;
     visit.deploy("load-page", "load-page");

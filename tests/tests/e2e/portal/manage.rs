@@ -1,4 +1,4 @@
-//! What can be said of a node in the portal, and how it is put out.
+//! Managing a Pi in the portal: renaming, cordoning, removing and shutting down.
 
 use serde_json::{Value, json};
 use tests::{
@@ -55,11 +55,17 @@ fn others(visit: &Visit) -> Vec<String> {
 }
 
 #[test]
-fn a_node_is_renamed_excluded_and_cordoned_with_one_press() {
-    let visit = Visit::signed_in();
+fn nodes_are_edited_on_their_cards() {
+    let visit = Visit::signed_in_with_nodes(3);
+    a_node_is_renamed_excluded_and_cordoned_in_one_step(&visit);
+    visit.browser.reload();
+    typed_text_and_focus_survive_live_updates(&visit);
+}
+
+fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     let browser = &visit.browser;
     browser.screen(Screen::phone(true));
-    let (old, leader) = (others(&visit).remove(0), visit.demo.leader());
+    let (old, leader) = (others(visit).remove(0), visit.demo.leader());
     manage(browser, &old);
     let name = |node: &str| on(node, ".manage input[name=name]");
     assert_eq!(browser.typed(&name(&old)), old);
@@ -74,19 +80,19 @@ fn a_node_is_renamed_excluded_and_cordoned_with_one_press() {
     browser.choose(&on(&old, ".manage select"), "never");
     browser.click(&on(&old, ".manage input[type=checkbox]"));
     assert_eq!(
-        node(&visit, &old).unwrap()["wish"],
+        node(visit, &old).unwrap()["wish"],
         "none",
         "nothing before it is saved"
     );
     save(browser, &old);
-    told(&visit, "window", "wish", &json!("excluded"));
-    told(&visit, "window", "cordoned", &json!(true));
+    told(visit, "window", "wish", &json!("excluded"));
+    told(visit, "window", "cordoned", &json!(true));
     browser.wait(
         "the board to say so",
         &of("window", ".status", "it?.textContent === 'paused'"),
     );
     assert_eq!(browser.text(&on("window", "h3")), "window");
-    assert_eq!(node(&visit, &old), None);
+    assert_eq!(node(visit, &old), None);
     let quiet = of(
         "window",
         ".manage",
@@ -107,25 +113,24 @@ fn a_node_is_renamed_excluded_and_cordoned_with_one_press() {
     assert_eq!(browser.typed(&on("window", ".manage select")), "excluded");
     browser.click(&on("window", ".manage input[type=checkbox]"));
     save(browser, "window");
-    told(&visit, "window", "cordoned", &json!(false));
+    told(visit, "window", "cordoned", &json!(false));
     browser.wait("it to be up", &of("window", ".status", "it.textContent === 'up'"));
     assert_eq!(
-        node(&visit, "window").unwrap()["wish"],
+        node(visit, "window").unwrap()["wish"],
         "excluded",
         "nobody took that back"
     );
     visit.no_complaints("managing a node", &["409 ("]);
 }
 
-#[test]
-fn what_somebody_types_stays_with_the_focus_while_news_come_in() {
-    let visit = Visit::signed_in();
+fn typed_text_and_focus_survive_live_updates(visit: &Visit) {
     let browser = &visit.browser;
     browser.screen(Screen::projector(false));
-    let mut names = visit.demo.node_names();
-    names.sort();
-    // The second of the stack; the last one becomes the first meanwhile, and the first one the last.
-    let (first, mine, last) = (&names[0], &names[1], &names[3]);
+    let nodes = visit.demo.nodes();
+    let mut names: Vec<&str> = nodes.iter().map(|node| node["name"].as_str().unwrap()).collect();
+    names.sort_unstable();
+    // The user edits the middle card while the other two swap places.
+    let (first, mine, last) = (names[0], names[1], names[2]);
     manage(browser, mine);
     browser.fill(&on(mine, ".manage input[name=name]"), "half-ty");
     let put = |node: &str, what: &str, body: &Value| {
@@ -154,7 +159,7 @@ fn what_somebody_types_stays_with_the_focus_while_news_come_in() {
 }
 
 #[test]
-fn a_node_is_put_out_by_the_second_press_and_the_leader_never() {
+fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -201,7 +206,7 @@ fn a_node_is_put_out_by_the_second_press_and_the_leader_never() {
 }
 
 #[test]
-fn of_two_pis_the_one_to_keep_on_is_named_the_other_is_shut_down_and_then_all_restart() {
+fn the_pi_to_keep_on_is_marked_the_other_is_shut_down_and_all_restart() {
     let visit = Visit::of(Demo::builder().nodes(2).start());
     let browser = &visit.browser;
     visit.open("/ui/");

@@ -1,4 +1,4 @@
-//! Pages whose files, scripts, stream or session broke.
+//! Pages recover from missing files, script errors, a stalled stream and an expired session.
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -16,8 +16,8 @@ fn is_shown(selector: &str) -> String {
 }
 
 #[test]
-fn a_page_that_broke_says_so_mends_itself_and_loses_nothing_that_was_typed() {
-    let visit = Visit::signed_in();
+fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
+    let visit = Visit::signed_in_with_nodes(4);
     let browser = &visit.browser;
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
 

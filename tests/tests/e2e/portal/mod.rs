@@ -1,4 +1,6 @@
-//! The portal, in a real browser against a real demo: what people see, press and wait for.
+//! The portal in a real browser, against a real demo.
+//!
+//! Starting a browser and a demo costs more than most checks do, so the checks of one page run as steps of one test.
 
 mod about;
 mod backup;

@@ -1,4 +1,4 @@
-//! Somebody who has never seen it.
+//! A new user's first minute in the portal.
 
 use std::time::{Duration, Instant};
 
@@ -94,7 +94,7 @@ fn a_newcomer_deploys_invokes_and_watches_within_a_minute_on_a_phone() {
 }
 
 #[test]
-fn a_newcomer_gets_the_first_answer_by_keyboard_alone() {
+fn a_newcomer_gets_the_first_response_with_only_the_keyboard() {
     let visit = Visit::start();
     let browser = &visit.browser;
     browser.screen(Screen::TABLET);
@@ -116,6 +116,7 @@ fn a_newcomer_gets_the_first_answer_by_keyboard_alone() {
     visit.open("/ui/");
     browser.wait("the cursor", "document.activeElement.name === 'password'");
     browser.press(&format!("{}\n", visit.demo.password));
+    a_second_visit_uses_cached_files(&visit);
     go_to("#newcomer a.primary");
     go_to("#cards > li:first-child button.primary");
     browser.wait("the answer", "!!document.querySelector('#answer .node')");
@@ -124,16 +125,14 @@ fn a_newcomer_gets_the_first_answer_by_keyboard_alone() {
     browser.wait("the settings", "location.pathname === '/ui/settings'");
 }
 
-#[test]
-fn a_second_visit_asks_for_no_file_again() {
-    let visit = Visit::signed_in();
+fn a_second_visit_uses_cached_files(visit: &Visit) {
     let browser = &visit.browser;
-    browser.wait("nodes", "document.querySelectorAll('.board').length === 4");
+    browser.wait("nodes", "document.querySelectorAll('.board').length === 1");
     browser.requests();
     visit.open("/ui/functions");
     browser.wait("the page", "document.body.innerText.includes('No functions yet')");
     visit.open("/ui/");
-    browser.wait("nodes", "document.querySelectorAll('.board').length === 4");
+    browser.wait("nodes", "document.querySelectorAll('.board').length === 1");
     let files: Vec<_> = browser
         .requests()
         .into_iter()

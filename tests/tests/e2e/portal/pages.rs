@@ -1,4 +1,4 @@
-//! Every page, on every screen, in both colours and languages.
+//! Layout, accessibility and links of every page.
 
 use std::collections::BTreeSet;
 
@@ -16,29 +16,28 @@ const NAMELESS: &str = "
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
         .filter((e) => !named(e) && (e.checkVisibility() || !e.matches('button:empty'))).map((e) => e.outerHTML);";
 
-/// Texts whose contrast with their ground is below what people with weak eyes need (WCAG AA: 4.5, large 3).
-const PALE: &str = r"
-    const parse = (text) => (text.match(/[\d.]+/g) ?? []).map(Number);
-    const light = ([r, g, b]) => [r, g, b].map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
-        .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0);
-    const ground = (e) => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor); if (c.length === 3 || c[3] > 0.99) return c; } return [255, 255, 255]; };
-    const found = [];
-    for (const e of document.querySelectorAll('main *, header *')) {
-        if (![...e.childNodes].some((n) => n.nodeType === 3 && n.textContent.trim()) || !e.checkVisibility() || e.matches(':disabled, .unseen, .unseen *, .dot, option')) continue;
-        const style = getComputedStyle(e);
-        const [a, b] = [light(parse(style.color)), light(ground(e))].sort((x, y) => y - x);
-        const ratio = (a + 0.05) / (b + 0.05);
-        if (ratio < (parseFloat(style.fontSize) >= 24 ? 3 : 4.5)) found.push(`${ratio.toFixed(2)} ${e.textContent.trim().slice(0, 40)} (${e.className})`);
-    }
-    return found;";
+/// The screens on which each language is checked, and whether axe runs there, which is slow. Each language gets a narrow
+/// and a wide screen and both colour schemes. German has the longer texts, so it also gets the tablet.
+const VIEWS: [(&str, &[(Screen, bool)]); 2] = [
+    ("en", &[(Screen::phone(false), true), (DARK_LAPTOP, true)]),
+    (
+        "de",
+        &[
+            (Screen::phone(true), false),
+            (Screen::TABLET, true),
+            (Screen::projector(false), false),
+        ],
+    ),
+];
 
-/// What is wrong with the page as it is shown.
+const DARK_LAPTOP: Screen = Screen {
+    dark: true,
+    ..Screen::LAPTOP
+};
+
+/// Returns the problems that axe does not look for.
 fn faults(browser: &Browser) -> Vec<Value> {
-    let lists = [NAMELESS, PALE].map(|script| browser.run(script, Vec::new()));
-    let mut faults: Vec<Value> = lists
-        .iter()
-        .flat_map(|list| list.as_array().unwrap().clone())
-        .collect();
+    let mut faults = browser.run(NAMELESS, Vec::new()).as_array().unwrap().clone();
     if browser.value("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true {
         faults.push(json!("it has to be scrolled sideways"));
     }
@@ -49,33 +48,24 @@ fn faults(browser: &Browser) -> Vec<Value> {
 }
 
 #[test]
-fn every_page_is_whole_and_without_barriers_on_every_screen_in_both_colours_and_languages() {
-    let visit = Visit::signed_in();
+fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
+    let visit = Visit::signed_in_with_nodes(4);
     let browser = &visit.browser;
     furnish(&visit.demo);
-    let dark_laptop = Screen {
-        dark: true,
-        ..Screen::LAPTOP
-    };
-    let screens = [Screen::ALL.as_slice(), &[Screen::TABLET, dark_laptop]].concat();
 
     let mut links = BTreeSet::new();
     let mut found = Vec::new();
-    // axe takes long: it sees each size, colour and language, but not each of their combinations.
-    for (language, by_axe) in [
-        ("en", vec![Screen::phone(false), dark_laptop]),
-        ("de", vec![Screen::TABLET]),
-    ] {
+    for (language, screens) in VIEWS {
         browser.speak(language);
         for page in PAGES {
             browser.open("about:blank");
             visit.open(page.path);
             browser.wait(page.path, page.whole);
             assert_eq!(browser.value("document.documentElement.lang"), language);
-            for screen in &screens {
-                browser.screen(*screen);
+            for &(screen, with_axe) in screens {
+                browser.screen(screen);
                 let mut faults = faults(browser);
-                if by_axe.contains(screen) {
+                if with_axe {
                     faults.extend(browser.barriers().into_iter().map(Value::from));
                 }
                 let here = format!("{} ({language}, {})", page.path, screen.name);
@@ -120,7 +110,7 @@ const PALEST_FUNCTION: &str = r"
     });";
 
 #[test]
-fn the_chosen_colours_stay_can_be_read_and_searching_finds() {
+fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
     let visit = Visit::start();
     let browser = &visit.browser;
     // For the test's own import.

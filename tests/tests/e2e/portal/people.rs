@@ -1,4 +1,4 @@
-//! People, with their tokens and namespaces, and the page of the API.
+//! Users, tokens and namespaces, and the API reference page.
 
 use serde_json::json;
 use tests::demo::{Client, Demo};
@@ -6,7 +6,7 @@ use tests::demo::{Client, Demo};
 use super::visit::Visit;
 
 #[test]
-fn an_admin_adds_people_and_each_is_offered_what_they_may_do() {
+fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     visit.deploy("env", "env");

@@ -1,4 +1,4 @@
-//! One press to an answer, and seeing afterwards what happened.
+//! Running a function from its page, and reviewing calls, logs and events afterwards.
 
 use serde_json::json;
 use tests::{
@@ -115,8 +115,8 @@ fn a_function_that_cannot_run_says_why_at_once(visit: &Visit) {
 }
 
 #[test]
-fn one_press_leads_to_an_answer_on_every_screen() {
-    let visit = Visit::signed_in();
+fn one_click_shows_a_response_on_every_screen() {
+    let visit = Visit::signed_in_with_nodes(4);
     the_example_runs_once_after_deploy(&visit);
     run_is_in_view_and_stays_where_it_is(&visit);
     more_replicas_than_fit_are_asked_about(&visit);
@@ -250,7 +250,7 @@ fn a_request_outlasts_the_session_but_not_signing_out(visit: &Visit) {
 }
 
 #[test]
-fn calls_logs_and_events_are_found_again() {
+fn earlier_calls_logs_and_events_can_be_reviewed() {
     let visit = Visit::signed_in();
     let [phone, tablet, laptop] = Screen::SIZES;
     visit.deploy("qrcode", "qrcode");

@@ -1,4 +1,4 @@
-//! What somebody who means harm may try: with names, labels, logs and answers, and from pages of other origins.
+//! Cross-site scripting through names, labels, logs and responses, and requests from other origins.
 
 use std::{
     io::{Read, Write},

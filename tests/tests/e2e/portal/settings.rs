@@ -1,4 +1,4 @@
-//! The page of settings. Its lights, backups and updates have tests of their own.
+//! The settings page.
 
 use serde_json::{Value, json};
 use tests::{
@@ -6,10 +6,10 @@ use tests::{
     demo::Demo,
 };
 
-use super::visit::Visit;
+use super::{backup, lights, updates, visit::Visit};
 
-/// Waits until every part of the page knows how things are.
-pub(crate) fn wait_until_loaded(browser: &Browser) {
+/// Waits until every section of the page has loaded its values.
+pub(super) fn wait_until_loaded(browser: &Browser) {
     browser.wait(
         "the settings",
         "document.querySelector('#power') && !document.querySelector('fieldset:disabled')",
@@ -23,17 +23,27 @@ fn says(browser: &Browser, selector: &str, words: &str) {
     );
 }
 
-fn at_the_settings() -> Visit {
+#[test]
+fn every_section_of_the_settings_page_works() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
-    visit.open("/ui/settings");
+    visit.open("/ui/");
     visit.sign_in();
-    wait_until_loaded(&visit.browser);
-    visit
+    let steps: [fn(&Visit); 5] = [
+        updates::versions_are_shown_and_an_invalid_file_is_rejected,
+        lights::brightness_and_quiet_hours_are_saved,
+        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
+        name_time_zone_sleep_and_broker_are_saved,
+        https_only_is_offered_over_https_and_can_be_turned_off,
+    ];
+    for step in steps {
+        visit.browser.screen(Screen::projector(false));
+        visit.open("/ui/settings");
+        wait_until_loaded(&visit.browser);
+        step(&visit);
+    }
 }
 
-#[test]
-fn name_zone_sleep_and_broker_are_set_on_every_screen_and_not_before_they_are_loaded() {
-    let visit = at_the_settings();
+fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     let browser = &visit.browser;
     let told = |path: &str, field: &str, value: Value| {
         visit.demo.wait(path, || {
@@ -83,9 +93,7 @@ fn name_zone_sleep_and_broker_are_set_on_every_screen_and_not_before_they_are_lo
     visit.no_complaints("settings", &["ERR_BLOCKED"]);
 }
 
-#[test]
-fn https_only_is_offered_once_the_page_is_encrypted_and_http_works_afterwards() {
-    let visit = at_the_settings();
+fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     let browser = &visit.browser;
     assert_eq!(browser.text("#fingerprint").split(':').count(), 32);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The projector.
+//! The projector view.
 
 use serde_json::json;
 use tests::{
@@ -20,7 +20,7 @@ fn count(browser: &Browser, selector: &str, wanted: usize) {
 }
 
 #[test]
-fn the_projector_shows_who_answers_and_how_a_pulled_plug_heals_and_its_link_can_be_withdrawn() {
+fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");

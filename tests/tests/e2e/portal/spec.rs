@@ -1,9 +1,19 @@
-//! Deploying, changing, invoking and removing by the forms.
+//! The forms that deploy, change, call and remove a function.
 
 use serde_json::json;
 use tests::browser::Browser;
 
 use super::visit::Visit;
+
+#[test]
+fn functions_are_deployed_changed_called_and_removed_with_the_forms() {
+    let visit = Visit::signed_in();
+    // This step comes first because it expects an empty list at the end.
+    a_function_is_changed_called_and_removed(&visit);
+    settings_follow_other_users_changes_without_overwriting_them(&visit);
+    an_invalid_form_keeps_its_input_and_shows_the_error(&visit);
+    every_type_of_response_is_shown(&visit);
+}
 
 /// Adds a row to a part of the form and fills it.
 fn add(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
@@ -17,9 +27,7 @@ fn add(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
     }
 }
 
-#[test]
-fn settings_follow_what_others_change_and_never_undo_it_unseen() {
-    let visit = Visit::signed_in();
+fn settings_follow_other_users_changes_without_overwriting_them(visit: &Visit) {
     let browser = &visit.browser;
     let changed = |colour: &str| {
         let spec = json!({"service": "shared", "image": "bramble/env:latest", "envVars": {"COLOUR": colour}});
@@ -55,9 +63,7 @@ fn settings_follow_what_others_change_and_never_undo_it_unseen() {
     visit.no_complaints("settings", &[]);
 }
 
-#[test]
-fn a_form_with_a_mistake_keeps_what_was_typed_and_says_what_is_wrong() {
-    let visit = Visit::signed_in();
+fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     let browser = &visit.browser;
     let client = visit.demo.client();
     let secret = client.post_json("/system/secrets", &json!({"name": "key", "value": "s3cret"}));
@@ -138,9 +144,7 @@ fn a_form_with_a_mistake_keeps_what_was_typed_and_says_what_is_wrong() {
     visit.no_complaints("deploying", &["400 (Bad Request)", "409 (Conflict)"]);
 }
 
-#[test]
-fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
-    let visit = Visit::signed_in();
+fn a_function_is_changed_called_and_removed(visit: &Visit) {
     let browser = &visit.browser;
     // Queued calls are given up after their first answer.
     let annotations = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
@@ -192,7 +196,7 @@ fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
     assert!(browser.text("#answer .result").contains("200"));
     assert!(browser.text("#answer .took").contains('s'));
 
-    clear_queue(&visit);
+    clear_queue(visit);
     visit.no_complaints("changing", &[]);
 
     // Removing asks for the name.
@@ -215,7 +219,7 @@ fn a_function_is_changed_invoked_and_removed_and_its_queue_cleared() {
     visit.no_complaints("removing", &[gone]);
 }
 
-/// Has a queued call of `env` that was given up tried again, and deletes it.
+/// Retries a dead letter of `env`, deletes it, and then deletes two more at once.
 fn clear_queue(visit: &Visit) {
     let (browser, client) = (&visit.browser, visit.demo.client());
     assert_eq!(client.post("/async-function/env", "").status, 202);
@@ -250,9 +254,7 @@ fn clear_queue(visit: &Visit) {
     assert_eq!(client.get("/api/v1/calls").json(), json!([]));
 }
 
-#[test]
-fn answers_of_every_kind_are_shown() {
-    let visit = Visit::signed_in();
+fn every_type_of_response_is_shown(visit: &Visit) {
     let browser = &visit.browser;
     for name in ["qrcode", "tone", "jq", "markdown"] {
         visit.deploy(name, name);

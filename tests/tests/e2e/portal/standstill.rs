@@ -1,4 +1,4 @@
-//! What pages say while too many Pis are off.
+//! The portal during a loss of quorum.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const TOLD: &str = "!document.querySelector('#banner').hidden
     && document.querySelector('#banner').textContent.includes('Too many Pis are off to change anything.')";
 
 #[test]
-fn with_two_of_four_pis_unplugged_pages_tell_the_truth_and_mend_themselves() {
+fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     let demo = Demo::builder().controllers(3).engine("process").start();
     let visit = Visit::of(demo);
     visit.open("/ui/");

@@ -1,17 +1,11 @@
-//! New versions of Bramble, from a file that somebody chooses.
+//! The update section of the settings page.
 
 use serde_json::json;
-use tests::demo::Demo;
 
-use super::{settings::wait_until_loaded, visit::Visit};
+use super::visit::Visit;
 
-#[test]
-fn the_versions_of_all_pis_are_shown_and_a_wrong_file_is_refused_in_words() {
-    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+pub(super) fn versions_are_shown_and_an_invalid_file_is_rejected(visit: &Visit) {
     let browser = &visit.browser;
-    visit.open("/ui/settings");
-    visit.sign_in();
-    wait_until_loaded(browser);
     browser.wait(
         "the version",
         "/\\d+\\.\\d+\\.\\d+/.test(document.querySelector('#update-versions').textContent)",

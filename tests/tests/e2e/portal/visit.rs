@@ -1,4 +1,4 @@
-//! A demo, and somebody in front of its portal.
+//! A demo and a browser that visits its portal.
 
 use serde_json::{Value, json};
 use tests::{
@@ -6,7 +6,7 @@ use tests::{
     demo::Demo,
 };
 
-/// Somebody who looks at a demo.
+/// A browser and the demo that it visits.
 pub(crate) struct Visit {
     pub(crate) browser: Browser,
     pub(crate) demo: Demo,
@@ -26,12 +26,12 @@ pub(crate) fn invoke(browser: &Browser) {
 }
 
 impl Visit {
-    /// In front of a demo, on nothing yet.
+    /// Starts a demo with one node. No page is open yet.
     pub(crate) fn start() -> Self {
-        Self::of(Demo::start())
+        Self::of(Demo::builder().nodes(1).start())
     }
 
-    /// In front of this demo, on nothing yet.
+    /// Starts a browser for `demo`. No page is open yet.
     pub(crate) fn of(demo: Demo) -> Self {
         let origin = demo.portal.clone();
         let browser = Browser::start();
@@ -42,16 +42,21 @@ impl Visit {
         }
     }
 
-    /// The same by a name that the browser does not trust, as on a real network.
+    /// Starts a demo with four nodes, and uses a host name that the browser does not trust, as on a real network.
     pub(crate) fn from_the_network() -> Self {
-        let visit = Self::start();
+        let visit = Self::of(Demo::start());
         let origin = visit.origin.replace("127.0.0.1", UNTRUSTED_HOST);
         Self { origin, ..visit }
     }
 
-    /// Signed in, on the overview.
+    /// Starts a demo with one node, signs in and opens the overview.
     pub(crate) fn signed_in() -> Self {
-        let visit = Self::start();
+        Self::signed_in_with_nodes(1)
+    }
+
+    /// Like [`Self::signed_in`], for tests that need several nodes.
+    pub(crate) fn signed_in_with_nodes(nodes: u16) -> Self {
+        let visit = Self::of(Demo::builder().nodes(nodes).start());
         visit.open("/ui/");
         visit.sign_in();
         visit
@@ -66,7 +71,7 @@ impl Visit {
         invoke(&self.browser);
     }
 
-    /// Signs in on the sign-in page; the page that was asked for comes.
+    /// Submits the sign-in form and waits for the requested page.
     pub(crate) fn sign_in(&self) {
         self.browser.fill("input[name=password]", &self.demo.password);
         self.browser.click("form button");
@@ -74,21 +79,21 @@ impl Visit {
             .wait("the page behind the door", "!!document.querySelector('nav.main')");
     }
 
-    /// Deploys by the API and waits for a replica.
+    /// Deploys through the API and waits for a replica.
     pub(crate) fn deploy(&self, name: &str, image: &str) {
         self.demo
             .deploy(json!({"service": name, "image": format!("bramble/{image}:latest")}));
     }
 
-    /// Fails where the browser complained: an error, or a policy that was broken. `allowed` are words of the
-    /// complaints that belong to the test.
+    /// Fails if the browser has logged an error or a policy violation since the last check. Entries that contain one of
+    /// the `allowed` strings are ignored.
     pub(crate) fn no_complaints(&self, when: &str, allowed: &[&str]) {
         let mut complaints = self.browser.console();
         complaints.retain(|line| !allowed.iter().any(|words| line.contains(words)));
         assert!(complaints.is_empty(), "{when}: {complaints:#?}");
     }
 
-    /// A function as the API tells of it.
+    /// Returns the function as the API reports it.
     pub(crate) fn function(&self, name: &str) -> Value {
         self.demo.function(name)
     }

@@ -1,4 +1,4 @@
-//! What is wrong with boards, as people see it.
+//! Hardware warnings on the overview.
 
 use serde_json::json;
 use tests::{
@@ -22,7 +22,7 @@ fn count(browser: &Browser, selector: &str) -> u64 {
 }
 
 #[test]
-fn a_warning_stands_at_its_board_and_once_for_all_where_every_board_has_it() {
+fn a_warning_is_shown_on_its_pi_or_only_once_if_every_pi_has_it() {
     let data = tempfile::tempdir().unwrap();
     let nodes = node_folders(data.path(), 2);
     for node in &nodes {
