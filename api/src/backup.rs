@@ -4,7 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::versioned::{Versioned, decode};
+use crate::{
+    MessageId,
+    versioned::{Versioned, decode},
+};
 
 /// Path on the node-to-node port at which a controller gives the present backup to a node with a USB stick (GET), and takes a
 /// [`StickReport`] (POST).
@@ -64,6 +67,9 @@ pub struct StickReport {
     /// Why none could be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
 }
 
 impl Versioned for StickReport {

@@ -9,7 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{images::HeldImage, versioned::Versioned};
+use crate::{
+    Message, MessageId,
+    images::HeldImage,
+    versioned::{DecodeError, Versioned, decode, encode},
+};
 
 /// Path on the node-to-node port at which a node builds an image for a controller.
 pub const BUILD_PATH: &str = "/v1/images/build";
@@ -45,10 +49,62 @@ pub enum BuildNews {
     /// It has built this image.
     Built(HeldImage),
     /// It has not, and why.
-    Failed(String),
+    Failed(Message),
 }
 
 impl Versioned for BuildNews {
     const NAME: &'static str = "news of a build";
     const VERSION: u32 = 1;
+}
+
+/// The id of a failure. It is sent in the envelope, because older versions accept only a string in the body.
+#[derive(Deserialize)]
+struct FailureId {
+    failed_i18n: MessageId,
+}
+
+impl BuildNews {
+    /// Encodes one line of the response, without the line break. Unlike [`encode`], this keeps a failure's message id.
+    pub fn to_line(&self) -> Vec<u8> {
+        let line = encode(self);
+        let Self::Failed(reason) = self else { return line };
+        let with_id = reason.id().and_then(|id| {
+            let mut envelope: serde_json::Map<_, _> = serde_json::from_slice(&line).ok()?;
+            envelope.insert("failed_i18n".to_owned(), serde_json::to_value(id).ok()?);
+            serde_json::to_vec(&envelope).ok()
+        });
+        with_id.unwrap_or(line)
+    }
+
+    /// Decodes one line of the response.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`decode`].
+    pub fn from_line(line: &[u8]) -> Result<Self, DecodeError> {
+        Ok(match decode(line)? {
+            Self::Failed(reason) => {
+                let id = serde_json::from_slice::<FailureId>(line).ok();
+                Self::Failed(Message::from_parts(reason, id.map(|id| id.failed_i18n)))
+            }
+            news => news,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_keeps_its_id_and_older_versions_can_read_it() {
+        let reason = crate::message!("example.full", "the card is full");
+        let failed = BuildNews::Failed(reason.clone());
+        let line = failed.to_line();
+
+        assert_eq!(decode::<BuildNews>(&line).unwrap(), failed);
+        assert!(
+            matches!(BuildNews::from_line(&line), Ok(BuildNews::Failed(read)) if read.id() == reason.id())
+        );
+        assert_eq!(BuildNews::from_line(&encode(&failed)).unwrap(), failed);
+    }
 }

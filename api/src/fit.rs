@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::openfaas::FunctionDeployment;
+use crate::{MessageId, openfaas::FunctionDeployment};
 
 /// Most functions in one question.
 pub const MAX_FUNCTIONS: usize = 100;
@@ -32,6 +32,9 @@ pub struct Fit {
     /// Why it would be refused, apart from its name and its secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
     /// The secrets that it names and its namespace lacks.
     pub missing_secrets: Vec<String>,
     /// The room for its replicas; absent where it cannot be read.
@@ -90,6 +93,9 @@ pub struct NodeRoom {
     /// Why that is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
     /// Bytes of memory that are free, where the reason is that these are too few.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{node::Platform, units::Timestamp, versioned::Versioned};
+use crate::{Message, MessageId, node::Platform, units::Timestamp, versioned::Versioned};
 
 pub use reference::{Reference, ReferenceError};
 
@@ -72,6 +72,9 @@ pub struct ImageFacts {
     /// Why it was not found, as a sentence with the remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
 }
 
 /// Where an image was found. From a place that only a newer version knows, a node gets it as from a registry: from another
@@ -107,13 +110,15 @@ pub struct ImageVariant {
 
 impl ImageFacts {
     /// The result for an image that was not found, and the reason.
-    pub fn nowhere(problem: String, at: Timestamp) -> Self {
+    pub fn nowhere(problem: impl Into<Message>, at: Timestamp) -> Self {
+        let (problem, problem_i18n) = problem.into().into_parts();
         Self {
             digest: String::new(),
             source: ImageSource::Nowhere,
             variants: BTreeMap::new(),
             resolved_at: at,
             problem: Some(problem),
+            problem_i18n,
         }
     }
 
@@ -300,6 +305,7 @@ mod tests {
             variants: [(Platform::new("linux", "arm64", ""), variant)].into(),
             resolved_at: Timestamp::default(),
             problem: None,
+            problem_i18n: None,
         };
         for same in [
             held("sha256:config", "", &[]),

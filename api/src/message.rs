@@ -4,10 +4,22 @@
 //! `reason`, and the [`MessageId`] in an optional field beside it, `reason_i18n`. Older versions ignore the second field.
 //! Translations are in `web/texts/<language>/messages/`.
 
-use std::{borrow::Cow, collections::BTreeMap, fmt, ops::Deref};
+use std::{
+    borrow::Cow,
+    collections::BTreeMap,
+    fmt::{self, Write as _},
+    iter,
+    ops::Deref,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// The response header that carries the [`MessageId`] of a plain-text body.
+pub const HEADER: &str = "x-bramble-i18n";
+
+/// The maximum length of [`HEADER`]'s value. Proxies reject responses with large headers.
+const MAX_HEADER_BYTES: usize = 2048;
 
 /// Creates a [`Message`] from an id, English text with placeholders, and one argument for each placeholder.
 ///
@@ -60,7 +72,7 @@ pub struct Message {
 }
 
 /// Identifies a message for translation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct MessageId {
     /// The id, such as `functions.not-found`. It stays the same when the wording changes.
     pub id: Cow<'static, str>,
@@ -69,8 +81,27 @@ pub struct MessageId {
     pub args: BTreeMap<Cow<'static, str>, Argument>,
 }
 
+impl MessageId {
+    /// Returns the value for [`HEADER`]: JSON in printable ASCII. Returns `None` if it would be longer than 2 KiB.
+    pub fn to_header(&self) -> Option<String> {
+        let mut value = String::new();
+        for unit in serde_json::to_string(self).ok()?.encode_utf16() {
+            match u8::try_from(unit) {
+                Ok(byte @ b' '..=b'~') => value.push(byte.into()),
+                _ => write!(value, "\\u{unit:04x}").ok()?,
+            }
+        }
+        (value.len() <= MAX_HEADER_BYTES).then_some(value)
+    }
+
+    /// Parses the value of [`HEADER`].
+    pub fn from_header(value: &[u8]) -> Option<Self> {
+        serde_json::from_slice(value).ok()
+    }
+}
+
 /// The value of a placeholder.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Argument {
     /// Text that is shown as it is, such as a name or a number.
@@ -148,6 +179,27 @@ impl Message {
     /// Splits the message into the two fields of a stored or sent value.
     pub fn into_parts(self) -> (String, Option<MessageId>) {
         (self.text, self.id)
+    }
+
+    /// Splits messages into a list of texts and its `_i18n` list, which is empty if no message has an id.
+    pub fn unzip(messages: impl IntoIterator<Item = Self>) -> (Vec<String>, Vec<Option<MessageId>>) {
+        let (texts, mut ids): (Vec<_>, Vec<_>) = messages.into_iter().map(Self::into_parts).unzip();
+        if ids.iter().all(Option::is_none) {
+            ids.clear();
+        }
+        (texts, ids)
+    }
+
+    /// Rebuilds messages from a list of texts and its `_i18n` list, which older versions leave empty.
+    pub fn zip<'a>(
+        texts: impl IntoIterator<Item = &'a String>,
+        ids: &'a [Option<MessageId>],
+    ) -> impl Iterator<Item = Self> {
+        let ids = ids.iter().cloned().chain(iter::repeat(None));
+        texts
+            .into_iter()
+            .zip(ids)
+            .map(|(text, id)| Self::from_parts(text, id))
     }
 
     /// Returns the English text.
@@ -268,6 +320,18 @@ impl<T: AsRef<str> + ?Sized> PartialEq<T> for Message {
 
 impl Eq for Message {}
 
+impl PartialOrd for Message {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Message {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.text.cmp(&other.text)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{json, to_value};
@@ -285,6 +349,33 @@ mod tests {
             to_value(failed.id()).unwrap(),
             json!({"id": "example.failed", "args": {"name": "{reason}", "reason": {"id": "example.full"}}})
         );
+    }
+
+    #[test]
+    fn the_header_is_printable_ascii_and_bounded() {
+        let id = |name: &str| message!("example.named", "{name}", name).into_parts().1.unwrap();
+        let value = id("Jörg 🍓\n\x7f").to_header().unwrap();
+
+        assert!(value.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{value}");
+        assert_eq!(
+            MessageId::from_header(value.as_bytes()),
+            Some(id("Jörg 🍓\n\x7f"))
+        );
+        assert_eq!(id(&"ö".repeat(400)).to_header(), None);
+    }
+
+    #[test]
+    fn a_list_keeps_its_ids_in_order_and_can_be_read_without_them() {
+        let (texts, ids) = Message::unzip(["from Docker".into(), message!("example.off", "it is off")]);
+        let has_id = |ids| {
+            Message::zip(&texts, ids)
+                .map(|it| it.id().is_some())
+                .collect::<Vec<_>>()
+        };
+
+        assert_eq!(has_id(&ids), [false, true]);
+        assert_eq!(has_id(&[]), [false, false]);
+        assert_eq!(Message::unzip(["from Docker".into()]).1, []);
     }
 
     #[test]

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    MessageId,
     devices::Devices,
     ids::ReplicaId,
     sensors::{Sensors, Warning},
@@ -231,6 +232,9 @@ pub struct NodeVitals {
     pub temperature_c: Option<f64>,
     /// Problems of the replicas and programs on this node, in plain sentences, each with its remedy.
     pub warnings: BTreeSet<String>,
+    /// The message ids of `warnings`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings_i18n: Vec<Option<MessageId>>,
     /// Readings of its sensors.
     #[serde(default, skip_serializing_if = "Sensors::is_empty")]
     pub sensors: Sensors,

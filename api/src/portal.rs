@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::MessageId;
+
 /// Longest name of the portal, in characters: a headline on a phone.
 pub const MAX_NAME: usize = 40;
 
@@ -44,4 +46,7 @@ pub struct Mqtt {
     /// Why it is not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::light::LightSignal;
+use crate::{Message, MessageId, ToMessage, light::LightSignal};
 
 /// Sensor readings besides load and memory. Fields are absent if the machine cannot measure them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -153,14 +153,45 @@ pub struct Warning {
     pub severity: Severity,
     /// The problem, in one sentence.
     pub sentence: String,
+    /// The message id of `sentence`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentence_i18n: Option<MessageId>,
     /// The remedy.
     pub cure: String,
+    /// The message id of `cure`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cure_i18n: Option<MessageId>,
     /// The light signal for it; absent if it need not be seen from afar.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub light: Option<LightSignal>,
 }
 
-/// The whole warning in plain words: the sentence, then the remedy.
+impl Warning {
+    /// Creates a warning without a light signal.
+    pub fn new(code: &str, severity: Severity, sentence: Message, cure: Message) -> Self {
+        let (sentence, sentence_i18n) = sentence.into_parts();
+        let (cure, cure_i18n) = cure.into_parts();
+        Self {
+            code: code.to_owned(),
+            severity,
+            sentence,
+            sentence_i18n,
+            cure,
+            cure_i18n,
+            light: None,
+        }
+    }
+}
+
+/// The problem, followed by the fix.
+impl ToMessage for Warning {
+    fn message(&self) -> Message {
+        let sentence = Message::from_parts(&self.sentence, self.sentence_i18n.clone());
+        let cure = Message::from_parts(&self.cure, self.cure_i18n.clone());
+        Message::join(" ", [sentence, cure])
+    }
+}
+
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.sentence, self.cure)

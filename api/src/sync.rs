@@ -21,6 +21,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    MessageId,
     devices::Devices,
     gateway::GatewaySettings,
     ids::{FunctionName, Generation, NodeId, ReplicaId},
@@ -149,6 +150,9 @@ pub struct RejectedPeer {
     pub wanted: Wanted,
     /// The reason, as half a sentence.
     pub why: String,
+    /// The message id of `why`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_i18n: Option<MessageId>,
 }
 
 /// The purpose of a rejected connection.
@@ -173,6 +177,9 @@ pub struct ReplicaReport {
     /// The reason, in a plain sentence; empty if the phase says it all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
     /// How often it was restarted after it died.
     #[serde(default)]
     pub restarts: u32,

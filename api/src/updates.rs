@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::NodeId;
+use crate::{MessageId, ids::NodeId};
 
 /// Path on the node-to-node port at which a node takes an update file from a controller; the answer is the file's version.
 /// Other nodes get the file there, too: a slash and the version follow.
@@ -123,6 +123,9 @@ pub struct UpdateReport {
     pub number: u64,
     /// What the node does for it, or why it gave up: half a sentence about the node.
     pub words: String,
+    /// The message id of `words`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub words_i18n: Option<MessageId>,
     /// Whether it gave up: it goes on with the version that it had.
     #[serde(default)]
     pub failed: bool,

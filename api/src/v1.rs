@@ -15,6 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    Message, MessageId,
     devices::Devices,
     ids::{NodeId, ReplicaId},
     join::BrambleId,
@@ -113,6 +114,9 @@ pub struct Node {
     pub replicas: u32,
     /// Its problems, in plain sentences, each with its remedy; the worst first.
     pub warnings: Vec<String>,
+    /// The message ids of `warnings`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings_i18n: Vec<Option<MessageId>>,
     /// Problems of the machine, in separate fields for programs.
     #[serde(default)]
     pub problems: Vec<Warning>,
@@ -158,8 +162,14 @@ pub struct NodeInWords {
 pub struct Fact {
     /// The subject: `Power supply`.
     pub title: String,
+    /// The message id of `title`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title_i18n: Option<MessageId>,
     /// The fact: `too weak 3 min ago`.
     pub words: String,
+    /// The message id of `words`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub words_i18n: Option<MessageId>,
 }
 
 /// Body of PUT `/api/v1/nodes/{name}/devices`.
@@ -340,8 +350,14 @@ pub struct Function {
     pub refusals: Vec<Refusal>,
     /// Its status, in sentences: "2 of 6 replicas are ready."
     pub sentences: Vec<String>,
+    /// The message ids of `sentences`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sentences_i18n: Vec<Option<MessageId>>,
     /// The reasons for its status, in sentences, with remedies; the same as `sentences` and more.
     pub why: Vec<String>,
+    /// The message ids of `why`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub why_i18n: Vec<Option<MessageId>>,
     /// Its latest events, newest first.
     pub events: Vec<Event>,
     /// Number of invocations that ended, by HTTP status, since the leader began to count.
@@ -360,6 +376,9 @@ pub struct Function {
 pub struct Trigger {
     /// `the schedule */5 * * * *`, `the MQTT topic garden/#`, or both, separated by `, and by`.
     pub by: String,
+    /// The message id of `by`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_i18n: Option<MessageId>,
     /// The last run; absent before the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
@@ -369,9 +388,15 @@ pub struct Trigger {
     /// Why it does not run as its annotations say. Several problems are separated by a full stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
     /// A limitation that may be intended, such as a topic without a broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<String>,
+    /// The message id of `notice`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice_i18n: Option<MessageId>,
     /// The runs that could not be queued since the current leader took over; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<DroppedRuns>,
@@ -386,6 +411,9 @@ pub struct DroppedRuns {
     pub last: String,
     /// Why the last one was dropped.
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
 }
 
 /// One function in GET `/api/v1/functions`.
@@ -398,6 +426,9 @@ pub struct FunctionSummary {
     pub status: FunctionPhase,
     /// Its status, in a sentence.
     pub sentence: String,
+    /// The message id of `sentence`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentence_i18n: Option<MessageId>,
     /// Replicas that take invocations.
     pub ready: u32,
     /// Names of the nodes that run it, once for each replica.
@@ -441,6 +472,9 @@ pub struct QueuedCall {
     /// Why it was given up.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
 }
 
 /// The state of a queued call.
@@ -535,6 +569,9 @@ pub struct Placement {
     pub phase: Phase,
     /// The reason, in a plain sentence; empty if the phase says it all.
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
     /// How often it was restarted after it died.
     pub restarts: u32,
     /// Version of the function that it runs.
@@ -554,6 +591,9 @@ pub struct Refusal {
     pub node: String,
     /// The reason, as a sentence.
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
 }
 
 /// An event.
@@ -571,6 +611,9 @@ pub struct Event {
     pub node: Option<String>,
     /// The description, as a sentence.
     pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
 }
 
 /// One image in GET `/api/v1/images`.
@@ -606,4 +649,14 @@ pub struct PushedImages {
 pub struct Error {
     /// The error and its remedy.
     pub error: String,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
+}
+
+impl From<Message> for Error {
+    fn from(message: Message) -> Self {
+        let (error, error_i18n) = message.into_parts();
+        Self { error, error_i18n }
+    }
 }

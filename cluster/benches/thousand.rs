@@ -51,6 +51,7 @@ fn report(state: &State, node: u32) -> SyncRequest {
             function: desired.spec.name,
             phase: Phase::Ready,
             reason: String::new(),
+            reason_i18n: None,
             restarts: 0,
             address: None,
             usage: None,

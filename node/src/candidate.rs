@@ -85,6 +85,7 @@ pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
         node: attempt.node,
         wanted: Wanted::In,
         why: attempt.why.clone(),
+        why_i18n: None,
     }
 }
 
@@ -424,6 +425,7 @@ async fn try_join(
                     node: Some(node),
                     wanted: Wanted::Trust,
                     why: error.to_string(),
+                    why_i18n: None,
                 });
                 bootstrap::Answer::Distrusted
             }

@@ -12,7 +12,9 @@ fn warning(code: &str, severity: Severity, sentence: String, cure: String) -> Wa
         code: code.to_owned(),
         severity,
         sentence,
+        sentence_i18n: None,
         cure,
+        cure_i18n: None,
         light: Some(LightSignal::WarningCard),
     }
 }

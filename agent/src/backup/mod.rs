@@ -178,6 +178,7 @@ impl Sticks {
             name: latest.as_ref().unwrap_or(&header).name.clone(),
             saved,
             problem,
+            problem_i18n: None,
         };
         info!(device, ?report, "looked after a USB stick");
         self.tell(&report).await;

@@ -220,7 +220,7 @@ fn build(builder: ImageBuilder, request: Bytestream) -> Response<Body> {
     let (news, lines) = mpsc::channel(PIECES);
     tokio::spawn(async move { builder.run(request, news).await });
     let lines = stream::unfold(lines, |mut lines| async {
-        let mut line = encode(&lines.recv().await?);
+        let mut line = lines.recv().await?.to_line();
         line.push(b'\n');
         Some((
             Ok::<_, BoxError>(http_body::Frame::data(Bytes::from(line))),

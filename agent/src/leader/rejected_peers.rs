@@ -80,6 +80,7 @@ mod tests {
             node: None,
             wanted: Wanted::In,
             why: "it tries to join too often".to_owned(),
+            why_i18n: None,
         }
     }
 

@@ -332,7 +332,11 @@ impl Sync {
         let mut vitals = self.shared.vitals.borrow().clone();
         let trouble = self.shared.trouble.borrow().clone();
         vitals.problems.splice(0..0, trouble);
-        NodeVitals { warnings, ..vitals }
+        NodeVitals {
+            warnings,
+            warnings_i18n: Vec::new(),
+            ..vitals
+        }
     }
 
     /// The engine's images; complete only where the leader does not know them.

@@ -286,11 +286,13 @@ fn link(link: &hardware::sensors::Link) -> Link {
 
 fn in_report(warning: hardware::Warning) -> Warning {
     Warning {
-        code: warning.code.to_string(),
-        severity: warning.code.severity(),
         light: warning.code.light(),
-        sentence: warning.sentence,
-        cure: warning.cure,
+        ..Warning::new(
+            warning.code.as_str(),
+            warning.code.severity(),
+            warning.sentence,
+            warning.cure,
+        )
     }
 }
 
@@ -302,7 +304,9 @@ fn takes_none(shortage: Shortage) -> Option<Warning> {
         sentence:
             "This Pi is short of memory: it takes no new replicas until some has been free for a minute."
                 .to_owned(),
+        sentence_i18n: None,
         cure: "Remove functions, set their `limits.memory`, or add another Pi to the bramble.".to_owned(),
+        cure_i18n: None,
         light: None,
     })
 }

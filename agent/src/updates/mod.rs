@@ -256,6 +256,7 @@ impl Updates {
             let report = UpdateReport {
                 number,
                 words,
+                words_i18n: None,
                 failed,
             };
             shared.update.send_modify(|news| news.report = Some(report));

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{NO_FUNCTIONS, Stack, StackFunction, unused_keys};
-use crate::{fit::MAX_FUNCTIONS, openfaas::FunctionDeployment, yaml};
+use crate::{MessageId, fit::MAX_FUNCTIONS, openfaas::FunctionDeployment, yaml};
 
 /// Longest stack file that a bramble reads, in bytes.
 pub const MAX_STACK_BYTES: usize = 128 << 10;
@@ -19,8 +19,14 @@ pub struct StackListing {
     /// Why it cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
     /// What had to be guessed, and what looks like a typing error.
     pub notes: Vec<String>,
+    /// The message ids of `notes`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes_i18n: Vec<Option<MessageId>>,
     /// The names in its `${…}`. None of them has a value, so their defaults count.
     pub variables: BTreeSet<String>,
     /// Its functions, by name.
@@ -57,7 +63,9 @@ impl StackListing {
         Self {
             text,
             problem,
+            problem_i18n: None,
             notes,
+            notes_i18n: Vec::new(),
             variables: variables.into_inner(),
             functions,
         }

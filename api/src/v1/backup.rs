@@ -5,6 +5,8 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::MessageId;
+
 /// The header in which POST `/api/v1/restore` has the passphrase, percent-encoded.
 pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
 
@@ -32,8 +34,14 @@ pub struct Restored {
     pub made: String,
     /// What was added: `2 functions`, `1 user`.
     pub added: Vec<String>,
+    /// The message ids of `added`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_i18n: Vec<Option<MessageId>>,
     /// What was there already, and has stayed as it was: `the user admin`.
     pub kept: Vec<String>,
+    /// The message ids of `kept`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_i18n: Vec<Option<MessageId>>,
     /// Images that the functions need and the backup only names. Those that no registry has must be sent or built again.
     pub images: Vec<String>,
 }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Quota;
-use crate::ids::FunctionName;
+use crate::{MessageId, ids::FunctionName};
 
 /// One lesson in GET `/api/v1/lessons`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -73,6 +73,9 @@ pub struct Copied {
     /// Pupils who could not get it, and why.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, String>,
+    /// The message ids of `refused`, with the same keys, for translation.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub refused_i18n: BTreeMap<String, MessageId>,
 }
 
 /// Body of POST `/api/v1/join`.

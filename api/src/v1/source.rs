@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::source::Runtime;
+use crate::{MessageId, source::Runtime};
 
 /// The source code that a function runs, without its text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,6 +81,9 @@ pub struct SourceSaved {
 pub struct SourceConflict {
     /// The same as a sentence.
     pub error: String,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
     /// The current version.
     pub version: u64,
     /// Who saved it.

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::MessageId;
+
 /// Answer of GET `/api/v1/updates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Updates {
@@ -13,6 +15,9 @@ pub struct Updates {
     pub phase: UpdatePhase,
     /// The same in sentences, with what is in the way and its remedy.
     pub sentences: Vec<String>,
+    /// The message ids of `sentences`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sentences_i18n: Vec<Option<MessageId>>,
     /// All Pis, by name.
     pub nodes: Vec<NodeVersion>,
     /// A newer version on a USB stick in one of them; POST `/api/v1/updates/stick` begins to bring it to all.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::ids::SessionId;
+use crate::{MessageId, ids::SessionId};
 
 /// The beginning of every token, by which it is told from a password.
 const TOKEN_PREFIX: &str = "bramble_";
@@ -157,6 +157,9 @@ pub struct Token {
     /// Why it is refused at present; absent while it is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
 }
 
 #[cfg(test)]

@@ -82,6 +82,7 @@ fn image() -> ImageFacts {
         variants: BTreeMap::from([("linux/arm64".parse().unwrap(), variant)]),
         resolved_at: Timestamp::from_millis(1_795_228_830_000),
         problem: None,
+        problem_i18n: None,
     }
 }
 
@@ -132,6 +133,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             disk_free_bytes: 6_000_000_000,
             temperature_c: Some(51.5),
             warnings: BTreeSet::from(["The power supply is too weak.".to_owned()]),
+            warnings_i18n: Vec::new(),
             sensors: Sensors {
                 frequency_mhz: Some(1400),
                 under_voltage: Some(true),
@@ -169,7 +171,9 @@ fn a_sync_request_is_written_as_it_always_was() {
                 code: "power-low".to_owned(),
                 severity: Severity::Serious,
                 sentence: "The power supply of this Pi is too weak.".to_owned(),
+                sentence_i18n: None,
                 cure: "Use another one.".to_owned(),
+                cure_i18n: None,
                 light: Some(LightSignal::WarningPower),
             }],
         },
@@ -181,6 +185,7 @@ fn a_sync_request_is_written_as_it_always_was() {
                 function: name(),
                 phase: Phase::Failing,
                 reason: "exits with code 1 right after its start".to_owned(),
+                reason_i18n: None,
                 restarts: 4,
                 address: Some("172.18.0.2:8080".parse().unwrap()),
                 usage: None,
@@ -207,6 +212,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             node: Some(NodeId::from_number(9)),
             wanted: Wanted::In,
             why: "the join key is another".to_owned(),
+            why_i18n: None,
         }],
         update: None,
         update_on_stick: None,
@@ -220,6 +226,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         update: Some(UpdateReport {
             number: 17,
             words: "went back to 0.5.0, because 0.6.0 ended three times".to_owned(),
+            words_i18n: None,
             failed: true,
         }),
         ..request.clone()
@@ -458,10 +465,7 @@ fn builds_are_written_as_they_always_were() {
         &BuildNews::Log("Step 1/2 : FROM scratch".to_owned()),
     );
     matches_golden("build-news-built", &BuildNews::Built(held()));
-    matches_golden(
-        "build-news-failed",
-        &BuildNews::Failed("there is no room".to_owned()),
-    );
+    matches_golden("build-news-failed", &BuildNews::Failed("there is no room".into()));
 }
 
 #[test]
@@ -500,6 +504,7 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
         name: header.name,
         saved: true,
         problem: None,
+        problem_i18n: None,
     };
     matches_golden("stick-report", &report);
 }

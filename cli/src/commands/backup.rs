@@ -281,6 +281,7 @@ fn told(restored: &Restored) -> Vec<String> {
         added,
         kept,
         images,
+        ..
     } = restored;
     let mut lines = vec![match added.is_empty() {
         true => format!("Everything in the backup of {bramble} ({made}) was there already."),
@@ -348,7 +349,9 @@ mod tests {
             bramble: "class-4b".to_owned(),
             made: "2026-11-21T10:20:30Z".to_owned(),
             added: list(&["2 functions", "1 user"]),
+            added_i18n: Vec::new(),
             kept: list(&["the user admin"]),
+            kept_i18n: Vec::new(),
             images: list(&["team/till:1"]),
         };
         let lines = told(&restored);

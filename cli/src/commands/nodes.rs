@@ -216,7 +216,7 @@ async fn show(args: ShowArgs, out: &Out) -> Result<(), Failure> {
     let NodeInWords { node, about } = api.get(&path).await?;
     let wide = about.iter().map(|fact| fact.title.len()).max().unwrap_or(0);
     out.line(out.paint(&super::table::plain(&node.name), Tone::Bold))?;
-    for Fact { title, words } in &about {
+    for Fact { title, words, .. } in &about {
         let label = out.paint(&format!("{title:<wide$}"), Tone::Bold);
         out.line(format!("{label}  {}", super::table::plain(words)))?;
     }

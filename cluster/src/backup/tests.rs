@@ -216,6 +216,7 @@ fn images_that_came_by_hand_are_named() {
     let found = |source: ImageSource| ImageFacts {
         source,
         problem: None,
+        problem_i18n: None,
         ..ImageFacts::nowhere(String::new(), Timestamp::default())
     };
     let pushed = ImageSource::Pushed("pi-4b-7f2a".to_owned());

@@ -190,6 +190,7 @@ fn facts_of(state: &State, found: &[Found<'_>], digest: String, node: NodeId, no
         variants: variants.collect(),
         resolved_at: now,
         problem: None,
+        problem_i18n: None,
     }
 }
 
@@ -215,6 +216,7 @@ pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: T
         variants,
         resolved_at: now,
         problem: None,
+        problem_i18n: None,
     }
 }
 

@@ -67,6 +67,7 @@ impl Trial<'_> {
             name: names::judge(self.before, &written.service, namespace),
             free_name: names::free(self.before, &written.service, namespace),
             problem: None,
+            problem_i18n: None,
             missing_secrets: Vec::new(),
             room: None,
         };
@@ -177,6 +178,7 @@ impl Trial<'_> {
             variants: variants.collect(),
             resolved_at: at,
             problem: None,
+            problem_i18n: None,
         };
         (Some(assumed), false)
     }

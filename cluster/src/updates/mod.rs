@@ -304,6 +304,7 @@ pub fn view(state: &State, memory: &LeaderMemory, members: &Membership, now: Mom
         version: latest.map(|update| update.version.to_string()),
         phase,
         sentences,
+        sentences_i18n: Vec::new(),
         nodes: nodes.collect(),
         on_stick: on_stick.map(|(version, _)| version.to_string()),
         address: updates.address.clone(),

@@ -66,6 +66,7 @@ fn after(world: &World, members: &Membership, number: u128, words: &str, failed:
     request.update = Some(UpdateReport {
         number: world.state.updates().latest.as_ref().unwrap().number,
         words: words.to_owned(),
+        words_i18n: None,
         failed,
     });
     receive(&world.state, &mut memory, pi(number), &request, moment(0)).unwrap();

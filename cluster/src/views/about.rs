@@ -37,7 +37,9 @@ impl Facts {
         self.0
             .extend(words.filter(|words| !words.is_empty()).map(|words| Fact {
                 title: title.to_owned(),
+                title_i18n: None,
                 words,
+                words_i18n: None,
             }));
     }
 

@@ -80,6 +80,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             node_id: replica.node,
             phase: replica.phase,
             reason: said.map_or_else(|| reason(state, replica), |report| report.reason.clone()),
+            reason_i18n: None,
             restarts: replica.restarts,
             version: replica.version,
             address: report
@@ -101,7 +102,9 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         placements: placements.collect(),
         refusals: refusals(state, memory, name, function),
         sentences: sentences(state, memory, name),
+        sentences_i18n: Vec::new(),
         why: why::why(state, memory, name, function),
+        why_i18n: Vec::new(),
         events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
         invocations_by_code: memory.ended_by_code(name, function),
         trigger: None,
@@ -166,6 +169,7 @@ fn refusals(
     let refusal = |(node, reason): (&NodeId, &Reason)| v1::Refusal {
         node: state.node_name(*node),
         reason: reason.to_string(),
+        reason_i18n: None,
     };
     unplaceable(state, memory, name, function)
         .iter()
@@ -354,6 +358,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             warnings: vitals
                 .map(|vitals| warnings(&problems, vitals))
                 .unwrap_or_default(),
+            warnings_i18n: Vec::new(),
             problems,
             sensors: vitals.map(|vitals| vitals.sensors.clone()),
             replaces: state
@@ -392,6 +397,7 @@ fn event(state: &State, event: &Event) -> v1::Event {
         function: event.function.as_ref().map(ToString::to_string),
         node: node.map(|node| node.facts.name.clone()),
         text: crate::queue::without_credentials(&event.text).into_owned(),
+        text_i18n: None,
     }
 }
 

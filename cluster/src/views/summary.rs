@@ -34,6 +34,7 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
             },
             status: phase(state, memory, name, function, its, count(ready)),
             sentence: sentence(state, memory, name),
+            sentence_i18n: None,
             ready: count(ready),
             nodes: its.iter().map(|replica| state.node_name(replica.node)).collect(),
             placements: its

@@ -40,6 +40,7 @@ pub(crate) async fn list(
         created: token.created.to_rfc3339(),
         expires: token.expires.map(Timestamp::to_rfc3339),
         problem: tokens::check(token, now).err().map(|problem| problem.to_string()),
+        problem_i18n: None,
     });
     Json(tokens.collect())
 }

@@ -301,7 +301,9 @@ impl Controller {
             bramble: backup.about.bramble,
             made,
             added: changes.added,
+            added_i18n: Vec::new(),
             kept: changes.kept,
+            kept_i18n: Vec::new(),
             images: backup.about.images.into_iter().collect(),
         })
     }

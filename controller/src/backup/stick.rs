@@ -88,6 +88,7 @@ mod tests {
             name: "class-4b-2026-11-21".to_owned(),
             saved: true,
             problem: None,
+            problem_i18n: None,
         };
         let saved = sentence("pi-4b-7f2a", &report);
         assert_eq!(

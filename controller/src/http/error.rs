@@ -180,7 +180,14 @@ impl<E: Into<ApiError>> From<E> for V1Error {
 impl IntoResponse for V1Error {
     fn into_response(self) -> Response {
         let (status, error) = self.0.into_parts();
-        (status, Json(v1::Error { error })).into_response()
+        (
+            status,
+            Json(v1::Error {
+                error,
+                error_i18n: None,
+            }),
+        )
+            .into_response()
     }
 }
 

@@ -51,6 +51,7 @@ mod tests {
             node: None,
             wanted: Wanted::In,
             why: why.to_owned(),
+            why_i18n: None,
         }
     }
 

@@ -113,6 +113,7 @@ fn view(controller: &Controller, number: u64, call: &QueuedCall, batch: &CallBat
         },
         attempts,
         reason: without_credentials(call.failed.as_deref().unwrap_or_default()).into_owned(),
+        reason_i18n: None,
     }
 }
 

@@ -6,6 +6,7 @@
 use std::{fmt, time::Duration};
 
 use api::{
+    Message,
     light::LightSignal,
     sensors::{CARD_READ_ONLY, Severity},
 };
@@ -20,9 +21,9 @@ pub struct Warning {
     /// Identifies it, for programs.
     pub code: Code,
     /// The problem, in one sentence that speaks of "this Pi".
-    pub sentence: String,
+    pub sentence: Message,
     /// The cure.
-    pub cure: String,
+    pub cure: Message,
 }
 
 macro_rules! codes {
@@ -134,8 +135,8 @@ pub fn warnings(readings: &Readings, known: &Known<'_>) -> Vec<Warning> {
             let (code, sentence, cure) = rule(readings, known)?;
             Some(Warning {
                 code,
-                sentence,
-                cure: cure.to_owned(),
+                sentence: sentence.into(),
+                cure: cure.into(),
             })
         })
         .collect();

@@ -107,6 +107,7 @@ pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp
             .collect(),
         resolved_at: now,
         problem: None,
+        problem_i18n: None,
     }
 }
 

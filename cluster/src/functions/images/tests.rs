@@ -328,6 +328,7 @@ fn a_late_answer_is_not_pinned_to_another_version_nor_over_what_was_found() {
             variants: BTreeMap::new(),
             resolved_at: at(),
             problem: None,
+            problem_i18n: None,
         }),
     };
     let mut world = world.does(pin("sha256:a"));

@@ -55,8 +55,8 @@ impl Progress {
             code: "controller-behind".to_owned(),
             severity: Severity::Serious,
             sentence: "The controller on this Pi is not catching up with the others, so it cannot stand in for them."
-                .to_owned(),
-            cure: "Check its network connection and its card, and update it if it runs an older version.".to_owned(),
+                .to_owned(), sentence_i18n: None,
+            cure: "Check its network connection and its card, and update it if it runs an older version.".to_owned(), cure_i18n: None,
             light: None,
         }
     }

@@ -46,7 +46,9 @@ fn problem(says: LightSignal) -> Warning {
         code: "x".to_owned(),
         severity: Severity::Serious,
         sentence: String::new(),
+        sentence_i18n: None,
         cure: String::new(),
+        cure_i18n: None,
         light: Some(says),
     }
 }

@@ -64,6 +64,7 @@ impl<'a> Nodes<'a> {
                     _ => None,
                 },
                 reason: reason.as_ref().map(Reason::to_string),
+                reason_i18n: None,
             }
         };
         let mut all: Vec<_> = self.places(wish, stays).into_iter().map(room).collect();

@@ -56,6 +56,7 @@ impl Memory {
             count: dropped.as_ref().map_or(0, |dropped| dropped.count) + 1,
             last: now.to_rfc3339(),
             reason,
+            reason_i18n: None,
         });
     }
 
@@ -150,10 +151,13 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
             [one] => one.clone(),
             _ => "the cron topic".to_owned(),
         },
+        by_i18n: None,
         last: last.map(Timestamp::to_rfc3339),
         next: next.map(Timestamp::to_rfc3339),
         problem: sentences(found.problems),
+        problem_i18n: None,
         notice: sentences(found.notices),
+        notice_i18n: None,
         dropped: runs.and_then(|runs| runs.dropped.clone()),
     })
 }

@@ -148,6 +148,7 @@ fn found_image() -> Arc<ImageFacts> {
         variants: BTreeMap::from([("linux/arm64".parse().unwrap(), variant)]),
         resolved_at: Timestamp::from_millis(1_795_228_830_000),
         problem: None,
+        problem_i18n: None,
     })
 }
 

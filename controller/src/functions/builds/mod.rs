@@ -29,7 +29,7 @@ use api::{
     NodeId, Platform,
     builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
     images::built_in,
-    versioned::{decode, encode},
+    versioned::encode,
 };
 use bytes::Bytes;
 use cluster::{
@@ -199,7 +199,9 @@ fn on_node(
         let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
         let lines = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
         let lines = FramedRead::new(StreamReader::new(bytes), lines).map_err(|error| error.to_string());
-        Ok(lines.and_then(|line| async move { decode(line.as_bytes()).map_err(|error| error.to_string()) }))
+        Ok(lines.and_then(|line| async move {
+            BuildNews::from_line(line.as_bytes()).map_err(|error| error.to_string())
+        }))
     };
     stream::once(answer).try_flatten().boxed()
 }

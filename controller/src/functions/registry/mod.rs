@@ -178,6 +178,7 @@ impl Visit<'_> {
             variants,
             resolved_at: now,
             problem: None,
+            problem_i18n: None,
         })
     }
 

@@ -122,6 +122,7 @@ pub(crate) async fn save(
             };
             let conflict = v1::SourceConflict {
                 error: refusal.to_string(),
+                error_i18n: None,
                 version: *version,
                 by: by.to_string(),
             };

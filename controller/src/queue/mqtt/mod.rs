@@ -274,11 +274,13 @@ pub(crate) async fn show(State(controller): State<Controller>) -> Json<Mqtt> {
                 broker: Some(broker.place()),
                 is_connected: is_wanted && problem.is_none(),
                 problem,
+                problem_i18n: None,
             }
         }
         Err(problem) => Mqtt {
             is_set: true,
             problem: Some(problem),
+            problem_i18n: None,
             ..Mqtt::default()
         },
     })

@@ -79,7 +79,7 @@ impl ImageBuilder {
         let docker = match images.image_store.docker().await {
             Ok(docker) => docker,
             Err(error) => {
-                _ = news.send(BuildNews::Failed(error.in_words())).await;
+                _ = news.send(BuildNews::Failed(error.in_words().into())).await;
                 return;
             }
         };
@@ -99,7 +99,7 @@ impl ImageBuilder {
             }
             Err(error) => {
                 info!(error, "a build failed");
-                BuildNews::Failed(error)
+                BuildNews::Failed(error.into())
             }
         };
         _ = news.send(last).await;
