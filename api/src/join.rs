@@ -75,7 +75,8 @@ pub enum Standing {
         #[serde(default)]
         role: Role,
         /// Whether a user has ever changed anything in that bramble. Never reset.
-        work: bool,
+        #[serde(rename = "work")]
+        modified_by_user: bool,
     },
 }
 

@@ -305,8 +305,8 @@ pub struct Orders {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_visit_code: Option<String>,
     /// Whether a user has ever changed anything in this bramble.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub work: bool,
+    #[serde(rename = "work", default, skip_serializing_if = "std::ops::Not::not")]
+    pub modified_by_user: bool,
     /// The bramble has dissolved into this one: the node stops its replicas, and moves to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dissolved: Option<BrambleId>,

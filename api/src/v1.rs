@@ -68,8 +68,8 @@ pub struct Node {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_on: bool,
     /// The user's preference for it as a controller: `pinned`, `excluded` or `none`.
-    #[serde(default)]
-    pub wish: String,
+    #[serde(rename = "wish", default)]
+    pub controller_preference: String,
     /// Whether it is cordoned; its phase says so only while it is up.
     #[serde(default)]
     pub cordoned: bool,
@@ -299,9 +299,11 @@ pub struct Sleep {
 /// Body of PUT `/api/v1/nodes/{name}/controller`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ControllerWish {
+#[schemars(rename = "ControllerWish")]
+pub struct NewControllerPreference {
     /// `pinned`, `excluded` or `none`.
-    pub wish: String,
+    #[serde(rename = "wish")]
+    pub preference: String,
 }
 
 /// Body of POST `/api/v1/first-visit`.

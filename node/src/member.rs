@@ -111,7 +111,7 @@ impl Node {
                 bramble,
                 key: self.secret.as_ref().map(|secret| secret.tag()),
                 role: Role::Node,
-                work: membership.work,
+                modified_by_user: membership.work,
             },
             board: facts.board,
             memory: facts.memory,

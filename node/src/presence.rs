@@ -97,13 +97,19 @@ impl Presence {
             Some(_) => Role::Controller,
             None => Role::Node,
         };
-        let had_work = matches!(before, Standing::Member { work: true, .. });
+        let had_work = matches!(
+            before,
+            Standing::Member {
+                modified_by_user: true,
+                ..
+            }
+        );
         let is_modified_by_user = controller.is_some_and(|controller| controller.is_modified_by_user());
         Standing::Member {
             bramble: self.bramble,
             key: self.key_tag,
             role,
-            work: had_work || is_modified_by_user || self.told.borrow().work,
+            modified_by_user: had_work || is_modified_by_user || self.told.borrow().work,
         }
     }
 
@@ -216,8 +222,13 @@ impl Presence {
             }
             let before = self.announcement();
             let standing = self.standing(before.standing);
-            if matches!(standing, Standing::Member { work: true, .. })
-                && !std::mem::replace(&mut self.modification_saved, true)
+            if matches!(
+                standing,
+                Standing::Member {
+                    modified_by_user: true,
+                    ..
+                }
+            ) && !std::mem::replace(&mut self.modification_saved, true)
                 && let Err(error) = self.home.in_a_thread(NodeDirectory::note_work).await
             {
                 warn!(%error, "failed to save that this bramble is in use");

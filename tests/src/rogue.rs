@@ -51,7 +51,7 @@ impl Rogue {
             bramble: id(&authority),
             key: Some(secret(key).tag()),
             role: Role::Leader(u64::MAX),
-            work: true,
+            modified_by_user: true,
         };
         let announcement = announcement(identity.id(), standing);
         let me = HostSelf {

@@ -106,7 +106,7 @@ mod tests {
                 bramble,
                 key: None,
                 role,
-                work: true,
+                modified_by_user: true,
             },
             board: String::new(),
             memory: Memory::from_mib(1),

@@ -24,7 +24,7 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
             bramble,
             key,
             role,
-            work,
+            modified_by_user,
         } => {
             entries.push(("bramble", bramble.to_string()));
             let role = match role {
@@ -36,7 +36,7 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
                 Role::Node => "node",
             };
             entries.push(("role", role.to_owned()));
-            entries.push(("work", u8::from(work).to_string()));
+            entries.push(("work", u8::from(modified_by_user).to_string()));
             key
         }
     };
@@ -62,7 +62,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             bramble: entry("bramble")?.parse().ok()?,
             key,
             role,
-            work: entry("work")? == "1",
+            modified_by_user: entry("work")? == "1",
         })
     };
     Some(Announcement {
@@ -98,11 +98,11 @@ mod tests {
 
     fn announcements() -> Vec<Announcement> {
         let key = Some(KeyTag::from_bytes([7; 8]));
-        let member = |role, key, work| Standing::Member {
+        let member = |role, key, modified_by_user| Standing::Member {
             bramble: BrambleId::from_number(3),
             key,
             role,
-            work,
+            modified_by_user,
         };
         [
             Standing::Candidate { key },
@@ -163,7 +163,10 @@ mod tests {
             record.insert("mood", "good".to_owned());
             assert_eq!(read_back(&record).as_ref(), Some(&announcement));
             if let Standing::Member {
-                bramble, key, work, ..
+                bramble,
+                key,
+                modified_by_user,
+                ..
             } = announcement.standing
             {
                 record.insert("role", "gardener".to_owned());
@@ -171,7 +174,7 @@ mod tests {
                     bramble,
                     key,
                     role: Role::Node,
-                    work,
+                    modified_by_user,
                 };
                 assert_eq!(
                     read_back(&record),

@@ -351,7 +351,7 @@ mod tests {
                     bramble,
                     key: None,
                     role,
-                    work: false,
+                    modified_by_user: false,
                 },
                 board: String::new(),
                 memory: Memory::from_mib(1),

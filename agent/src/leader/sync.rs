@@ -209,7 +209,7 @@ impl Sync {
                 let ended = orders.dissolved.is_some() || orders.power.is_some();
                 self.shared.leader_notice.send_modify(|told| {
                     told.heard = Instant::now();
-                    told.work |= orders.work;
+                    told.work |= orders.modified_by_user;
                     told.dissolved = orders.dissolved;
                     told.power = orders.power;
                     if told.name != orders.name && orders.name.is_some() {

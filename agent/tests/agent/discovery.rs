@@ -45,7 +45,7 @@ fn leader(term: u64) -> Standing {
         bramble: BRAMBLE,
         key: None,
         role: Role::Leader(term),
-        work: false,
+        modified_by_user: false,
     }
 }
 

@@ -148,7 +148,7 @@ impl Leader {
             holdings: None,
             holders: BTreeMap::new(),
             first_visit_code: None,
-            work: false,
+            modified_by_user: false,
             dissolved: None,
             power: None,
             name: None,

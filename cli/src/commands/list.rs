@@ -148,7 +148,7 @@ fn role(node: &Node) -> String {
         (false, true) => "controller",
         (false, false) => "",
     };
-    let should = match node.wish.as_str() {
+    let should = match node.controller_preference.as_str() {
         "pinned" => "always",
         "excluded" => "never",
         _ => "",

@@ -2,7 +2,7 @@
 //!
 //! Not here: who comes in and who is put out ([`super::nodes`]).
 
-use api::v1::{ControllerWish, Controllers, NewName, Node};
+use api::v1::{Controllers, NewControllerPreference, NewName, Node};
 use clap::{Args, ValueEnum};
 use http::Method;
 
@@ -109,7 +109,7 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
     let api = args.target.connect(None).await?;
     let path = format!("/api/v1/nodes/{}/controller", args.node);
     let node = &args.node;
-    let (wish, words) = match args.when {
+    let (preference, words) = match args.when {
         When::Always => (
             "pinned",
             format!("{node} should be a controller: it becomes one as soon as it can."),
@@ -123,8 +123,8 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
             format!("The bramble decides whether {node} is a controller."),
         ),
     };
-    let wish = wish.to_owned();
-    api.send_json(Method::PUT, &path, &ControllerWish { wish })
+    let preference = preference.to_owned();
+    api.send_json(Method::PUT, &path, &NewControllerPreference { preference })
         .await?;
     out.line(words)
 }

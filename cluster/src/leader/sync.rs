@@ -197,7 +197,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         holders: BTreeMap::new(),
         totals: Totals::default(),
         first_visit_code: state.first_visit_code().map(str::to_owned),
-        work: state.is_modified_by_user(),
+        modified_by_user: state.is_modified_by_user(),
         dissolved: state.dissolved(),
         power: state
             .node(from)

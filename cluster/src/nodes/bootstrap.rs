@@ -425,7 +425,10 @@ impl Bootstrap {
     /// Takes the addresses of a bramble's controllers, as told by one of its members.
     fn learn(&mut self, teller: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
         let Standing::Member {
-            bramble, key, work, ..
+            bramble,
+            key,
+            modified_by_user,
+            ..
         } = teller
         else {
             return;
@@ -441,7 +444,7 @@ impl Bootstrap {
                     bramble,
                     key,
                     role: Role::Controller,
-                    work,
+                    modified_by_user,
                 };
                 self.seen.insert(*node, Seen::new(standing, vec![*address], now));
             }

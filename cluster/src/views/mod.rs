@@ -332,7 +332,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             controller: node.controller,
             votes: memory.has_vote(*id),
             keep_on: memory.is_needed(state, *id),
-            wish: node.wish.word().to_owned(),
+            controller_preference: node.wish.word().to_owned(),
             cordoned: node.cordoned,
             power: node.power.map(|order| order.action),
             memory_bytes: facts.memory.bytes(),

@@ -188,7 +188,7 @@ fn nodes_show_what_they_are_and_how_they_are() {
     );
     assert_eq!(nodes[0].memory_requested_bytes, 64 << 20);
     assert_eq!(nodes[1].phase, v1::NodePhase::Cordoned);
-    let told = |node: &v1::Node| (node.cordoned, node.wish.clone());
+    let told = |node: &v1::Node| (node.cordoned, node.controller_preference.clone());
     assert_eq!(told(&nodes[1]), (true, "none".to_owned()));
     assert_eq!(told(&nodes[2]), (false, "excluded".to_owned()));
     assert_eq!((nodes[2].phase, nodes[2].load), (v1::NodePhase::Down, None));

@@ -151,7 +151,7 @@ impl World {
                 bramble: *bramble,
                 key: scene.key,
                 role: if *founder { Role::Controller } else { Role::Node },
-                work: false,
+                modified_by_user: false,
             }),
         }
     }

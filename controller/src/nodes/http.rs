@@ -306,7 +306,7 @@ pub(crate) async fn set_controller_preference(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Changed {
-    let v1::ControllerWish { wish } = read(&body)?;
+    let v1::NewControllerPreference { preference: wish } = read(&body)?;
     let wish = ControllerPreference::of_word(&wish).ok_or_else(|| {
         ApiError::bad_request(format!("`wish` must be pinned, excluded or none, not `{wish}`"))
     })?;

@@ -39,7 +39,7 @@ static WORLD: LazyLock<World> = LazyLock::new(|| {
         bramble,
         key: Some(secret.tag()),
         role: Role::Controller,
-        work: false,
+        modified_by_user: false,
     };
     let me = HostSelf {
         announcement: fixtures::announcement(host.id(), standing),

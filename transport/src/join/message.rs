@@ -228,7 +228,7 @@ mod tests {
                 bramble: BrambleId::from_number(2),
                 key: Some(KeyTag::from_bytes([3; 8])),
                 role: Role::Leader(4),
-                work: true,
+                modified_by_user: true,
             },
             board: "Raspberry Pi 3 Model B Plus Rev 1.3".to_owned(),
             memory: Memory::from_mib(924),

@@ -30,7 +30,10 @@ impl SeenBramble {
     pub fn of(standing: &Standing) -> Option<Self> {
         match *standing {
             Standing::Member {
-                bramble, key, work, ..
+                bramble,
+                key,
+                modified_by_user: work,
+                ..
             } => Some(Self { bramble, key, work }),
             Standing::Candidate { .. } => None,
         }

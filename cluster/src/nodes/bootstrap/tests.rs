@@ -52,7 +52,7 @@ fn member(node: u128, of: u128, key: Option<KeyTag>, role: Role) -> Sighting {
             bramble: bramble(of),
             key,
             role,
-            work: false,
+            modified_by_user: false,
         },
     )
 }

@@ -148,7 +148,7 @@ pub(super) const GROUPS: &[(&str, &str, &[Words])] = &[
         says("POST /api/v1/nodes/{name}/drain", "Move the replicas of a Pi to others, and start nothing new on it"),
         tells("POST /api/v1/nodes/{name}/power", "Shut down or reboot a Pi, once others have taken over its work", |call| accepted(call.takes::<v1::Power>())),
         tells("POST /api/v1/power", "Shut down or reboot all Pis, the leader last", |call| accepted(call.takes::<v1::Power>())),
-        tells("PUT /api/v1/nodes/{name}/controller", "Set whether a Pi can lead the others", |call| call.takes::<v1::ControllerWish>()),
+        tells("PUT /api/v1/nodes/{name}/controller", "Set whether a Pi can lead the others", |call| call.takes::<v1::NewControllerPreference>()),
         tells("PUT /api/v1/nodes/{name}/devices", "Set which devices of a Pi functions may use", |call| call.takes::<v1::AllowDevices>()),
         tells("POST /api/v1/nodes/{name}/identify", "Have a Pi's light blink", |call| call.takes::<v1::Identify>().or_nothing()),
         says("GET /api/v1/waiting", "List the Pis that wait to be admitted"),

@@ -251,7 +251,7 @@ impl World {
                     true => Role::Leader(1),
                     false => Role::Node,
                 },
-                work: self.used.contains(bramble),
+                modified_by_user: self.used.contains(bramble),
             },
         };
         Some(sighting(self.cards[card].id, standing))

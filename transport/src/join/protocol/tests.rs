@@ -59,7 +59,7 @@ impl World {
                     bramble: BrambleId::from_authority(self.authority.certificate()),
                     key: secret.map(|secret| secret.tag()),
                     role: Role::Controller,
-                    work: false,
+                    modified_by_user: false,
                 },
             ),
             authority: Some(self.authority.certificate().clone()),
@@ -258,7 +258,7 @@ fn a_bramble_that_is_not_that_of_its_authority_is_found_out() {
         bramble: BrambleId::from_number(1),
         key: None,
         role: Role::Controller,
-        work: true,
+        modified_by_user: true,
     };
     let joiner = world.joiner(1, None);
     let greeting = say(host.heard(joiner.hello()));

@@ -149,7 +149,7 @@ pub(crate) fn office(
             bramble: BrambleId::from_authority(authority.certificate()),
             key,
             role: Role::Leader(1),
-            work: false,
+            modified_by_user: false,
         },
         None => Standing::Candidate { key },
     };
