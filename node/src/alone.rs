@@ -67,7 +67,7 @@ impl Alone<'_> {
         pis.sort_by(|one, other| one.name.cmp(&other.name));
         meanwhile::Alone {
             standstill: self.standstill(),
-            trouble: self.trouble.as_ref().map(ToString::to_string),
+            trouble: self.trouble.as_ref().map(|trouble| trouble.to_string().into()),
             silence: self.silence,
             pis,
             functions,

@@ -116,10 +116,7 @@ impl Search {
         if reason == Refusal::Busy {
             return;
         }
-        let mut reason = format!("{reason}.");
-        if let Some(first) = reason.get_mut(..1) {
-            first.make_ascii_uppercase();
-        }
+        let reason = api::Message::from(reason.to_string()).sentence();
         self.known().answer = Some((by, Step::Refused { reason }));
     }
 

@@ -13,7 +13,7 @@ use std::{
 };
 
 use pack::Pack;
-use texts::Texts;
+use texts::{Language, Texts};
 
 fn main() {
     let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
@@ -34,15 +34,14 @@ fn main() {
             _ => pack.add(&path, &content),
         }
     }
-    for (path, versions) in texts.translators() {
-        pack.add_versions(&path, versions);
-    }
+    texts.pack_translations(&mut pack);
     let mut drawings = files_below(&lights);
     drawings.retain(|file| file.extension().is_some_and(|extension| extension == "svg"));
     for drawing in &drawings {
         pack.add(&format!("lights/{}", below(&lights, drawing)), &read(drawing));
     }
-    pack.add("lights/words.js", &light_words(&drawings));
+    let meanings = texts.versions(|language| light_meanings(&drawings, language));
+    pack.add_versions("lights/words.js", meanings);
 
     fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
@@ -74,8 +73,8 @@ fn without_comments(code: &str) -> String {
     rest
 }
 
-/// A module with the description of each light signal: every drawing has it as its title.
-fn light_words(drawings: &[PathBuf]) -> String {
+/// Returns a module with the meaning of each status light signal: the translation `lights.<name>`, or the title of its drawing.
+fn light_meanings(drawings: &[PathBuf], language: &Language) -> String {
     let mut module =
         String::from("// Meanings of the light signals, by drawing name.\n\nexport const WORDS = {\n");
     for drawing in drawings {
@@ -85,6 +84,7 @@ fn light_words(drawings: &[PathBuf]) -> String {
             .and_then(|(_, rest)| rest.split_once(" One LED:"))
             .map(|(words, _)| words);
         if let (Some(words), Some(name)) = (words, drawing.file_stem().and_then(|name| name.to_str())) {
+            let words = language.message(&format!("lights.{name}")).unwrap_or(words);
             writeln!(module, "  {name:?}: {words:?},").expect("a String takes everything");
         }
     }

@@ -46,7 +46,8 @@ impl Pack {
         }
     }
 
-    fn add_for(&mut self, language: Option<&str>, path: &str, content: &str) {
+    /// Adds a file for one language, or for all if `language` is `None`.
+    pub(crate) fn add_for(&mut self, language: Option<&str>, path: &str, content: &str) {
         for part in [language.unwrap_or_default(), path, content] {
             self.hash.update(part);
             self.hash.update([0]);

@@ -1,29 +1,28 @@
-//! The texts of all languages, from `texts/LANGUAGE/TOPIC.toml`; and those of the API's sentences, from `texts/LANGUAGE/api/`.
+//! Reads `texts/<language>/`: the portal's own texts from `<topic>.toml`, the translations of the API's messages from `messages/`,
+//! and the patterns for events without an id from `legacy/events.toml`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-    fs,
-    path::Path,
-};
+use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
 use regex_lite::{Captures, Regex};
 use toml::{Table, Value};
 
-use crate::{below, files_below, read};
+use crate::{below, files_below, pack::Pack, read};
 
-/// One file in each language, after the language's code.
+/// The content of one file in each language, as pairs of language code and content.
 pub(crate) type Versions = Vec<(String, String)>;
 
-/// The languages, by their codes.
+/// All languages, by code.
 pub(crate) struct Texts(BTreeMap<String, Language>);
 
+/// The texts of one language.
 #[derive(Default)]
-struct Language {
-    /// By `topic.key`.
+pub(crate) struct Language {
+    /// The portal's own texts, by `topic.key`.
     texts: BTreeMap<String, Value>,
-    /// Translations of the API's sentences, by the path of their module.
-    sentences: BTreeMap<String, Table>,
+    /// Translations of messages, by feature (the part of the id before the first dot) and then by id.
+    messages: BTreeMap<String, Table>,
+    /// Tables of patterns for events without an id.
+    legacy: Table,
 }
 
 impl Texts {
@@ -34,10 +33,10 @@ impl Texts {
         Self(languages.map(|path| read(&path)).collect())
     }
 
-    /// `script` with the text in place of the key in each `t("topic.key"` and `parts("topic.key"`. A key without a text stays; a
-    /// test finds it.
+    /// Replaces the key in each `t("topic.key"` and `parts("topic.key"` of `script` with its text. Unknown keys are left for a test
+    /// to report.
     pub(crate) fn put_into(&self, script: &str) -> Versions {
-        let call = Regex::new(r#"\b(t|parts)\("([a-z_]+\.[a-z0-9_]+)""#).expect("it is a pattern");
+        let call = Regex::new(r#"\b(t|parts)\("([a-z_]+\.[a-z0-9_]+)""#).expect("the pattern is valid");
         self.versions(|language| {
             let with_text = |found: &Captures<'_>| match language.texts.get(&found[2]) {
                 Some(text) => format!("{}({}", &found[1], literal(text)),
@@ -47,32 +46,45 @@ impl Texts {
         })
     }
 
-    /// The modules that translate the API's sentences, by their paths. Where a language has no translations, they change nothing.
-    pub(crate) fn translators(&self) -> Vec<(String, Versions)> {
-        let paths: BTreeSet<&String> = self.0.values().flat_map(|it| it.sentences.keys()).collect();
-        let versions = |path: &String| {
-            let module = |language: &Language| match language.sentences.get(path) {
-                Some(sentences) => translator(sentences.clone()),
-                None => "export const translate = (said) => said;\n".to_owned(),
+    /// Adds the modules that `static/messages.js` and `static/legacy-events.js` load on demand.
+    pub(crate) fn pack_translations(&self, pack: &mut Pack) {
+        for (code, language) in self.0.iter().filter(|(_, it)| !it.messages.is_empty()) {
+            for (feature, messages) in &language.messages {
+                let module = format!("export default {};\n", pairs(messages));
+                pack.add_for(Some(code), &format!("messages/{feature}.js"), &module);
+            }
+            let export = |name: &str| {
+                let table = language.legacy.get(name).and_then(Value::as_table);
+                format!(
+                    "export const {name} = {};\n",
+                    pairs(table.unwrap_or(&Table::new()))
+                )
             };
-            (path.clone(), self.versions(module))
-        };
-        paths.into_iter().map(versions).collect()
+            let module = ["events", "clauses"].map(export).concat();
+            pack.add_for(Some(code), "legacy/events.js", &module);
+        }
     }
 
-    fn versions(&self, make: impl Fn(&Language) -> String) -> Versions {
-        let version = |(code, language): (&String, &Language)| (code.clone(), make(language));
+    /// Renders a file once for each language.
+    pub(crate) fn versions(&self, render: impl Fn(&Language) -> String) -> Versions {
+        let version = |(code, language): (&String, &Language)| (code.clone(), render(language));
         self.0.iter().map(version).collect()
     }
 
-    /// What `src/texts.rs` includes. Texts with plural forms are for scripts alone.
+    /// Returns the code that `src/texts.rs` includes. It omits texts with plural forms, which only scripts use.
     pub(crate) fn to_rust(&self) -> String {
         let mut rust = String::from("&[\n");
         for (code, language) in &self.0 {
-            writeln!(rust, "Catalogue {{ code: {code:?}, texts: &[").expect("a String takes everything");
+            let features: Vec<_> = language.messages.keys().map(String::as_str).collect();
+            let features = features.join(" ");
+            writeln!(
+                rust,
+                "Catalogue {{ code: {code:?}, translated_features: {features:?}, texts: &["
+            )
+            .expect("writing to a String cannot fail");
             for (key, text) in &language.texts {
                 if let Some(text) = text.as_str() {
-                    writeln!(rust, "({key:?}, {text:?}),").expect("a String takes everything");
+                    writeln!(rust, "({key:?}, {text:?}),").expect("writing to a String cannot fail");
                 }
             }
             rust.push_str("] },\n");
@@ -88,8 +100,13 @@ impl Language {
             let table = read(&file).parse::<Table>();
             let table = table.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
             let topic = below(folder, &file.with_extension(""));
-            if topic.starts_with("api/") {
-                language.sentences.insert(format!("{topic}.js"), table);
+            if topic.starts_with("messages/") {
+                for (id, text) in table {
+                    let messages = language.messages.entry(feature(&id).to_owned());
+                    messages.or_default().insert(id, text);
+                }
+            } else if topic == "legacy/events" {
+                language.legacy = table;
             } else {
                 let texts = table.into_iter();
                 let texts = texts.map(|(key, text)| (format!("{topic}.{key}"), text));
@@ -98,33 +115,35 @@ impl Language {
         }
         language
     }
+
+    /// Returns the translation of a message without plural forms.
+    pub(crate) fn message(&self, id: &str) -> Option<&str> {
+        self.messages.get(feature(id))?.get(id)?.as_str()
+    }
 }
 
-/// The module that translates `sentences`, and those of the file that their key `extends` names.
-fn translator(mut sentences: Table) -> String {
-    let more = match sentences.remove("extends") {
-        Some(Value::String(other)) => format!("import {{ pairs as more }} from \"./{other}.js\";"),
-        _ => "const more = [];".to_owned(),
-    };
-    let pairs = sentences.iter();
-    let pairs = pairs.map(|(english, text)| format!("[{english:?},{}]", literal(text)));
-    format!(
-        "import {{ translator }} from \"../translator.js\";\n{more}\n\
-         export const pairs = [{}].concat(more);\nexport const translate = translator(pairs);\n",
-        pairs.collect::<Vec<_>>().join(",\n")
-    )
+fn feature(id: &str) -> &str {
+    id.split_once('.').map_or(id, |(feature, _)| feature)
 }
 
-/// A text, or its plural forms, in JavaScript; which reads strings as Rust writes them.
+/// Writes a table as a JavaScript array of pairs.
+fn pairs(table: &Table) -> String {
+    let pairs = table
+        .iter()
+        .map(|(key, text)| format!("[{key:?},{}]", literal(text)));
+    format!("[{}]", pairs.collect::<Vec<_>>().join(",\n"))
+}
+
+/// Writes a text, or its plural forms, as a JavaScript literal. Rust's string escapes are valid in JavaScript.
 fn literal(text: &Value) -> String {
     match text {
         Value::String(text) => format!("{text:?}"),
         Value::Table(forms) => {
             let forms = forms
                 .iter()
-                .map(|(form, text)| format!("{form}:{}", literal(text)));
+                .map(|(form, text)| format!("{form:?}:{}", literal(text)));
             format!("{{{}}}", forms.collect::<Vec<_>>().join(","))
         }
-        other => panic!("{other:?} is no text: put it in quotes"),
+        other => panic!("{other:?} is not a string: put it in quotes"),
     }
 }

@@ -173,8 +173,8 @@ mod tests {
                 "eval(",
                 "https://",
             ] {
-                // Translations of the API's sentences quote addresses, and ask for nothing.
-                let is_quoted = bad == "https://" && file.path.starts_with("api/");
+                // Translated messages quote URLs, but never request them.
+                let is_quoted = bad == "https://" && file.path.starts_with("messages/");
                 assert!(is_quoted || !text.contains(bad), "{} has {bad}", file.path);
             }
         }

@@ -4,7 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use api::source::{Runtime, Source};
+use api::{
+    MessageId,
+    source::{Runtime, Source},
+};
 use axum::Json;
 use serde::Serialize;
 
@@ -33,6 +36,8 @@ pub(crate) struct Example {
     name: &'static str,
     /// What it shows, in a few words.
     title: &'static str,
+    /// The id of the title: `examples.<name>`.
+    title_i18n: MessageId,
     source: Source,
 }
 
@@ -49,6 +54,10 @@ fn all() -> Vec<Example> {
             .next()
             .unwrap_or_default()
             .trim_start_matches(['#', '/', ' ']),
+        title_i18n: MessageId {
+            id: format!("examples.{name}").into(),
+            args: BTreeMap::new(),
+        },
         source: Source {
             runtime,
             files: BTreeMap::from([(runtime.handler().to_owned(), text.to_owned())]),

@@ -1,5 +1,6 @@
 //! The first visit: a user with the code that each Pi shows chooses the admin password, and is signed in with it.
 
+use api::Message;
 use askama::Template;
 use axum::{
     Extension, Form,
@@ -21,7 +22,7 @@ const EXAMPLES: [&str; 2] = ["k7q2m-9fdx3", "k7q2-m9fd"];
 #[template(path = "first_visit.html")]
 struct FirstVisitPage {
     frame: Frame,
-    problem: Option<String>,
+    problem: Option<Message>,
     code: String,
     example: &'static str,
     /// Whether the mistake was in the password, so that the cursor belongs there.
@@ -43,7 +44,7 @@ fn example_of(code: &str) -> &'static str {
 }
 
 /// The page where the admin password is chosen.
-pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Option<String>) -> Response {
+pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Option<Message>) -> Response {
     let page = FirstVisitPage {
         frame: Frame {
             module: "first_visit",
@@ -75,7 +76,7 @@ pub(crate) async fn choose(
         return session::from_elsewhere();
     }
     if form.password != form.again {
-        let problem = visit.frame().t("welcome.differ").to_owned();
+        let problem = visit.frame().t("welcome.differ").into();
         return ask(StatusCode::BAD_REQUEST, &visit, form.code, Some(problem));
     }
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
@@ -85,10 +86,8 @@ pub(crate) async fn choose(
         .await
     {
         Ok(()) => return session::open(&visit, "admin".to_owned(), form.password, START).await,
-        Err((status @ StatusCode::FORBIDDEN, _)) => {
-            (status, visit.frame().t("welcome.wrong_code").to_owned())
-        }
-        Err((status, words)) => (status, session::sentence(&words)),
+        Err((status @ StatusCode::FORBIDDEN, _)) => (status, visit.frame().t("welcome.wrong_code").into()),
+        Err((status, error)) => (status, Message::from(error).sentence()),
     };
     ask(status, &visit, form.code, Some(problem))
 }

@@ -5,7 +5,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use api::settings::DEFAULT_NAME;
+use api::{Message, settings::DEFAULT_NAME};
 use askama::Template;
 use axum::{
     Extension, Router,
@@ -73,7 +73,7 @@ pub enum Step {
     /// It was not admitted.
     Refused {
         /// The bramble's reason, as a sentence.
-        reason: String,
+        reason: Message,
     },
     /// It was removed from its bramble.
     Removed,
@@ -94,7 +94,7 @@ pub struct Alone {
     /// Why nobody leads; `None` while somebody may be about to.
     pub standstill: Option<Standstill>,
     /// Why this node's own controller does not run, in sentences.
-    pub trouble: Option<String>,
+    pub trouble: Option<Message>,
     /// How long it has heard from no leader.
     pub silence: Duration,
     /// All Pis.

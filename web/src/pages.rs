@@ -2,6 +2,7 @@
 
 use std::{convert::Infallible, fmt::Display};
 
+use api::Message;
 use askama::Template;
 use axum::{
     extract::{FromRequestParts, Path},
@@ -30,7 +31,7 @@ pub(crate) struct Frame {
     /// The module in `static/pages/` that fills the page.
     pub(crate) module: &'static str,
     /// Why nothing can be changed, while nobody can lead.
-    pub(crate) standstill: Option<String>,
+    pub(crate) standstill: Option<Message>,
 }
 
 impl Frame {
@@ -62,6 +63,15 @@ impl Frame {
     pub(crate) fn t_with(&self, key: &'static str, placeholder: &str, value: impl Display) -> String {
         self.t(key)
             .replace(&format!("{{{placeholder}}}"), &value.to_string())
+    }
+
+    /// Returns the value of the attribute `data-i18n` for an element that shows `message`. It is empty if no translation applies.
+    pub(crate) fn message_id(&self, message: &Message) -> String {
+        let id = message
+            .id()
+            .filter(|_| !self.language.translated_features().is_empty());
+        id.and_then(|id| serde_json::to_string(id).ok())
+            .unwrap_or_default()
     }
 }
 
@@ -125,9 +135,14 @@ impl Visit {
         let language = Language::of(&self.headers);
         Frame {
             module: "door",
-            standstill: self.controller.standstill(),
+            standstill: self.standstill(),
             ..Frame::at_the_door(self.nonce.clone(), language, self.controller.name())
         }
+    }
+
+    /// Returns the reason why nothing can be changed, if the bramble has no leader.
+    pub(crate) fn standstill(&self) -> Option<Message> {
+        self.controller.standstill().map(Message::from)
     }
 
     /// The same, to a page about functions in this namespace.
@@ -167,7 +182,7 @@ impl Visit {
                 response
             }
             Err(_) if self.controller.awaits_first_visit() => {
-                let problem = self.controller.standstill();
+                let problem = self.standstill();
                 first_visit::ask(StatusCode::OK, &self, String::new(), problem)
             }
             Err(_) => {
@@ -176,7 +191,7 @@ impl Visit {
                     true => StatusCode::OK,
                     false => StatusCode::UNAUTHORIZED,
                 };
-                session::ask(status, &self, &self.to, self.controller.standstill())
+                session::ask(status, &self, &self.to, self.standstill())
             }
         }
     }

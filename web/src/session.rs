@@ -1,5 +1,6 @@
 //! Signing in and out.
 
+use api::Message;
 use askama::Template;
 use axum::{
     Form,
@@ -19,7 +20,7 @@ pub(crate) const START: &str = "/ui/";
 #[template(path = "sign_in.html")]
 struct SignInPage {
     frame: Frame,
-    problem: Option<String>,
+    problem: Option<Message>,
     /// The name that was tried last.
     user: String,
     to: String,
@@ -29,7 +30,7 @@ struct SignInPage {
 #[template(path = "still_signed_in.html")]
 struct StillSignedInPage {
     frame: Frame,
-    problem: String,
+    problem: Message,
 }
 
 /// The fields of the sign-in form.
@@ -49,7 +50,7 @@ pub(crate) struct Wanted {
 }
 
 /// The sign-in page; after signing in, the user is redirected to `to`.
-pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<String>) -> Response {
+pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<Message>) -> Response {
     let page = SignInPage {
         frame: visit.frame(),
         problem,
@@ -72,20 +73,13 @@ fn page_within(to: &str) -> &str {
     }
 }
 
-/// An error message as a sentence.
-pub(crate) fn sentence(words: &str) -> String {
-    let mut letters = words.chars();
-    let first = letters.next().map(|letter| letter.to_uppercase().to_string());
-    format!("{}{}.", first.unwrap_or_default(), letters.as_str())
-}
-
 /// Shows the sign-in page, also to a user who is already signed in. While there are no users, redirects to the first
 /// visit.
 pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> Response {
     if visit.controller.awaits_first_visit() {
         return Redirect::to("/ui/first-visit").into_response();
     }
-    ask(StatusCode::OK, &visit, &wanted.to, visit.controller.standstill())
+    ask(StatusCode::OK, &visit, &wanted.to, visit.standstill())
 }
 
 /// Opens a session.
@@ -108,7 +102,7 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
     };
     let page = SignInPage {
         frame,
-        problem: Some(problem.to_owned()),
+        problem: Some(problem.into()),
         user,
         to: page_within(to).to_owned(),
     };
@@ -123,7 +117,7 @@ pub(crate) async fn sign_out(visit: Visit) -> Response {
     if let Err(error) = visit.controller.auth().sign_out(&visit.headers).await {
         let mut frame = visit.frame();
         let problem = frame.standstill.take();
-        let problem = problem.unwrap_or_else(|| sentence(&error.to_string()));
+        let problem = problem.unwrap_or_else(|| Message::from(error.to_string()).sentence());
         let page = StillSignedInPage { frame, problem };
         return render(StatusCode::SERVICE_UNAVAILABLE, &page);
     }

@@ -7,6 +7,8 @@ use http::{HeaderMap, header};
 struct Catalogue {
     /// As browsers name the language.
     code: &'static str,
+    /// The features whose messages are translated, separated by spaces.
+    translated_features: &'static str,
     /// In the order of their keys.
     texts: &'static [(&'static str, &'static str)],
 }
@@ -52,6 +54,11 @@ impl Language {
 
     pub(crate) fn code(self) -> &'static str {
         self.0.code
+    }
+
+    /// Returns the features for which `static/messages.js` can load translations, separated by spaces.
+    pub(crate) fn translated_features(self) -> &'static str {
+        self.0.translated_features
     }
 
     /// The text `topic.key`; the key itself if there is none, which a test prevents.

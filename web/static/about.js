@@ -3,7 +3,6 @@
 import { h, list, say, set } from "./dom.js";
 import { get } from "./api.js";
 import { meaning } from "./light.js";
-import { translate } from "./api/pis.js";
 import { t } from "./texts.js";
 
 /** Milliseconds after which what is shown is asked for anew. */
@@ -15,8 +14,8 @@ function fact() {
   return {
     element: h("div", null, title, words),
     update(now) {
-      say(title, translate(now.title));
-      say(words, translate(now.words));
+      say(title, now.title);
+      say(words, now.words);
     },
   };
 }

@@ -2,7 +2,7 @@
 // shown in a frame that runs no script and is of no origin, and as its text.
 
 import { h } from "./dom.js";
-import { translateRefusal } from "./api.js";
+import { translate } from "./messages.js";
 import { bytes, milliseconds, pageOfPi } from "./format.js";
 import { LANGUAGE, parts, t } from "./texts.js";
 
@@ -96,7 +96,7 @@ function svgAddress(blob) {
   });
 }
 
-async function shown(blob, { type, address, open, isError, isOurs }) {
+async function shown(blob, { type, address, open, isError, messageId }) {
   const essence = type.split(";")[0].trim().toLowerCase();
   if (blob.size === 0) return [h("p", { class: "faint" }, t("answer.empty"))];
   if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: essence === SVG ? await svgAddress(blob) : address, alt: t("answer.picture") })];
@@ -110,7 +110,7 @@ async function shown(blob, { type, address, open, isError, isOurs }) {
   }
   const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? pretty(text) : null;
   if (neat !== null && neat !== text.trim()) return either(t("answer.formatted"), cut(neat, isError), t("answer.as_sent"), cut(text, isError));
-  return cut(isError && isOurs ? await translateRefusal(text) : text, isError);
+  return cut(await translate(text, messageId), isError);
 }
 
 /** The look of a status. */
@@ -137,7 +137,7 @@ export async function showAnswer(parent, { name, ending, answer, body, took, ope
   const address = URL.createObjectURL(blob);
   const node = answer.headers.get("x-bramble-node");
   const headers = [...answer.headers.entries()].map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value)));
-  const content = body.blob ? await shown(blob, { type, address, open, isError: answer.status >= 400, isOurs: !node }) : h("p", { class: "faint" }, t("answer.not_kept"));
+  const content = body.blob ? await shown(blob, { type, address, open, isError: answer.status >= 400, messageId: node ? null : answer.headers.get("x-bramble-i18n") }) : h("p", { class: "faint" }, t("answer.not_kept"));
   parent.replaceChildren(...[
     h("p", { class: "result", role: "status" },
       h("span", { class: `status ${kind(answer.status)}` }, `${answer.status} ${answer.statusText}`.trim()),

@@ -1,30 +1,28 @@
 // The management API, as every client sees it.
 
+import { translate, translateFields } from "./messages.js";
 import { t } from "./texts.js";
 
-/** An answer that says no: `message` is for people, `english` what the API said. */
+/** A failed request: `message` is in the page's language, and `id` identifies it if the API sent an id. */
 export class Refusal extends Error {
-  constructor(status, words, english = words) {
+  constructor(status, words, id) {
     super(words);
     this.status = status;
-    this.english = english;
+    this.id = id;
   }
 }
 
-/** What the API said to refuse something, in the page's language; in English if the translations cannot be loaded. */
-export const translateRefusal = (english) => import("./api/refusals.js").then(({ translate }) => translate(english), () => english);
-
-/** Why an answer says no, in the server's words. */
-export async function reason(answer) {
-  const text = (await answer.text()).trim();
-  if ((answer.headers.get("content-type") ?? "").includes("json")) {
-    try {
-      return JSON.parse(text).error ?? text;
-    } catch {
-      return text;
-    }
+/** Reads the message in a response, which is plain text or a JSON error: `{ text, id }`, with the text in the page's language. */
+export async function messageOf(answer) {
+  let english = (await answer.text()).trim();
+  let id;
+  try {
+    id = JSON.parse(answer.headers.get("x-bramble-i18n")) ?? undefined;
+    if ((answer.headers.get("content-type") ?? "").includes("json")) ({ error: english = english, error_i18n: id = id } = JSON.parse(english));
+  } catch {
+    // The text is shown as it was sent.
   }
-  return text;
+  return { text: await translate(english, id), id };
 }
 
 /** Sends a request, with a Blob as it is and all else as JSON; answers what came back, or throws a Refusal. */
@@ -49,17 +47,26 @@ export async function send(method, path, body, accept = "application/json", head
 export async function accepted(answer) {
   if (answer.status === 401) throw new Refusal(401, t("frame.signed_out"));
   if (answer.ok) return answer;
-  const english = await reason(answer).catch(() => "");
-  throw new Refusal(answer.status, english ? await translateRefusal(english) : t("frame.error", { status: answer.status }), english);
+  const { text, id } = await messageOf(answer).catch(() => ({}));
+  throw new Refusal(answer.status, text || t("frame.error", { status: answer.status }), id);
 }
 
+/** Reads the JSON in a response, with its messages in the page's language. */
+export const json = async (answer) => translateFields(await answer.json());
+
 /** Asks for JSON. */
-export const get = async (path) => (await send("GET", path)).json();
+export const get = async (path) => json(await send("GET", path));
+
+/** Translates the title and description of a store entry, by its name. */
+async function translateEntry(entry) {
+  const [title, description] = await Promise.all(["title", "description"].map((key) => translate(entry[key], { id: `catalogue.${entry.name}.${key}` })));
+  return { ...entry, title, description };
+}
 
 /** The store's entries; asked for at most once per page. */
 let entries;
 export function store() {
-  entries ??= get("/store.json").then((answer) => answer.functions, (refusal) => {
+  entries ??= get("/store.json").then((answer) => Promise.all(answer.functions.map(translateEntry)), (refusal) => {
     entries = null;
     throw refusal;
   });

@@ -1,8 +1,7 @@
 // Backups: made, restored, and copied to a USB stick.
 
 import { $, h, notify, say } from "./dom.js";
-import { Refusal, get, send } from "./api.js";
-import { translate } from "./api/status.js";
+import { Refusal, get, json, send } from "./api.js";
 import { attempt, sends } from "./form.js";
 import { loads } from "./setting.js";
 import { LANGUAGE, t } from "./texts.js";
@@ -66,17 +65,16 @@ sends($("restore"), async ({ file, passphrase }) => {
   let done;
   try {
     const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
-    done = await (await send("POST", path, file.files[0], "application/json", headers)).json();
+    done = await json(await send("POST", path, file.files[0], "application/json", headers));
   } catch (error) {
     say($("restored"), "");
     tell(error.status === 428);
     throw error;
   }
   const { bramble, added, kept, images } = done;
-  const listed = (things) => things.map((thing) => translate(thing)).join(", ");
   say($("restored"), [
-    added.length ? t("backup.restored", { name: bramble, things: listed(added) }) : t("backup.nothing_new"),
-    kept.length && t("backup.kept", { things: listed(kept) }),
+    added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
+    kept.length && t("backup.kept", { things: kept.join(", ") }),
     images.length && t("backup.images", { images: images.join(", ") }),
   ].filter(Boolean).join(" "));
   $("restore").reset();

@@ -8,7 +8,6 @@ import { byNode, dots, drawn } from "./dots.js";
 import { about } from "./about.js";
 import { light } from "./light.js";
 import { manage } from "./manage.js";
-import { translate } from "./api/pis.js";
 import { t } from "./texts.js";
 
 const CROWN = "M4 18h16M4 18L3 8l5 4 4-7 4 7 5-4-1 10";
@@ -117,7 +116,7 @@ export function board({ node }) {
       heat.hidden = hot === undefined || hot === null;
       say(heat, heat.hidden ? "" : `${Math.round(hot)} °C`);
       set(heat, "class", hot >= HOT_C ? "heat hot" : "heat");
-      warnings.replaceChildren(...now.warnings.filter((text) => !common.includes(text)).map((text) => warning(translate(text))));
+      warnings.replaceChildren(...now.warnings.filter((text) => !common.includes(text)).map((text) => warning(text)));
       const here = functions.flatMap((fn) => drawn(fn, byNode(fn.placements).get(now.name) ?? []));
       showDots(here);
       const away = isAway(now) && AWAY[now.power];

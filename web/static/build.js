@@ -1,8 +1,9 @@
 // Has the bramble build an image from files of this device, and shows the log line by line.
 
 import { h, say, set } from "./dom.js";
-import { send, translateRefusal } from "./api.js";
+import { send } from "./api.js";
 import { bytes } from "./format.js";
+import { translateFields } from "./messages.js";
 import { append, linesOf } from "./logs.js";
 import { tar } from "./tar.js";
 import { t } from "./texts.js";
@@ -23,7 +24,7 @@ async function follow(answer, show) {
   for await (const text of linesOf(answer.body)) {
     const result = JSON.parse(text);
     show(result.log ?? []);
-    if (result.status !== "in_progress") return result;
+    if (result.status !== "in_progress") return translateFields(result);
   }
   return { error: t("build.interrupted") };
 }
@@ -59,7 +60,7 @@ export function buildForm(form, { state, problem, log }, built) {
         state.replaceChildren(t("build.built", { name: result.image }), " ", h("a", { class: "button", href: `/ui/deploy?image=${encodeURIComponent(result.image)}` }, t("build.deploy")));
         built();
       } else {
-        say(problem, t("build.failed", { reason: await translateRefusal(result.error) }));
+        say(problem, t("build.failed", { reason: result.error }));
       }
     } catch (error) {
       say(state, "");

@@ -1,7 +1,6 @@
 // What happened, as a list: what, to which function and Pi, by whom, when.
 
 import { drawing, h, list, say, set } from "./dom.js";
-import { translate } from "./api/status.js";
 import { DEFAULT_NAMESPACE, ago, pageOf, pageOfPi } from "./format.js";
 import { on } from "./live.js";
 import { LANGUAGE, t } from "./texts.js";
@@ -26,7 +25,7 @@ export function events(parent) {
     const fn = event.function ? functionLink(event.function, () => existing) : null;
     const node = event.node ? h("a", { class: "node", href: pageOfPi(event.node) }, event.node) : null;
     const element = h("li", { class: own ? "own" : "person" }, drawing(own ? BRAMBLE : PERSON),
-      h("span", { class: "text" }, translate(event.text).replaceAll(`.${DEFAULT_NAMESPACE}`, "")),
+      h("span", { class: "text" }, event.text.replaceAll(`.${DEFAULT_NAMESPACE}`, "")),
       h("span", { class: "faint" }, fn?.element, node, h("span", null, own ? t("activity.automatically") : t("activity.by", { user: event.actor }), " · ", when)));
     return {
       element,

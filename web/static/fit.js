@@ -1,7 +1,7 @@
 // Asks the bramble's scheduler whether deployments would fit, before they are made, and says the answer in words.
 
 import { h, say, set } from "./dom.js";
-import { Refusal, imageOf, may, send, store, translateRefusal } from "./api.js";
+import { Refusal, imageOf, json, may, send, store } from "./api.js";
 import { bytes } from "./format.js";
 import { isStill } from "./live.js";
 import { t } from "./texts.js";
@@ -15,7 +15,7 @@ const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
 
 /** What would become of each of `functions`; `more` are the other members of the question. */
 export async function ask(functions, more) {
-  const answers = await (await send("POST", "/api/v1/fit", { functions, ...more })).json();
+  const answers = await json(await send("POST", "/api/v1/fit", { functions, ...more }));
   // Only the Pis themselves know which images are built in.
   for (const [at, { image }] of functions.entries()) {
     const [name] = image?.split(":") ?? [""];
@@ -59,21 +59,21 @@ export function verdict(room) {
 export async function fit(deployment, replicas) {
   const whole = Math.min(Math.max(Math.trunc(replicas) || 0, 0), Number.MAX_SAFE_INTEGER);
   const [{ room, problem }] = await ask([deployment], { replicas: whole });
-  if (!room) return { fits: false, most: 0, words: await inWords(problem) };
+  if (!room) return { fits: false, most: 0, words: inWords(problem) };
   const words = room.replicas > whole && fits(room) ? t("fit.minimum", { count: room.replicas }) : number(room);
   return { fits: fits(room), most: room.most, words };
 }
 
-/** A sentence of the API in the page's language, as a sentence for people. */
-export const inWords = async (english) => (await translateRefusal(english)).replace(/^validation failed: /, "");
+/** A message of the API without the prefix that OpenFaaS clients expect. */
+export const inWords = (message) => message.replace(/^validation failed: /, "");
 
 /** The items of a list of all Pis: how much room each has, or why it has none. */
-export const pis = (room) => Promise.all(room.nodes.map(async ({ name, most, reason, free_bytes: free }) => {
+export const pis = (room) => room.nodes.map(({ name, most, reason, free_bytes: free }) => {
   let words = t("fit.room", { count: most });
   if (free !== undefined) words = t("fit.little_memory", { free: bytes(free) });
-  else if (reason) words = await inWords(reason);
+  else if (reason) words = inWords(reason);
   return h("li", { class: most ? "yes" : "no" }, h("b", null, name), " ", h("span", null, words));
-}));
+});
 
 /** Has `element` say `words`, in the look of `kind`: good, warn, bad or rest. */
 export const judge = (element, kind, words) => set(say(element, words), "class", `verdict ${kind}`);

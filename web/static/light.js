@@ -3,7 +3,6 @@
 import { h, notify, say, set } from "./dom.js";
 import { may, send } from "./api.js";
 import { WORDS } from "./lights/words.js";
-import { translate } from "./api/pis.js";
 import { t } from "./texts.js";
 
 /** The part of each drawing that is the LED with colours. */
@@ -12,7 +11,7 @@ const LED = "#svgView(viewBox(54,12,24,24))";
 const isDark = ({ says, brightness }) => brightness === 0 && says !== "identify";
 
 /** What a light says, in words. */
-export const meaning = (light) => (isDark(light) ? t("pi.light_off") : translate(WORDS[light.says] ?? light.says));
+export const meaning = (light) => (isDark(light) ? t("pi.light_off") : WORDS[light.says] ?? light.says);
 
 /** `{ element, update(node) }`. */
 export function light() {

@@ -4,8 +4,8 @@
 // one whose Pi lost its power: it is opened anew, and meanwhile the body has `data-stale`. Nobody looks: nothing is asked.
 
 import { $, h, say } from "./dom.js";
-import { may, reason } from "./api.js";
-import { translate } from "./api/pis.js";
+import { may, messageOf } from "./api.js";
+import { translate, translateFields } from "./messages.js";
 import { LANGUAGE, parts, t } from "./texts.js";
 
 const FIRST_RETRY_MS = 300;
@@ -34,7 +34,9 @@ let retry;
 let hiding;
 let lostAt = null;
 /** Why nothing can be changed at present; the page came with it. */
-let standstill = translate($("banner").textContent);
+let standstill = $("banner").textContent;
+/** Settles when the latest event has been translated. */
+let translating = Promise.resolve();
 
 /** Calls `tell` with every event of this kind, and with the last one if there was one. */
 export function on(kind, tell) {
@@ -69,7 +71,7 @@ const clock = (time) => new Date(time).toLocaleTimeString(LANGUAGE, { hour: "2-d
 
 function stand(now) {
   const before = isStill();
-  standstill = now ? t("frame.as_of", { words: translate(now.words), time: clock(Date.now() - now.seconds * 1000) }) : "";
+  standstill = now ? t("frame.as_of", { words: now.words, time: clock(Date.now() - now.seconds * 1000) }) : "";
   alive();
   // What else they say depends on it.
   if (before !== isStill()) for (const kind of KINDS) if (kind in last) heard(kind, last[kind]);
@@ -81,12 +83,20 @@ function arrange() {
   for (const button of document.querySelectorAll(CHANGES)) button.inert = isOff;
 }
 
+/** Passes the data of an event to `deliver` in the page's language. Events stay in order while translations load. */
+function receive(event, deliver) {
+  const data = JSON.parse(event.data);
+  // The activity list is translated by the pages that show it, so that other pages load no translations for it.
+  translating = translating.then(() => (event.type === "activity" ? data : translateFields(data)));
+  translating.then(deliver);
+}
+
 function open() {
   close();
   if (!shared && !may("view_nodes")) return;
   source = new EventSource(shared ?? "/api/v1/events");
-  for (const kind of KINDS) source.addEventListener(kind, (event) => heard(kind, JSON.parse(event.data)));
-  source.addEventListener("standstill", (event) => stand(JSON.parse(event.data)));
+  for (const kind of KINDS) source.addEventListener(kind, (event) => receive(event, (data) => heard(kind, data)));
+  source.addEventListener("standstill", (event) => receive(event, stand));
   source.addEventListener("ping", alive);
   source.onerror = () => lost(0);
   silence = setTimeout(() => lost(SILENCE_MS), SILENCE_MS);
@@ -115,7 +125,7 @@ async function askAndOpen() {
   let words;
   try {
     answer = await fetch(shared ?? "/api/v1/session", { headers: { accept: "application/json" }, signal: AbortSignal.timeout(ANSWER_MS) });
-    if (answer.status === 503) words = translate(await reason(answer));
+    if (answer.status === 503) words = (await messageOf(answer)).text;
     else await answer.body?.cancel();
   } catch {
     // Nobody answers.
@@ -159,6 +169,12 @@ document.addEventListener("visibilitychange", () => {
 // A page that the browser keeps for "back" has had its stream cut.
 addEventListener("pageshow", (event) => event.persisted && open());
 
-if (standstill) tell(standstill);
+if (standstill) {
+  tell(standstill);
+  translating = translate(standstill, $("banner").dataset.i18n).then((text) => {
+    standstill = text;
+    tell(text);
+  });
+}
 arrange();
 open();

@@ -2,7 +2,6 @@
 
 import { $, say } from "./dom.js";
 import { get, send } from "./api.js";
-import { translate } from "./api/status.js";
 import { attempt } from "./form.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
 import { loads, saves } from "./setting.js";
@@ -22,7 +21,7 @@ let next;
 function standing({ is_set, is_connected, broker, problem }) {
   if (!is_set) return [t("settings.no_broker"), "rest", ""];
   if (is_connected) return [t("settings.connected"), "good", t("settings.connected_to", { broker })];
-  if (problem) return [t("settings.not_connected"), "warn", t("settings.broker_problem", { problem: translate(problem) })];
+  if (problem) return [t("settings.not_connected"), "warn", t("settings.broker_problem", { problem })];
   return [t("settings.broker_set"), "rest", t("settings.no_topics", { broker })];
 }
 

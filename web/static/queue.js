@@ -2,7 +2,6 @@
 
 import { h, list, notify, say, set } from "./dom.js";
 import { Refusal, get, send } from "./api.js";
-import { translate } from "./api/status.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
 
@@ -36,7 +35,7 @@ export function queue(place, sum, { name, namespace }) {
         const [words, kind] = WORDS[call.state];
         say(state, words);
         set(state, "class", `status ${kind}`);
-        say(reason, translate(call.reason ?? ""));
+        say(reason, call.reason ?? "");
         retry.hidden = call.state !== "failed";
       },
     };

@@ -1,8 +1,7 @@
 // The number of a function's replicas: it says what fits while it is typed, and asks before more are started than fit.
 
 import { $, notify, say, set } from "./dom.js";
-import { Refusal, send } from "./api.js";
-import { translate } from "./api/status.js";
+import { Refusal, messageOf, send } from "./api.js";
 import { fit } from "./fit.js";
 import { isStill } from "./live.js";
 import { t } from "./texts.js";
@@ -52,9 +51,9 @@ export function scaleForm({ name, namespace }) {
     settle(replicas);
     try {
       const answer = await send("POST", `/system/scale-function/${name}?namespace=${encodeURIComponent(namespace)}`, { serviceName: name, namespace, replicas });
-      const held = (await answer.text()).trim();
+      const { text: held } = await messageOf(answer);
       if (!held) return;
-      notify(translate(held));
+      notify(held);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       notify(error.message, "bad");

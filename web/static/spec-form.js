@@ -145,7 +145,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   async function understand(english, message) {
     const [, name] = ABOUT.find(([pattern]) => pattern.test(english.replace(/^validation failed: /, ""))) ?? [];
     const about = fields.find((one) => one.name === name);
-    const words = message ?? await inWords(english);
+    const words = message ?? inWords(english);
     return { about, words: about ? words.replace(/^validation failed: /, "").replace(/^[\w.]+: /, "") : words };
   }
 
@@ -195,7 +195,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
       const deployment = read();
       const [fit] = await ask([deployment], { new: !locked });
       const wrong = twice() ?? (deployment.image && fit.problem ? await understand(fit.problem) : null);
-      return { deployment, fit, wrong, items: fit.room ? await pis(fit.room) : [] };
+      return { deployment, fit, wrong, items: fit.room ? pis(fit.room) : [] };
     },
     show(found) {
       if (!found) return;

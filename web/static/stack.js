@@ -1,7 +1,7 @@
 // Deploys the functions of a stack file that somebody ticks, and says before what would become of each.
 
 import { h, list, say, set } from "./dom.js";
-import { HOME, send } from "./api.js";
+import { HOME, json, send } from "./api.js";
 import { ask, fits, inWords, judge, pis, verdict, watch } from "./fit.js";
 import { pageOf } from "./format.js";
 import { missingSecret } from "./secret-form.js";
@@ -16,10 +16,10 @@ function isComplete({ handler, environment_files: files }, { name, problem, room
 }
 
 /** What speaks against deploying it, or for it: pairs of a look and a sentence. */
-async function remarks({ handler, environment_files: files }, { name, free_name: free, problem, room }) {
+function remarks({ handler, environment_files: files }, { name, free_name: free, problem, room }) {
   const all = [];
   if (name === "invalid") all.push(["bad", t("stack.invalid_name", { name: free })]);
-  if (problem) all.push(["bad", await inWords(problem)]);
+  if (problem) all.push(["bad", inWords(problem)]);
   else if (name !== "invalid") all.push([fits(room) ? "good" : "warn", verdict(room)]);
   if (handler) all.push(["warn", room?.image_known ? t("stack.built_before", { folder: handler }) : t("stack.not_built", { folder: handler })]);
   else if (room && !room.image_known) all.push(["rest", t("fit.unknown_image")]);
@@ -92,7 +92,7 @@ export function stackForm(form) {
     const source = given ?? text.value;
     if (reading?.source !== source) {
       const answer = await send("POST", "/api/v1/stack", new Blob([source]));
-      const listing = await answer.json();
+      const listing = await json(answer);
       for (const { deployment } of listing.functions) deployment.namespace ||= HOME;
       reading = { source, listing };
     }
@@ -117,13 +117,13 @@ export function stackForm(form) {
       for (const at of out) if (at === out[0] || !lacksRoom(at) || round >= ROUNDS) first[at] = false;
       planned = await tickedFirst(first);
     }
-    return Promise.all(planned.map(async (one, at) => ({
+    return planned.map((one, at) => ({
       ...one,
       ticked: first[at],
-      said: await remarks(one, one.fit),
-      items: one.fit.room ? await pis(one.fit.room) : [],
+      said: remarks(one, one.fit),
+      items: one.fit.room ? pis(one.fit.room) : [],
       result: results.get(one.deployment.service),
-    })));
+    }));
   }
 
   function showAll(functions, sentences, wrong) {
@@ -139,10 +139,10 @@ export function stackForm(form) {
       if (!given && !text.value.trim()) return { functions: [], sentences: [] };
       const listing = await read();
       const { variables } = listing;
-      const sentences = await Promise.all(listing.notes.map(inWords));
+      const sentences = listing.notes.map(inWords);
       if (variables.length) sentences.push(t("stack.variables", { count: variables.length, names: variables.join(", ") }));
       const cause = variables.length ? ` ${t("stack.variable_may_be_cause")}` : "";
-      const wrong = listing.problem && `${await inWords(listing.problem)}${cause}`;
+      const wrong = listing.problem && `${inWords(listing.problem)}${cause}`;
       return { decoded: listing.text, functions: wrong ? [] : await plan(listing.functions), sentences, wrong };
     },
     show({ decoded, functions, sentences, wrong }) {
@@ -193,7 +193,7 @@ export function stackForm(form) {
         ticks.set(deployment.service, false);
         done += 1;
       } catch (error) {
-        results.set(deployment.service, { words: await inWords(error.english ?? error.message) });
+        results.set(deployment.service, { words: inWords(error.message) });
       }
     }
     set(deploy, "aria-busy", null);

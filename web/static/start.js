@@ -2,7 +2,6 @@
 
 import { $, h } from "./dom.js";
 import { get } from "./api.js";
-import { translate } from "./api/store.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
 import { on } from "./live.js";
 
@@ -41,7 +40,7 @@ export async function start(namespace, chosen) {
   function list() {
     const before = example.value;
     const its = examples.filter(({ source }) => source.runtime === language.value);
-    example.replaceChildren(...its.map((one) => h("option", { value: one.name, selected: one.name === before }, translate(one.title))));
+    example.replaceChildren(...its.map((one) => h("option", { value: one.name, selected: one.name === before }, one.title)));
   }
 
   function choose() {

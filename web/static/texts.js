@@ -7,7 +7,7 @@ export const LANGUAGE = `${navigator.languages.find((wish) => new RegExp(`^${lan
 
 const numbers = new Intl.NumberFormat(LANGUAGE);
 const plurals = new Intl.PluralRules(LANGUAGE);
-export const PLACEHOLDER = /\{(\w+)\}/;
+const PLACEHOLDER = /\{(\w+)\}/;
 
 /** The pieces of a text, with `values` in place of its placeholders: as children of an element. `count` chooses among plural forms. */
 export function parts(text, values = {}) {

@@ -2,7 +2,6 @@
 
 import { $, h, list, notify, say } from "./dom.js";
 import { Refusal, get, send } from "./api.js";
-import { translate } from "./api/status.js";
 import { attempt, follower, sends } from "./form.js";
 import { on } from "./live.js";
 import { loads } from "./setting.js";
@@ -29,7 +28,7 @@ async function show() {
   const updates = await get(PATH);
   const goesOn = updates.phase === "running";
   showVersions(updates.nodes);
-  say($("update-state"), updates.sentences.map((sentence) => translate(sentence)).join(" "));
+  say($("update-state"), updates.sentences.join(" "));
   $("update-stop").hidden = !goesOn;
   $("update-stick").hidden = !updates.on_stick;
   $("update-fetch").disabled = !updates.address;

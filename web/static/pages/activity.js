@@ -4,8 +4,8 @@ import "../shell.js";
 import { $, say } from "../dom.js";
 import { on } from "../live.js";
 import { get } from "../api.js";
-import { translate } from "../api/status.js";
 import { events } from "../events.js";
+import { translateEvents } from "../messages.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
 
@@ -17,6 +17,8 @@ let newest = null;
 /** All events up to some moment, once somebody wants the older ones or searches. */
 let whole = null;
 let asking = false;
+/** Counts the lists received, so that one that waited for its translations does not replace a newer one. */
+let turns = 0;
 const matches = search(show);
 const showEvents = events($("events"));
 
@@ -27,7 +29,7 @@ async function ask() {
   if (asking) return;
   asking = true;
   try {
-    whole = await get(`/api/v1/activity?limit=${ALL}`);
+    whole = await translateEvents(await get(`/api/v1/activity?limit=${ALL}`));
     show();
   } catch (error) {
     say($("count"), error.message);
@@ -43,7 +45,7 @@ function show() {
   const later = newest.filter((event) => !known.has(keyOf(event)));
   // Where the two do not meet, events between them are missing.
   if ((words || whole) && later.length > 0 && later.length === newest.length) ask();
-  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", translate(event.text)));
+  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", event.text));
   showEvents(found);
   $("more").hidden = whole !== null;
   say($("count"), found.length ? t("activity.count", { count: found.length }) : words ? t("functions.not_found", { words }) : t("activity.none"));
@@ -51,4 +53,10 @@ function show() {
 
 $("more").addEventListener("click", ask);
 
-on("activity", (data) => { newest = data; show(); });
+on("activity", async (data) => {
+  const turn = ++turns;
+  const translated = await translateEvents(data);
+  if (turn !== turns) return;
+  newest = translated;
+  show();
+});

@@ -3,9 +3,7 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send, translateRefusal } from "../api.js";
-import { translate } from "../api/status.js";
-import { translate as translateStore } from "../api/store.js";
+import { Refusal, get, send } from "../api.js";
 import { bytes, count, pageOf, pageOfPi, status } from "../format.js";
 import { byNode, dots, drawn, mark } from "../dots.js";
 import { described, emblem, entryOf } from "../emblem.js";
@@ -14,6 +12,7 @@ import { isFirstRun } from "../first-run.js";
 import { FUNCTION, graphs } from "../graphs.js";
 import { invokePanel } from "../invoke.js";
 import { logView } from "../logs.js";
+import { translateEvents } from "../messages.js";
 import { queue } from "../queue.js";
 import { scaleForm } from "../scale.js";
 import { specForm } from "../spec-form.js";
@@ -77,7 +76,7 @@ const showPlacements = list($("placements"), ({ replica }) => replica, ({ replic
       set(say(words, status(now.phase)[0]), "class", `status ${status(now.phase)[1]}`);
       say(restarts, now.restarts ? t("function.restarts", { count: now.restarts }) : "");
       say(address, now.address);
-      say(reason, translate(now.reason ?? ""));
+      say(reason, now.reason ?? "");
     },
   };
 });
@@ -93,7 +92,7 @@ function showSummary(fn, before) {
     $("image").replaceChildren(...parts("function.image", { image: h("code", null, fn.image) }));
   }
   const [text, kind] = status(fn.status);
-  const sentence = translate(fn.sentence);
+  const { sentence } = fn;
   set(say($("status"), text), "class", `status ${kind}`);
   set(say($("sentence"), sentence), "title", sentence);
   // The head of the page keeps its height, and may cut the sentence: its end has the cure.
@@ -116,11 +115,11 @@ function showDetails(fn) {
   showPlacements(fn.placements);
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
-  $("why").replaceChildren(...why.map((sentence) => h("li", null, translate(sentence))));
-  runs(fn.trigger).then((text) => say($("runs"), text));
+  $("why").replaceChildren(...why.map((sentence) => h("li", null, sentence)));
+  say($("runs"), runs(fn.trigger));
   const codes = Object.entries(fn.invocations_by_code ?? {}).map(([code, times]) => `${count(times)} × ${code}`).join(", ");
   say($("codes"), codes ? t("function.codes", { codes }) : t("function.not_called"));
-  showEvents(fn.events);
+  translateEvents(fn.events).then(showEvents);
   $("no-events").hidden = fn.events.length > 0;
   showQueue();
   if (!settled) {
@@ -132,17 +131,17 @@ function showDetails(fn) {
 }
 
 /** When it runs by itself. */
-async function runs(trigger) {
+function runs(trigger) {
   if (!trigger) return "";
   const { by, last, next, problem, notice, dropped } = trigger;
   const at = (time) => ({ time: new Date(time).toLocaleString(LANGUAGE) });
   return [
-    t("function.runs_by", { by: translate(by) }),
+    t("function.runs_by", { by }),
     next && t("function.runs_next", at(next)),
     last && t("function.ran_last", at(last)),
-    problem && t("function.runs_problem", { problem: translate(problem) }),
-    notice && t("function.runs_notice", { notice: translate(notice) }),
-    dropped && t("function.runs_dropped", { runs: count(dropped.count), ...at(dropped.last), reason: await translateRefusal(dropped.reason) }),
+    problem && t("function.runs_problem", { problem }),
+    notice && t("function.runs_notice", { notice }),
+    dropped && t("function.runs_dropped", { runs: count(dropped.count), ...at(dropped.last), reason: dropped.reason }),
   ].filter(Boolean).join(" ");
 }
 
@@ -150,7 +149,7 @@ async function runs(trigger) {
 async function prefill(fn) {
   const entry = await entryOf(fn);
   if (!entry) return;
-  $("described").replaceChildren(...described(translateStore(entry.description)));
+  $("described").replaceChildren(...described(entry.description));
   $("described").hidden = false;
   if (entry.example) panel.example(entry.example);
 }

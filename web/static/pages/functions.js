@@ -3,7 +3,6 @@
 import "../shell.js";
 import { $, h, list, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { translate } from "../api/status.js";
 import { DEFAULT_NAMESPACE, called, count, pageOf, rate, status } from "../format.js";
 import { emblem } from "../emblem.js";
 import { search } from "../search.js";
@@ -32,7 +31,7 @@ function row(fn) {
       const [text, kind] = status(now.status);
       say(words, text);
       set(words, "class", `status ${kind}`);
-      say(sentence, translate(now.sentence));
+      say(sentence, now.sentence);
       say(image, now.image);
       say(cells[0].value, `${now.ready}/${now.replicas ?? 0}`);
       say(cells[1].value, count(now.invocationCount));
@@ -45,7 +44,7 @@ const showRows = list($("list"), (fn) => `${fn.namespace}/${fn.name}`, row);
 
 function show() {
   if (!functions) return;
-  const found = functions.filter((fn) => matches(called(fn), fn.namespace, fn.image, status(fn.status)[0], translate(fn.sentence)));
+  const found = functions.filter((fn) => matches(called(fn), fn.namespace, fn.image, status(fn.status)[0], fn.sentence));
   showRows(found);
   $("newcomer").hidden = functions.length > 0;
   const all = { count: functions.length };

@@ -80,7 +80,7 @@ const upload = (file) => new Promise((resolve, reject) => {
   request.open("POST", "/api/v1/images");
   request.upload.onprogress = ({ loaded, total }) => say($("pushed"), t("images.progress", { percent: Math.round((loaded / total) * 100), size: bytes(total) }));
   request.onerror = () => reject(new Refusal(0, t("images.lost")));
-  request.onload = () => resolve(new Response(request.response, { status: request.status, headers: { "content-type": request.getResponseHeader("content-type") } }));
+  request.onload = () => resolve(new Response(request.response, { status: request.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, request.getResponseHeader(name)]) }));
   request.setRequestHeader("accept", "application/json");
   request.setRequestHeader("content-type", "application/x-tar");
   request.send(file);

@@ -3,14 +3,12 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send, translateRefusal } from "../api.js";
+import { Refusal, get, json, send } from "../api.js";
 import { DEFAULT_NAMESPACE, pageOf, status } from "../format.js";
 import { mark } from "../dots.js";
 import { LANGUAGES } from "../start.js";
 import { sure } from "../sure.js";
 import { LANGUAGE, parts, t } from "../texts.js";
-import { translate } from "../api/status.js";
-import { translate as titled } from "../api/store.js";
 
 /** Images of functions with source code. */
 const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
@@ -90,7 +88,7 @@ function work(fn) {
       const [text, kind] = status(now.status);
       say(words, text);
       set(words, "class", `status ${kind}`);
-      say(error, now.error ?? (["failing", "waiting"].includes(now.status) ? translate(now.sentence) : ""));
+      say(error, now.error ?? (["failing", "waiting"].includes(now.status) ? now.sentence : ""));
     },
   };
 }
@@ -148,7 +146,7 @@ function offer() {
   const others = examples.filter(({ name }) => !functions.some((fn) => !fn.pupil && fn.name === name));
   const options = [
     ...own.map((fn) => [`${fn.name}.${fn.namespace}`, fn.name]),
-    ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${titled(title)} (${LANGUAGES[source.runtime]})`]),
+    ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${title} (${LANGUAGES[source.runtime]})`]),
   ];
   const text = JSON.stringify(options);
   // A list that somebody has open stays as it is.
@@ -171,10 +169,10 @@ $("copy").addEventListener("submit", (event) => {
   event.preventDefault();
   act(async (ask) => {
     const name = await chosen();
-    const { copied, kept, refused = {} } = await (await ask("POST", `/${current().code}/copy`, { function: name })).json();
+    const { copied, kept, refused = {} } = await json(await ask("POST", `/${current().code}/copy`, { function: name }));
     const own = kept.length ? t("lessons.kept", { count: kept.length, names: kept.join(", ") }) : "";
     notify(`${t("lessons.copied", { count: copied, name: name.split(".")[0] })} ${own}`.trim());
-    const reasons = await Promise.all(Object.entries(refused).map(async ([pupil, why]) => `${pupil}: ${await translateRefusal(why)}.`));
+    const reasons = Object.entries(refused).map(([pupil, why]) => `${pupil}: ${why}.`);
     say($("problem"), reasons.join(" "));
   });
 });

@@ -1,7 +1,7 @@
 // The pages of a Pi that reaches no controller: follows what it knows, and goes on to the portal as soon as that is there.
 
 import { $, say, set } from "../dom.js";
-import { translate } from "../api/pis.js";
+import { translateElements } from "../messages.js";
 import { t } from "../texts.js";
 
 const EVERY_MS = 1000;
@@ -13,11 +13,6 @@ const STARTING_MS = 15_000;
 const news = $("news");
 /** When this page was last told what it shows. */
 let heard = performance.now();
-
-function translated(root) {
-  for (const element of root.querySelectorAll("[data-translate]")) say(element, translate(element.textContent));
-  return root;
-}
 
 /** Makes `old` look like `next`. Elements with an id stay, so that only what is new appears, and is read out. */
 function follow(old, next) {
@@ -55,7 +50,8 @@ async function look() {
   const isStarting = news.dataset.kind === "joining" && next?.dataset.kind !== "joining" && performance.now() - heard < STARTING_MS;
   if (next && !isStarting) {
     heard = performance.now();
-    follow(news, translated(next));
+    await translateElements(next);
+    follow(news, next);
   }
   const isSilent = !next && status !== 202 && !isStarting;
   document.body.toggleAttribute("data-stale", isSilent);
@@ -63,5 +59,5 @@ async function look() {
   setTimeout(look, EVERY_MS);
 }
 
-translated(news);
+translateElements(news);
 setTimeout(look, EVERY_MS);

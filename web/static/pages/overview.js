@@ -8,7 +8,6 @@ import { called, count, pageOf, rate, status } from "../format.js";
 import { board, isAway, warning } from "../board.js";
 import { mark } from "../dots.js";
 import { watchMeetings } from "../meeting.js";
-import { translate } from "../api/pis.js";
 import { parts, t } from "../texts.js";
 
 let nodes = null;
@@ -39,7 +38,7 @@ function showNodes() {
   // Warnings that every Pi has are said once.
   const there = nodes.filter((node) => !isAway(node));
   const common = there.length > 1 ? there[0].warnings.filter((text) => there.every((node) => node.warnings.includes(text))) : [];
-  $("everywhere").replaceChildren(...common.map((text) => warning(t("overview.on_every_pi", { warning: translate(text) }))));
+  $("everywhere").replaceChildren(...common.map((text) => warning(t("overview.on_every_pi", { warning: text }))));
   showStack(nodes.map((node) => ({ node, common, functions: functions ?? [] })));
 }
 

@@ -4,7 +4,6 @@ import "../shell.js";
 import { $, h, list, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, deploymentOf, imageOf, send, store } from "../api.js";
-import { translate } from "../api/store.js";
 import { described, icon } from "../emblem.js";
 import { runOnArrival } from "../first-run.js";
 import { pageOf } from "../format.js";
@@ -39,7 +38,7 @@ async function deploy(entry, button, problem) {
 }
 
 function card(entry) {
-  const title = translate(entry.title);
+  const { title } = entry;
   const problem = h("p", { class: "problem", role: "alert" });
   const button = h("button", { type: "button", class: "primary", "aria-label": t("store.deploy_named", { title }), "data-needs": "change_functions" }, t("store.deploy"));
   button.addEventListener("click", () => deploy(entry, button, problem));
@@ -48,7 +47,7 @@ function card(entry) {
   const state = h("span", { class: "status good" }, t("store.deployed"));
   const element = h("li", { class: "card entry", "data-name": entry.name },
     icon(entry, 56),
-    h("div", { class: "words" }, h("h2", null, title, state), h("p", null, described(translate(entry.description))),
+    h("div", { class: "words" }, h("h2", null, title, state), h("p", null, described(entry.description)),
       h("p", { class: "faint small" }, CATEGORIES[entry.category] ?? entry.category, " · ", h("code", null, imageOf(entry)))),
     h("p", { class: "line" }, button, open, more), problem);
   return {
@@ -79,7 +78,7 @@ function chips() {
 
 function show() {
   const found = entries.filter((entry) => (!category || entry.category === category)
-    && matches(entry.name, translate(entry.title), translate(entry.description), CATEGORIES[entry.category] ?? ""));
+    && matches(entry.name, entry.title, entry.description, CATEGORIES[entry.category] ?? ""));
   showCards(found);
   if (entries.length) say($("count"), found.length ? t("functions.count", { count: found.length }) : t("functions.not_found", { words: $("search").value.trim() }));
 }

@@ -1,35 +1,47 @@
-//! What the API says in English, a German browser shows in German.
+//! A German browser shows the API's messages in German.
 
-use serde_json::json;
-use tests::{browser::Screen, demo::Demo};
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    demo::Demo,
+};
 
 use super::visit::Visit;
 
-/// Texts that are put together of several sentences, lists and reasons, with what becomes of them.
-const READINGS: [(&str, &str); 7] = [
+/// Events as Bramble 0.6 stored them, without an id, and their translations.
+const LEGACY_EVENTS: [(&str, &str); 5] = [
     (
-        "0 of 2 replicas are ready. pi-1: runs Bramble 0.4.0, which is too old for this function; update it; pi-2: is cordoned.",
-        "0 von 2 Repliken sind bereit. pi-1: hat Bramble 0.4.0, das für diese Funktion zu alt ist; aktualisiere ihn; pi-2: ist pausiert.",
-    ),
-    (
-        "Replica r1 fails on pi-1: exits with code 1 after 3 min (2 times); last words: <b>{name}</b> was removed",
-        "Replik r1 ist auf pi-1 gestört: endet nach 3 min mit Code 1 (2-mal); letzte Ausgabe: <b>{name}</b> was removed",
+        "Replica r1 fails on pi-1: exits with code 1 after 3 min (2 times); last words: <b>{name}</b> was removed.",
+        "Replik r1 ist auf pi-1 gestört: endet nach 3 min mit Code 1 (2-mal); letzte Ausgabe: <b>{name}</b> was removed.",
     ),
     (
         "Zoë B. joined the lesson 7. Klasse.",
         "Zoë B. macht bei der Unterrichtsstunde 7. Klasse mit.",
     ),
     (
-        "1 GiB fitted, 900 MiB usable, 500 MiB free",
-        "1 GiB verbaut, 900 MiB nutzbar, 500 MiB frei",
+        "A backup of shed, made 2026-03-01, was restored: 2 functions, 3 secrets, 1 user.",
+        "Ein Backup von shed (2026-03-01) wurde wiederhergestellt: 2 Funktionen, 3 Secrets, 1 Benutzer.",
     ),
-    ("Missing: pi-1, pi-2.", "Es fehlen: pi-1, pi-2."),
-    (
-        "pi-1 is back. Nobody wrote this.",
-        "pi-1 ist wieder da. Nobody wrote this.",
-    ),
-    ("nobody knows these functions", "nobody knows these functions"),
+    ("The secret key was removed.", "Das Secret key wurde entfernt."),
+    ("Nobody wrote this.", "Nobody wrote this."),
 ];
+
+/// Adds events to the activity page as if they were older ones, and waits for it to show each expected text.
+fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
+    let add = "const older = arguments[0].map((event) => ({ ...event, time: '2026-03-01T10:00:00Z', actor: 'admin' }));
+        const send = fetch;
+        window.fetch = async (path, request) => {
+            const response = await send(path, request);
+            return path.startsWith('/api/v1/activity') ? Response.json([...await response.json(), ...older]) : response;
+        };";
+    let (events, expected): (Vec<_>, Vec<_>) = events.iter().cloned().unzip();
+    browser.run(add, vec![json!(events)]);
+    browser.click("#more");
+    let shown = "[...document.querySelectorAll('#events .text')].map((it) => it.textContent)";
+    for text in expected {
+        browser.wait(text, &format!("{shown}.includes({})", json!(text)));
+    }
+}
 
 #[test]
 fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
@@ -52,25 +64,48 @@ fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
         document.querySelector('#push input').files = chosen.files;";
     browser.run(choose, Vec::new());
     browser.click("#push button");
-    says("#push ~ .problem", "Auf keinem Pi läuft Docker");
+    says("#push ~ .problem", "keinem Pi läuft Docker");
     assert!(browser.typed("#push input").ends_with("wrong.tar"));
 
-    // The page's policy lets a test import only what the page has loaded: the refusal has brought the translations.
-    let translate = "const files = document.querySelector('link[rel=icon]').href;
-        return import(new URL('api/status.js', files)).then(({ translate }) => arguments[0].map(translate));";
-    let (english, german): (Vec<_>, Vec<_>) = READINGS.into_iter().unzip();
-    assert_eq!(browser.run(translate, vec![json!(english)]), json!(german));
-    let events = browser.value(
-        "fetch('/api/v1/functions/openfaas-fn/env').then((answer) => answer.json())
-            .then(({ events, why }) => [...events.map(({ text }) => text), ...why])",
-    );
-    let translated = browser.run(translate, vec![events.clone()]);
-    let (events, translated) = (events.as_array().unwrap(), translated.as_array().unwrap());
-    assert!(events.len() > 3, "{events:?}");
-    assert!(
-        events.iter().all(|it| !translated.contains(it)),
-        "{translated:#?}"
-    );
+    // The status sentence, the details, the events and the store's description.
+    visit.open("/ui/functions/openfaas-fn/env");
+    says("#sentence", "bereit");
+    says("#why", "bereit");
+    says("#events", "bereitgestellt");
+    says("#described", "Umgebungsvariablen");
+    let function = visit
+        .demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/env")
+        .json();
+    let events = function["events"].as_array().unwrap();
+    assert!(events.len() > 2, "{events:?}");
+    let shown = browser.value("document.querySelector('#events').textContent");
+    for event in events {
+        assert!(event["text_i18n"]["id"].is_string(), "{event}");
+        let english = event["text"].as_str().unwrap().replace(".openfaas-fn", "");
+        assert!(!shown.as_str().unwrap().contains(&english), "{shown}");
+    }
+
+    visit.open("/ui/activity");
+    says("#events", "bereitgestellt");
+    let list = |text: &str, last: Value| {
+        let sentence = json!({"id": "sentence", "args": {"clause": {"id": "examples.hello"}}});
+        json!({"text": text, "text_i18n": {"id": "list", "args": {"separator": " ", "items": [sentence, last]}}})
+    };
+    let mut events = vec![
+        (
+            list("Nested.", json!("<b>{name}</b>")),
+            "Hallo sagen. <b>{name}</b>",
+        ),
+        // A message from a newer version stays in English as a whole.
+        (
+            list("Partly unknown.", json!({"id": "examples.newer"})),
+            "Partly unknown.",
+        ),
+    ];
+    events.extend(LEGACY_EVENTS.map(|(english, german)| (json!({"text": english}), german)));
+    assert_events_are_shown(browser, &events);
 
     // By keyboard alone: the cursor begins in the code, and goes back to it when it is wrong.
     for screen in Screen::SIZES {
@@ -78,7 +113,7 @@ fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
         visit.open("/ui/join");
         browser.wait("the cursor", "document.activeElement.name === 'code'");
         browser.press("wrong words\tTom\n");
-        says("#problem", "Gib die zwei Wörter ein");
+        says("#problem", "zwei Wörter");
         assert!(browser.is_in_view("#problem"), "{}", screen.name);
         assert_eq!(browser.value("document.activeElement.value"), "wrong words");
         assert_eq!(browser.typed("[name=name]"), "Tom");
