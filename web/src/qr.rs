@@ -25,7 +25,7 @@ pub(crate) async fn picture(Query(Wanted { text }): Query<Wanted>) -> Response {
     let code = (text.len() <= MAX_TEXT).then(|| QrCode::new(text));
     match code {
         Some(Ok(code)) => ([(header::CONTENT_TYPE, "image/svg+xml")], draw(&code)).into_response(),
-        _ => (StatusCode::BAD_REQUEST, "this text is too long for a picture\n").into_response(),
+        _ => (StatusCode::BAD_REQUEST, "the text is too long for a QR code\n").into_response(),
     }
 }
 

@@ -143,7 +143,8 @@ pub(crate) fn is_from_elsewhere(headers: &HeaderMap) -> bool {
 }
 
 pub(crate) fn from_elsewhere() -> Response {
-    let words = "This form was sent by another page, not the portal. Open the portal and sign in there.\n";
+    let words =
+        "This form was submitted from another page, not the portal. Open the portal and sign in there.\n";
     (StatusCode::FORBIDDEN, words).into_response()
 }
 

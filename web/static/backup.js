@@ -29,7 +29,7 @@ sends($("back-up"), async (fields) => {
   try {
     file = await answer.blob();
   } catch {
-    throw new Refusal(0, t("backup.broke_off"));
+    throw new Refusal(0, t("backup.interrupted"));
   }
   const address = URL.createObjectURL(file);
   h("a", { href: address, download: name }).click();

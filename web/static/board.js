@@ -14,7 +14,7 @@ const CROWN = "M4 18h16M4 18L3 8l5 4 4-7 4 7 5-4-1 10";
 const WARNING = "M12 4l9 16H3zM12 10v4M12 17v.1";
 const HOT_C = 80;
 
-const PHASES = { up: [t("pi.up"), "good"], down: [t("pi.down"), "bad"], joining: [t("pi.joining"), "busy"], cordoned: [t("pi.paused"), "warn"] };
+const PHASES = { up: [t("pi.up"), "good"], down: [t("pi.down"), "bad"], joining: [t("pi.joining"), "busy"], cordoned: [t("pi.cordoned"), "warn"] };
 
 /** An item of a list of warnings. */
 export const warning = (text) => h("li", null, drawing(WARNING), text);
@@ -57,7 +57,7 @@ export function board({ node }) {
   const small = /zero/i.test(node.board);
   const name = h("h3", null, node.name);
   const phase = h("span", { class: "status" });
-  const unheard = h("span", { class: "status unheard" }, t("pi.unheard"));
+  const unheard = h("span", { class: "status unheard" }, t("pi.unknown"));
   const leader = h("span", { class: "leader" }, drawing(CROWN), t("pi.leader"));
   const size = h("p", { class: "faint" });
   const needed = h("p", { class: "keep-on" }, h("b", null, t("pi.keep_on")), " ", t("pi.is_needed"));
@@ -93,7 +93,7 @@ export function board({ node }) {
       say(name, now.name);
       offer.hidden = !now.replaces;
       if (now.replaces !== asked) say(offered, t("pi.new_card", { name: now.replaces }));
-      say(same, t("pi.make_it_again", { name: now.replaces }));
+      say(same, t("pi.restore_as", { name: now.replaces }));
       asked = now.replaces;
       leader.hidden = !now.leader;
       needed.hidden = !now.keep_on;

@@ -49,7 +49,7 @@ function graph([title, words, fields]) {
         say(value, `${name} ${last === null ? "–" : words(last)}`);
         set(svg.firstChild, "d", line(all[at], top || 1));
       });
-      say(most, t("graphs.most", { value: words(top) }));
+      say(most, t("graphs.peak", { value: words(top) }));
       say(from, began);
     },
   };

@@ -25,7 +25,7 @@ function showGiven(certificate) {
   const ends = new Date(certificate.expires);
   const about = { names: certificate.names.join(", "), issuer: certificate.issuer, date: ends.toLocaleDateString(LANGUAGE, { dateStyle: "long" }) };
   const hasEnded = ends < new Date();
-  say(aboutGiven, hasEnded ? t("https.given_ended", about) : t("https.given", about)).className = hasEnded ? "problem" : "";
+  say(aboutGiven, hasEnded ? t("https.given_expired", about) : t("https.given", about)).className = hasEnded ? "problem" : "";
 }
 
 async function look() {

@@ -38,7 +38,7 @@ export function light() {
       if (says) {
         const { pathname } = new URL(`lights/${says}.svg`, import.meta.url);
         set(picture, "src", pathname + LED);
-        const words = t("pi.light_says", { meaning: meaning(now.light) });
+        const words = t("pi.light_meaning", { meaning: meaning(now.light) });
         set(picture, "title", words);
         set(picture, "alt", words);
         set(picture, "class", isDark(now.light) ? "dark" : null);

@@ -52,7 +52,7 @@ export function manage() {
   const form = h("form", null,
     h("label", { class: "field" }, t("pi.name"), name),
     h("label", { class: "field" }, t("pi.can_lead"), wish),
-    h("label", { class: "check" }, cordoned, t("pi.is_paused")),
+    h("label", { class: "check" }, cordoned, t("pi.is_cordoned")),
     allowed.element,
     problem,
     h("p", { class: "line" }, h("button", { class: "primary" }, t("pi.save")), remove));

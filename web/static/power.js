@@ -8,8 +8,8 @@ import { t } from "./texts.js";
 
 /** What is asked before, and said after it. */
 const ORDERS = {
-  shutdown: [t("settings.shutdown_sure"), t("settings.shutdown_told")],
-  reboot: [t("settings.reboot_sure"), t("settings.reboot_told")],
+  shutdown: [t("settings.shutdown_sure"), t("settings.shutdown_started")],
+  reboot: [t("settings.reboot_sure"), t("settings.reboot_started")],
 };
 
 for (const [action, [question, told]] of Object.entries(ORDERS)) {

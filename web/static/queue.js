@@ -5,7 +5,7 @@ import { Refusal, get, send } from "./api.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
 
-const WORDS = { waiting: [t("queue.waiting"), "rest"], running: [t("queue.running"), "good"], failed: [t("queue.given_up"), "bad"] };
+const WORDS = { waiting: [t("queue.waiting"), "rest"], running: [t("queue.running"), "good"], failed: [t("queue.failed"), "bad"] };
 
 /** Shows the calls of `name` in `place`, and how many there are in `sum`; answers a function that looks again. */
 export function queue(place, sum, { name, namespace }) {

@@ -36,7 +36,7 @@ export function askSecret({ name, namespace = HOME, namespaces = [namespace], re
     !name && field(t("secrets.name"), named, t("secrets.name_hint")),
     namespaces.length > 1 && field(t("secrets.namespace"), where),
     field(t("secrets.value"), value),
-    h("label", { class: "check" }, veil, t("secrets.unveil")),
+    h("label", { class: "check" }, veil, t("secrets.show_value")),
     field(t("secrets.file"), file),
     h("p", { class: "hint" }, t("secrets.never_again")),
     h("p", { class: "problem", role: "alert" }),

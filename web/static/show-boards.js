@@ -61,7 +61,7 @@ function dot(replica) {
 /** A Pi's state in words, and its kind; `pulled` is what was done to its plug here, until the bramble knows it. */
 function state(pi, pulled) {
   if (pulled !== undefined) return pulled ? [t("show.unplugged"), "bad"] : [t("show.starting"), "busy"];
-  return { up: [t("pi.up"), "good"], cordoned: [t("pi.paused"), "warn"], joining: [t("pi.joining"), "busy"] }[pi.phase] ?? [t("pi.down"), "bad"];
+  return { up: [t("pi.up"), "good"], cordoned: [t("pi.cordoned"), "warn"], joining: [t("pi.joining"), "busy"] }[pi.phase] ?? [t("pi.down"), "bad"];
 }
 
 function board(first) {

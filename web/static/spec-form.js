@@ -31,8 +31,8 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   const image = field("image", t("spec.image"), t("spec.image_hint"), { required: true });
   const process = field("envProcess", t("spec.process"), t("spec.process_hint"));
   const scale = [
-    field(MIN, t("spec.least"), null, { inputmode: "numeric", placeholder: "1" }),
-    field(MAX, t("spec.most"), null, { inputmode: "numeric" }),
+    field(MIN, t("spec.min_replicas"), null, { inputmode: "numeric", placeholder: "1" }),
+    field(MAX, t("spec.max_replicas"), null, { inputmode: "numeric" }),
   ];
   const env = rows("envVars", t("spec.env"), null, t("spec.variable"), t("spec.value"));
   const labels = rows("labels", t("spec.labels"), t("spec.labels_hint"), t("spec.key"), t("spec.value"));

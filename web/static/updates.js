@@ -55,7 +55,7 @@ async function begin(path, file) {
   say($("update-state"), t("updates.receiving"));
   try {
     const { version } = await (await send("POST", path, file)).json();
-    notify(t("updates.begun", { version }));
+    notify(t("updates.started", { version }));
   } finally {
     await look();
   }

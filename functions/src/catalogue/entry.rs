@@ -35,8 +35,8 @@ impl Category {
             Self::Pictures => "Pictures",
             Self::Numbers => "Numbers",
             Self::Network => "Network",
-            Self::Machine => "The machine",
-            Self::Pages => "Pages",
+            Self::Machine => "System",
+            Self::Pages => "Web pages",
         }
     }
 }

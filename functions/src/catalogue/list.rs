@@ -19,8 +19,12 @@ pub(crate) fn list(arguments: Vec<OsString>) -> Result<u8, Failure> {
             serde_json::to_writer_pretty(&mut out, &table()).map_err(io::Error::from)?;
             writeln!(out)?;
         }
-        None => for_people(&mut out)?,
-        Some(other) => return Err(Failure::Usage(format!("`list` takes `--json` and not `{other}`"))),
+        None => print_table(&mut out)?,
+        Some(other) => {
+            return Err(Failure::Usage(format!(
+                "unknown argument `{other}`; `list` only accepts `--json`"
+            )));
+        }
     }
     Ok(0)
 }
@@ -42,14 +46,14 @@ pub(crate) fn help() -> Result<u8, Failure> {
 }
 
 const HELP: &str = "\
-The built-in functions of Bramble, and small tools for any fprocess, in one file.
+Bramble's built-in functions, and small tools for use in an fprocess, in a single program.
 
-  functions list           what there is; --json with icons and examples
-  functions run NAME       answers once: the request on standard input, the answer on standard output
-  functions serve NAME     answers HTTP, on port 8080 or what $port says
-  functions tool NAME …    runs a tool; so does a link to this file that has the tool's name
+  functions list           list the functions and tools; --json adds icons and examples
+  functions run NAME       handle one request, from standard input to standard output
+  functions serve NAME     serve HTTP on $port (default: 8080)
+  functions tool NAME …    run a tool; you can also use a link to this program named after the tool
 
-Options of a function are in its address or in headers. For `run` they are variables, as a watchdog sets them:
+Functions read options from the query string or headers. For `run`, set the same environment variables as the watchdog:
 
   echo Hello | functions run cows
   echo Hello | Http_Query='animal=cat' functions run cows
@@ -57,7 +61,7 @@ Options of a function are in its address or in headers. For `run` they are varia
   functions cat '|' rev '|' tr a-z A-Z
 ";
 
-fn for_people(out: &mut impl Write) -> io::Result<()> {
+fn print_table(out: &mut impl Write) -> io::Result<()> {
     let mut category = None;
     for function in functions().into_iter().filter(|function| !function.hidden) {
         if category != Some(function.category) {

@@ -9,7 +9,7 @@ pub(super) fn functions() -> Vec<Function> {
             "env",
             [
                 "Environment",
-                "Prints its environment, in which a function finds the headers of the request.",
+                "Prints the function's environment variables, which include the request headers.",
             ],
             icon!("env"),
             "env",
@@ -22,7 +22,7 @@ pub(super) fn functions() -> Vec<Function> {
             "nodeinfo",
             [
                 "Pi information",
-                "Tells about the Pi it runs on: name, processor, memory, time since start.",
+                "Shows the name, CPU, memory and uptime of the Pi that runs it.",
             ],
             icon!("nodeinfo"),
             "functions run nodeinfo",
@@ -33,7 +33,7 @@ pub(super) fn functions() -> Vec<Function> {
             "sleep",
             [
                 "Sleep",
-                "Answers after a while: two seconds, or what the header X-Sleep says.",
+                "Waits before responding: two seconds by default, or the duration in the X-Sleep header.",
             ],
             icon!("sleep"),
             "functions run sleep",
@@ -46,8 +46,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::process(
             "sh",
             [
-                "Small tools",
-                "Runs any fprocess made of small tools, such as `cat | rev | tr a-z A-Z`.",
+                "Shell tools",
+                "Runs a pipeline of built-in tools as its fprocess, such as `cat | rev | tr a-z A-Z`.",
             ],
             icon!("sh"),
             "cat",
@@ -60,7 +60,7 @@ pub(super) fn functions() -> Vec<Function> {
             "echo",
             [
                 "Echo",
-                "Sends back what it is sent, as fast as a function can be.",
+                "Returns the input unchanged, with as little overhead as possible.",
             ],
             icon!("echo"),
             post("Hello, bramble!").answers(TEXT, Expected::Exactly("Hello, bramble!")),
@@ -69,7 +69,7 @@ pub(super) fn functions() -> Vec<Function> {
             "blink",
             [
                 "Blinking light",
-                "Blinks an LED on GPIO 17, or on ?pin=…; on Pis whose pins an admin lets functions use.",
+                "Blinks an LED on GPIO 17, or on another pin with ?pin=. An admin must first allow GPIO access on the Pi.",
             ],
             icon!("blink"),
             // Without pins it says so, and how to get them.

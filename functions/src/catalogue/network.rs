@@ -9,7 +9,7 @@ pub(super) fn functions() -> Vec<Function> {
             "curl",
             [
                 "curl",
-                "Fetches a page, with the options -i -I -L -k -X -H -d before its address.",
+                "Fetches a URL. Put any of the options -i -I -L -k -X -H -d before it.",
             ],
             icon!("curl"),
             post("-i http://gateway:8080/healthz").tells("HTTP/1.1 200 OK"),
@@ -18,7 +18,7 @@ pub(super) fn functions() -> Vec<Function> {
             "hey",
             [
                 "Load generator",
-                "Sends many requests (-n 200 -c 10, or -z 5 seconds) to an address, and reports how fast they were.",
+                "Load-tests a URL and reports response times. Use -n 200 -c 10, or -z 5 to run for five seconds.",
             ],
             icon!("hey"),
             post("-n 50 -c 5 http://gateway:8080/healthz").tells("[200] 50 responses"),
@@ -26,8 +26,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::server(
             "certinfo",
             [
-                "Certificate",
-                "Tells who a server says it is, until when, and whether browsers would believe it.",
+                "Certificate check",
+                "Shows a server's TLS certificate, when it expires and whether browsers would trust it.",
             ],
             icon!("certinfo"),
             post("example.com:443").tells("Valid until:"),
@@ -35,8 +35,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::server(
             "nslookup",
             [
-                "Name lookup",
-                "Asks the name servers about a name; a kind of record and a server may follow it.",
+                "DNS lookup",
+                "Looks up a domain name. You can add a record type and a DNS server after the name.",
             ],
             icon!("nslookup"),
             post("localhost").says(

@@ -9,7 +9,7 @@ pub(super) fn functions() -> Vec<Function> {
             "primes",
             [
                 "Prime numbers",
-                "Counts the prime numbers below a number, the slow way, to keep a processor busy.",
+                "Counts the primes below a number. It is deliberately slow, to keep a CPU busy.",
             ],
             icon!("primes"),
             post("1000000").says("There are 78498 prime numbers below 1000000. The largest is 999983.\n"),
@@ -19,7 +19,7 @@ pub(super) fn functions() -> Vec<Function> {
             "dice",
             [
                 "Dice",
-                "Rolls dice such as 2d6+1; with the same ?seed= always the same.",
+                "Rolls dice, such as 2d6+1. Use ?seed= for repeatable results.",
             ],
             icon!("dice"),
             post("3d6").query("seed=bramble").says("4 + 1 + 6 = 11\n"),
@@ -28,7 +28,7 @@ pub(super) fn functions() -> Vec<Function> {
             "temperature",
             [
                 "Temperature",
-                "Tells a temperature in degrees Celsius and Fahrenheit, and in kelvin.",
+                "Converts a temperature between Celsius, Fahrenheit and kelvin.",
             ],
             icon!("temperature"),
             post("68 F").says("20 °C = 68 °F = 293.15 K\n"),
@@ -36,8 +36,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::server(
             "moon",
             [
-                "Moon",
-                "Tells how the moon looks today, or on the day that ?date= names.",
+                "Moon phase",
+                "Shows the phase of the moon today, or on another day with ?date=.",
             ],
             icon!("moon"),
             get("date=1969-07-20").says("1969-07-20: waxing crescent 🌒, 33% lit, 5.8 days after new moon\n"),
@@ -46,7 +46,7 @@ pub(super) fn functions() -> Vec<Function> {
             "tone",
             [
                 "Tones",
-                "Plays notes such as C4 E4 G4, or a tone of ?frequency= hertz, as a WAV file.",
+                "Creates a WAV file from notes such as C4 E4 G4, or from a ?frequency= in hertz.",
             ],
             icon!("tone"),
             post("C4 E4 G4:2").answers(
@@ -56,10 +56,7 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         Function::process(
             "shasum",
-            [
-                "Checksum",
-                "Answers with the SHA-512 checksum of what it is sent.",
-            ],
+            ["Checksum", "Returns the SHA-512 checksum of the input."],
             icon!("shasum"),
             "sha512sum",
             post("bramble").says(

@@ -9,7 +9,7 @@ pub(super) fn functions() -> Vec<Function> {
             "guestbook",
             [
                 "Guestbook",
-                "A page to sign; all its replicas show one book, which the bramble keeps.",
+                "A guestbook that visitors can sign. All replicas share the entries, which are stored in the bramble.",
             ],
             icon!("guestbook"),
             get("").answers(
@@ -20,8 +20,8 @@ pub(super) fn functions() -> Vec<Function> {
         Function::server(
             "load-page",
             [
-                "Load page",
-                "A page whose browser keeps this function or another one busy, with start, stop and counters.",
+                "Browser load test",
+                "A page that repeatedly calls this or another function from your browser and counts the responses.",
             ],
             icon!("load-page"),
             get("").answers(

@@ -6,20 +6,20 @@ pub(super) fn functions() -> Vec<Function> {
     vec![
         Function::runtime(
             "python",
-            ["Python", "Runs a function that is written in Python."],
+            ["Python", "Runs functions written in Python."],
             icon!("python"),
             "functions runtime python",
         )
         .needs("python3"),
         Function::runtime(
             "javascript",
-            ["JavaScript", "Runs a function that is written in JavaScript."],
+            ["JavaScript", "Runs functions written in JavaScript."],
             icon!("javascript"),
             "functions runtime javascript",
         ),
         Function::runtime(
             "shell",
-            ["Shell", "Runs a function that is a shell script."],
+            ["Shell", "Runs functions written as shell scripts."],
             icon!("sh"),
             "functions runtime shell",
         )

@@ -50,7 +50,7 @@ pub(super) fn functions() -> Vec<Function> {
     vec![
         Function::server(
             "figlet",
-            ["Big letters", "Draws a text in big letters, in the font that ?font= names."],
+            ["Big letters", "Draws text in large ASCII letters. Choose a font with ?font=."],
             icon!("figlet"),
             post("Bramble").says(LETTERS),
         ),
@@ -58,7 +58,7 @@ pub(super) fn functions() -> Vec<Function> {
             "cows",
             [
                 "Talking animals",
-                "Lets a cow say it, or the cat, penguin, dragon or raspberry that ?animal= names.",
+                "Shows your text in a cow's speech bubble. Use ?animal= for a cat, penguin, dragon or raspberry.",
             ],
             icon!("cows"),
             post("Every Pi counts.").says(COW),
@@ -67,7 +67,7 @@ pub(super) fn functions() -> Vec<Function> {
             "left-pad",
             [
                 "Left-pad",
-                "Fills every line on its left up to ?width= characters, with what ?with= says.",
+                "Pads each line to a fixed width. Set the width with ?width= and the padding with ?with=.",
             ],
             icon!("left-pad"),
             post("7\n42\n1024\n")
@@ -76,7 +76,7 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         Function::server(
             "markdown",
-            ["Markdown", "Turns Markdown into HTML."],
+            ["Markdown", "Converts Markdown to HTML."],
             icon!("markdown"),
             post("# Bramble\n\nMany *small* computers, **one** big one.\n")
                 .of_type("text/markdown")
@@ -98,7 +98,7 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         Function::server(
             "morse",
-            ["Morse code", "Turns a text into Morse code, and Morse code into a text."],
+            ["Morse code", "Converts text to Morse code and back."],
             icon!("morse"),
             post("SOS Pi").says("... --- ... / .--. ..\n"),
         ),
@@ -106,14 +106,14 @@ pub(super) fn functions() -> Vec<Function> {
             "caesar",
             [
                 "Caesar cipher",
-                "Moves every letter ?shift= places along the alphabet; a negative number moves it back.",
+                "Shifts each letter along the alphabet by ?shift= places. Use a negative number to decode.",
             ],
             icon!("caesar"),
             post("Meet me at the Pi").query("shift=3").says("Phhw ph dw wkh Sl"),
         ),
         Function::server(
             "base64",
-            ["Base64", "Encodes in base64, or decodes with ?mode=decode."],
+            ["Base64", "Encodes data as Base64, or decodes it with ?mode=decode."],
             icon!("base64"),
             post("Hello, bramble!").says("SGVsbG8sIGJyYW1ibGUh\n"),
         ),
@@ -121,7 +121,7 @@ pub(super) fn functions() -> Vec<Function> {
             "jq",
             [
                 "JSON query",
-                "Picks and changes JSON with the filter in ?filter= or X-Filter, in the language of jq.",
+                "Filters and transforms JSON with a jq expression, given in ?filter= or the X-Filter header.",
             ],
             icon!("jq"),
             post(r#"{"pis": [{"name": "pi-3b", "ram": 1024}, {"name": "pi-4b", "ram": 4096}]}"#)
@@ -132,7 +132,7 @@ pub(super) fn functions() -> Vec<Function> {
         .memory("64Mi"),
         Function::server(
             "csv2json",
-            ["Table to JSON", "Turns a table (CSV) into JSON, as Excel saves it, too."],
+            ["CSV to JSON", "Converts CSV to JSON, including files saved by Excel."],
             icon!("csv2json"),
             post("name,ram\npi-3b,1024\npi-4b,4096\n")
                 .of_type("text/csv")

@@ -1,7 +1,7 @@
-// Remember something
+// Count visitors
 
 module.exports = async (event, context) => {
-  // The bramble keeps what is in kv, also while all Pis are switched off.
+  // Values in kv are saved, even when all the Pis are switched off.
   const visits = await kv.add("visits");
   return context.status(200).succeed(`You are visitor number ${visits}.`);
 };

@@ -1,7 +1,7 @@
 // Roll dice
 
 module.exports = async (event, context) => {
-  // ?dice=5 rolls five of them.
+  // Add ?dice=5 to roll five dice.
   const count = Number(event.query.dice ?? 2);
   const rolls = Array.from({ length: count }, () => 1 + Math.floor(Math.random() * 6));
   const sum = rolls.reduce((one, other) => one + other, 0);

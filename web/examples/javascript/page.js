@@ -1,4 +1,4 @@
-// Make a web page
+// Serve a web page
 
 const COLOURS = ["gold", "skyblue", "lightgreen", "pink"];
 
@@ -9,8 +9,8 @@ module.exports = async (event, context) => {
 <title>My page</title>
 <body style="background: ${colour}">
 <h1>Hello from a Raspberry Pi!</h1>
-<p>Each time you reload this page, it may have another colour.</p>
+<p>Reload this page to pick a new random colour.</p>
 `;
-  // The header tells browsers that this is a page, and not just text.
+  // This header tells the browser to display the response as HTML.
   return context.status(200).headers({ "Content-Type": "text/html" }).succeed(page);
 };

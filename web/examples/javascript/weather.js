@@ -1,14 +1,14 @@
 // Weather from JSON
 
-// What a weather service sends: with it, this works without the Internet.
+// A sample response from a weather service, so that this example works offline.
 const SAMPLE = '{"current_weather": {"temperature": 17.5, "windspeed": 11.2}}';
 
 module.exports = async (event, context) => {
-  const answer = JSON.parse(SAMPLE);
-  // To ask a real service for the weather in Berlin, write these two lines in place of the one above:
+  const response = JSON.parse(SAMPLE);
+  // To get the real weather in Berlin, replace the line above with these two:
   //   const reply = await fetch("https://api.open-meteo.com/v1/forecast?latitude=52.5&longitude=13.4&current_weather=true");
-  //   const answer = await reply.json();
-  const degrees = answer.current_weather.temperature;
-  const advice = degrees < 15 ? "Take a coat." : "You need no coat.";
+  //   const response = await reply.json();
+  const degrees = response.current_weather.temperature;
+  const advice = degrees < 15 ? "Take a coat." : "You don't need a coat.";
   return context.status(200).succeed(`It is ${degrees} °C. ${advice}`);
 };

@@ -1,9 +1,9 @@
-# Remember something
+# Count visitors
 
 from bramble import kv
 
 
 def handle(event, context):
-    # The bramble keeps what is in kv, also while all Pis are switched off.
+    # Values in kv are saved, even when all the Pis are switched off.
     visits = kv.add("visits")
     return {"statusCode": 200, "body": f"You are visitor number {visits}."}

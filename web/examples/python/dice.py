@@ -4,7 +4,7 @@ import random
 
 
 def handle(event, context):
-    # ?dice=5 rolls five of them.
+    # Add ?dice=5 to roll five dice.
     count = int(event.query.get("dice", 2))
     rolls = [random.randint(1, 6) for _ in range(count)]
-    return {"statusCode": 200, "body": f"{rolls} make {sum(rolls)}."}
+    return {"statusCode": 200, "body": f"You rolled {rolls}. The total is {sum(rolls)}."}

@@ -2,7 +2,7 @@
 
 
 def handle(event, context):
-    # The bramble calls this for every request. What it returns is the answer.
-    # Open "More", write ?name=Ada into "Path and query", and press Run again.
+    # This function runs for every request and returns the response.
+    # Open "More", enter ?name=Ada in "Path and query", and select Run again.
     name = event.query.get("name", "world")
     return {"statusCode": 200, "body": f"Hello, {name}!"}

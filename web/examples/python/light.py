@@ -3,15 +3,15 @@
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
-# The function `blink` switches an LED at a pin of a Pi: deploy it from the store first. Its page says what else it needs.
+# `blink` flashes an LED connected to a GPIO pin. Deploy it from the store first, and check its page for what else it needs.
 BLINK = "http://gateway:8080/function/blink"
 
 
 def handle(event, context):
-    # ?times=5 blinks five times.
+    # Add ?times=5 to blink five times.
     times = event.query.get("times", "3")
     try:
-        answer = urlopen(f"{BLINK}?times={times}")
+        response = urlopen(f"{BLINK}?times={times}")
     except HTTPError as error:
-        answer = error  # It tells what went wrong.
-    return {"statusCode": answer.status, "body": answer.read().decode()}
+        response = error  # The error response explains what went wrong.
+    return {"statusCode": response.status, "body": response.read().decode()}

@@ -1,5 +1,5 @@
 # Say hello
 
-# What this prints is the answer. What is in the body of a request comes in here: `tr` makes its letters big.
+# The script's output is the response. The request body arrives on standard input, and `tr` converts it to upper case.
 echo "Hello from a Raspberry Pi!"
 tr a-z A-Z

@@ -121,7 +121,7 @@ function show() {
   if (!lesson) return;
   invite(lesson);
   say($("title"), lesson.title);
-  say($("pause"), lesson.paused ? t("lessons.go_on") : t("lessons.pause"));
+  say($("pause"), lesson.paused ? t("lessons.resume") : t("lessons.pause"));
   set(set($("export"), "href", `/api/v1/lessons/${lesson.code}/export`), "download", `${lesson.code}.tar`);
   const pupils = Object.entries(lesson.pupils).map(([namespace, pupil]) =>
     ({ namespace, ...pupil, its: functions.filter((fn) => fn.namespace === namespace) }));

@@ -49,7 +49,7 @@ const showTokens = list($("tokens"), ({ id }) => id, ({ id, name }) => {
   return {
     element,
     update({ created, expires }) {
-      const end = expires ? t("people.ends", { date: new Date(expires).toLocaleDateString(LANGUAGE) }) : t("people.endless");
+      const end = expires ? t("people.expires", { date: new Date(expires).toLocaleDateString(LANGUAGE) }) : t("people.never_expires");
       say(words, `${t("people.created", { when: ago(created) })} · ${end}`);
     },
   };

@@ -39,11 +39,11 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
     says("#restored", "1 function");
     visit.demo.wait_for_ready("env", 1);
 
-    says("#sticks", "Switched off");
+    says("#sticks", "Disabled");
     browser.click("#backup details > summary");
     choose("#stick-backups", "green otter paper violet");
-    says("#sticks", "Switched on");
+    says("#sticks", "Enabled");
     browser.click("#no-sticks");
-    says("#sticks", "Switched off");
+    says("#sticks", "Disabled");
     visit.no_complaints("backups", &["400 (Bad Request)"]);
 }

@@ -49,11 +49,11 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
         browser.screen(screen);
         visit.open("/ui/deploy");
         browser.fill("[name=service]", "Figlet!");
-        says(browser, ".name-news", "lower-case");
+        says(browser, ".name-news", "lowercase");
         browser.fill("[name=service]", "figlet");
-        says(browser, ".name-news", "already a function called figlet");
+        says(browser, ".name-news", "A function named figlet already exists");
         browser.click(".name-news button");
-        says(browser, ".name-news", "figlet-2 is free");
+        says(browser, ".name-news", "figlet-2 is available");
         browser.fill("[name=image]", "bramble/env:latest");
         says(browser, ".verdict", "It fits on all 2 Pis.");
         browser.fill("[name='com.openfaas.scale.min']", "5000");
@@ -152,14 +152,14 @@ fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_remov
     }
     for (name, words) in [
         ("big", "No Pi has 900 GiB free"),
-        ("built", "The folder ./built is not sent"),
-        ("env", "replaces the existing one"),
-        ("filed", "The variables in more.yml would be missing"),
-        ("locked", "There is no secret key yet"),
+        ("built", "The folder ./built is not uploaded"),
+        ("env", "replaces existing function"),
+        ("filed", "The variables in more.yml will be missing"),
+        ("locked", "The secret key does not exist yet"),
     ] {
         says(browser, &format!("[data-name={name}]"), words);
     }
-    says(browser, ".notes", "The variable PATH has no value here");
+    says(browser, ".notes", "The variable PATH is not set");
     browser.click("[name=deploy]");
     says(browser, ".outcome", "1 of 2");
     says(browser, "[data-name=locked]", "unable to find secret: key");
@@ -171,7 +171,7 @@ fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_remov
     save_secret(browser, "first");
     browser.wait("the secret", "!document.querySelector('#stack .offer')");
     browser.click("[name=deploy]");
-    says(browser, ".outcome", "1 function has been deployed");
+    says(browser, ".outcome", "Deployed 1 function.");
     assert_eq!(
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
@@ -183,7 +183,7 @@ fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_remov
     says(
         browser,
         "#stack [data-name=c]",
-        "no built-in image bramble/figlte",
+        "bramble/figlte is not a built-in image",
     );
     let ticks =
         browser.value("[...document.querySelectorAll('#stack [type=checkbox]')].map((it) => it.checked)");
@@ -214,7 +214,7 @@ fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_remov
         browser.fill("dialog [name=secret]", &format!("spare-{at}"));
         assert!(browser.is_in_view("dialog .primary"));
         save_secret(browser, "s3cret");
-        says(browser, &format!("[data-name=spare-{at}]"), "No function uses it");
+        says(browser, &format!("[data-name=spare-{at}]"), "Unused");
         assert_narrow_enough(browser);
     }
     browser.click("[data-name=key] button:last-child");

@@ -92,7 +92,7 @@ fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
         "!!document.querySelector('.board .offer:not([hidden])')",
     );
     let offer = browser.text(".board .offer:not([hidden])");
-    assert!(offer.contains("with a new card"), "{offer}");
+    assert!(offer.contains("with a new SD card"), "{offer}");
     browser.click(".board .offer:not([hidden]) button");
     browser.wait(
         "it to be the one that it was",
@@ -128,7 +128,7 @@ fn leaving_a_bramble_for_another_one_needs_confirmation() {
     browser.click("#meeting-list button");
     browser.wait(
         "the question",
-        "document.querySelector('#meeting-list button').textContent.startsWith('Really')",
+        "document.querySelector('#meeting-list button').textContent.startsWith('Delete everything')",
     );
     assert_eq!(other.pis[0].nodes().len(), 1, "one press does nothing");
     browser.click("#meeting-list button");

@@ -159,7 +159,10 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     visit.open("/ui/functions/openfaas-fn/hello");
     browser.click("#source a");
     shows(browser, "return name");
-    for (button, answer) in [("Save mine", "mine"), ("Take the code of admin", "theirs")] {
+    for (button, answer) in [
+        ("Save my version", "mine"),
+        ("Use the version by admin", "theirs"),
+    ] {
         write(
             browser,
             &format!("def handle(event, context):\nreturn 'mine'  # {button}"),
@@ -170,7 +173,7 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
         browser.wait("the choice", "!document.querySelector('#clash').hidden");
         let told = browser.value("document.querySelector('#clash').textContent");
         let told = told.as_str().unwrap();
-        assert!(told.contains("admin saved other code"), "{told}");
+        assert!(told.contains("admin saved a new version"), "{told}");
         assert!(told.contains(&format!("+{theirs}")), "{told}");
         let added = browser.value("document.querySelector('#clash .added').textContent");
         assert!(!added.as_str().unwrap().starts_with("+++"), "{added}");
@@ -243,7 +246,7 @@ fn signing_out_leaves_no_text(visit: &Visit) {
     browser.click("header form button");
     browser.wait(
         "the warning",
-        "document.querySelector('#notices').textContent.includes('signing out deletes it')",
+        "document.querySelector('#notices').textContent.includes('will be lost if you sign out')",
     );
     shows(browser, "'private'");
     browser.click("header form button");

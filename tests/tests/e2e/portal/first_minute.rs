@@ -36,7 +36,7 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
     looks_right(browser, "#welcome button");
     assert_eq!(
         browser.value("document.querySelector('[name=code]').placeholder"),
-        "such as k7q2-m9fd"
+        "for example, k7q2-m9fd"
     );
     let submit = |problem: &str, field: &str| {
         browser.click("#welcome button");
@@ -47,9 +47,9 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
     browser.fill("[name=code]", "0000-0000");
     browser.fill("[name=password]", PASSWORD);
     browser.fill("[name=again]", "correct house");
-    submit("The two passwords differ", "again");
+    submit("The passwords do not match", "again");
     browser.fill("[name=again]", PASSWORD);
-    submit("Wrong code", "code");
+    submit("Incorrect code", "code");
     browser.fill("[name=code]", &pi.code());
     browser.click("#welcome button");
     browser.wait("the portal", "!!document.querySelector('nav.main')");

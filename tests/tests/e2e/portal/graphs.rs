@@ -24,7 +24,7 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
         "document.querySelectorAll('#graphs figure:not([hidden]) path[d^=M]').length === 6",
     );
     let words = browser.text("#graphs");
-    for part in ["Calls", "failed 0/s", "median", "ready 1", "wanted 1"] {
+    for part in ["Calls", "failed 0/s", "median", "ready 1", "desired 1"] {
         assert!(words.contains(part), "{part}: {words}");
     }
     let fits = "document.documentElement.scrollWidth <= innerWidth";

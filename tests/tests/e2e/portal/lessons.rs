@@ -139,7 +139,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
     pupil.open(&scanned);
     join(&pupil, "李");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
-    shows(teacher, "李", "Nothing to run yet");
+    shows(teacher, "李", "No functions yet");
 
     // One press each for the whole class.
     teacher.choose("#function", "Roll dice (Python)");
@@ -147,7 +147,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
     for name in ["Zoë", "Zoë B.", "李"] {
         shows(teacher, name, "dice");
     }
-    for (words, is_paused) in [("Go on", true), ("Pause all", false)] {
+    for (words, is_paused) in [("Resume", true), ("Pause all", false)] {
         teacher.click("#pause");
         teacher.wait(
             words,

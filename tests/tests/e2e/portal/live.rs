@@ -152,7 +152,7 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
     browser.click("form button");
     browser.wait(
         "plain words",
-        "document.querySelector('main [role=alert]')?.textContent.includes('Wrong user name or password')",
+        "document.querySelector('main [role=alert]')?.textContent.includes('Incorrect username or password')",
     );
 }
 

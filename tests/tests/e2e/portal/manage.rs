@@ -89,7 +89,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     told(visit, "window", "cordoned", &json!(true));
     browser.wait(
         "the board to say so",
-        &of("window", ".status", "it?.textContent === 'paused'"),
+        &of("window", ".status", "it?.textContent === 'cordoned'"),
     );
     assert_eq!(browser.text(&on("window", "h3")), "window");
     assert_eq!(node(visit, &old), None);
@@ -201,7 +201,7 @@ fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
     assert_eq!(table.pis[0].nodes().len(), 1);
     browser.wait(
         "it to be offered again",
-        "document.querySelector('#waiting-list .faint')?.textContent.includes('was removed before')",
+        "document.querySelector('#waiting-list .faint')?.textContent.includes('previously removed')",
     );
 }
 
@@ -212,7 +212,11 @@ fn the_pi_to_keep_on_is_marked_the_other_is_shut_down_and_all_restart() {
     visit.open("/ui/");
     visit.sign_in();
     let (other, leader) = (others(&visit).remove(0), visit.demo.leader());
-    assert!(browser.text(&on(&leader, ".keep-on")).starts_with("Keep on."));
+    assert!(
+        browser
+            .text(&on(&leader, ".keep-on"))
+            .starts_with("Keep this Pi on.")
+    );
     assert_eq!(
         browser.value(&of(&other, ".keep-on", "it.checkVisibility()")),
         false

@@ -139,7 +139,7 @@ fn a_second_visit_uses_cached_files(visit: &Visit) {
         .filter(|request| request.bytes > 0 && request.url.contains("/ui/static/"))
         // Only the list of functions needs these.
         .filter(|request| {
-            !["functions.js", "search.js", "emblem.js", "api/status.js"]
+            !["functions.js", "search.js", "emblem.js"]
                 .iter()
                 .any(|file| request.url.ends_with(file))
         })

@@ -146,7 +146,7 @@ fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
     browser.fill("#search", "nothing of the kind");
     browser.wait(
         "the word for nothing",
-        "document.querySelector('#count').textContent.includes('Nothing found for')",
+        "document.querySelector('#count').textContent.includes('No results for')",
     );
 
     browser.fill("#search", " ");

@@ -61,7 +61,7 @@ fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
         (201, 201)
     );
     assert_eq!(program.send("DELETE", "/system/namespace/shed", "").status, 202);
-    listed("#users", "tom deployer in no namespace");
+    listed("#users", "tom deployer with no namespaces");
     let tom = |what: &str| format!("#users [data-name=tom] {what}");
     browser.click(&tom("summary"));
     browser.fill(&tom("[name=namespaces]"), " ");

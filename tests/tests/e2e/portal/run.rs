@@ -166,7 +166,7 @@ fn the_history_has_its_limits(visit: &Visit) {
     assert!((700_000..1_010_000).contains(&kept.as_u64().unwrap()), "{kept}");
     send(1, 140_000);
     browser.click("#earlier-calls button");
-    says(browser, "#answer", "too large to keep");
+    says(browser, "#answer", "too large to store");
     says(browser, "#request-problem", "larger than 128 KiB");
 }
 
@@ -200,9 +200,9 @@ fn the_log_is_in_order_and_can_be_narrowed(visit: &Visit) {
     browser.type_into("#search", &"\u{e003}".repeat(5));
     assert_eq!(browser.value(shown), json!([replica]));
     browser.fill("#search", "nothing of the kind");
-    says(browser, "#log-empty", "No line matches");
+    says(browser, "#log-empty", "No matching lines");
     browser.click("#clear");
-    says(browser, "#log-empty", "Nothing in the log yet");
+    says(browser, "#log-empty", "No logs yet");
 }
 
 fn the_activity_names_and_links_functions_and_pis(visit: &Visit) {

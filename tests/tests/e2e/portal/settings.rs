@@ -71,7 +71,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     says(
         browser,
         "#mqtt-state",
-        "connects to mqtt://127.0.0.1:1883 as soon as",
+        "will connect to mqtt://127.0.0.1:1883 when",
     );
 
     browser.cdp(
@@ -80,7 +80,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     );
     browser.cdp("Network.setBlockedURLs", json!({"urls": ["*/api/v1/time-zone"]}));
     browser.reload();
-    says(browser, "#time-zone .problem", "does not answer");
+    says(browser, "#time-zone .problem", "is not responding");
     assert_eq!(
         browser.value("document.querySelector('#time-zone select').matches(':disabled')"),
         true
@@ -109,7 +109,7 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     );
     visit.sign_in();
     wait_until_loaded(browser);
-    for words in ["HTTPS only", "beside HTTP"] {
+    for words in ["HTTPS only", "HTTP and HTTPS"] {
         browser.click("#https-only input");
         browser.click("#https-only button");
         says(browser, "#https-status", words);

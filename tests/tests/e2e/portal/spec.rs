@@ -231,11 +231,11 @@ fn clear_queue(visit: &Visit) {
     visit.open("/ui/functions/openfaas-fn/env#replicas");
     browser.wait(
         "the call",
-        "document.querySelector('#queue .status')?.textContent === 'given up'",
+        "document.querySelector('#queue .status')?.textContent === 'failed'",
     );
     assert!(browser.text("#queue").contains("it failed once"));
     browser.click("#queue .line button:first-child");
-    browser.wait("the answer", "document.body.innerText.includes('is tried again')");
+    browser.wait("the answer", "document.body.innerText.includes('Retrying call')");
     // The second press means it.
     browser.click("#queue .line button:last-child");
     browser.click("#queue .line button:last-child");

@@ -21,7 +21,7 @@ pub(crate) fn invoke(browser: &Browser) {
         "the call's end",
         "!document.querySelector('#send').hasAttribute('aria-busy')",
     );
-    let broke = browser.value("document.body.innerText.includes('No answer: the connection')");
+    let broke = browser.value("document.body.innerText.includes('No response: the connection')");
     assert_eq!(broke, false, "no answer came: {:#?}", browser.console());
 }
 
