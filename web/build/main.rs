@@ -1,7 +1,10 @@
-//! Packs the portal's static files and texts into the program. Scripts get the texts of each language put in, so that a page loads
-//! no text that it does not show.
+//! Embeds the portal's static files and texts in the program. Each script is built once per language with its texts inlined, so a
+//! page loads only the texts that it shows.
 
-#![expect(clippy::print_stdout, reason = "that is how cargo is told")]
+#![expect(
+    clippy::print_stdout,
+    reason = "cargo reads instructions from standard output"
+)]
 
 mod pack;
 mod texts;
@@ -18,7 +21,7 @@ use texts::{Language, Texts};
 fn main() {
     let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets it"));
-    // The drawings of the light signals are made by `hardware`, once, for the documentation.
+    // The `hardware` crate generates the drawings of the light signals, which the documentation uses too.
     let [root, languages, lights] =
         ["static", "texts", "../docs/operating/lights"].map(|folder| here.join(folder));
     let texts = Texts::read(&languages);
@@ -45,15 +48,14 @@ fn main() {
 
     fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
-    // Whole folders, and no file that this script writes: that would always be newer, and cause a full rebuild each
-    // time.
+    // Watch whole folders, but never a file that this script writes, which would trigger a rebuild every time.
     for folder in [root, languages, lights] {
         println!("cargo::rerun-if-changed={}", folder.display());
     }
 }
 
-/// A script or style sheet with empty lines in place of those that are only a comment: a fifth less to send, and errors name the
-/// right lines.
+/// Blanks the comment lines of a script or style sheet. This saves about a fifth of its size and keeps the line numbers in
+/// errors.
 fn without_comments(code: &str) -> String {
     let mut in_comment = false;
     let mut rest = String::new();
@@ -85,14 +87,14 @@ fn light_meanings(drawings: &[PathBuf], language: &Language) -> String {
             .map(|(words, _)| words);
         if let (Some(words), Some(name)) = (words, drawing.file_stem().and_then(|name| name.to_str())) {
             let words = language.message(&format!("lights.{name}")).unwrap_or(words);
-            writeln!(module, "  {name:?}: {words:?},").expect("a String takes everything");
+            writeln!(module, "  {name:?}: {words:?},").expect("writing to a String cannot fail");
         }
     }
     module.push_str("};\n");
     module
 }
 
-/// All files below `folder`, in the order of their paths.
+/// Lists all files below `folder`, sorted by path.
 fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).expect("the folder is in the repository") {
@@ -106,10 +108,10 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The path of `file` below `folder`.
+/// Returns the path of `file` relative to `folder`.
 fn below(folder: &Path, file: &Path) -> String {
-    let path = file.strip_prefix(folder).expect("it was found there");
-    path.to_str().expect("our files have plain names").to_owned()
+    let path = file.strip_prefix(folder).expect("the file is below the folder");
+    path.to_str().expect("file names are UTF-8").to_owned()
 }
 
 fn read(file: &Path) -> String {

@@ -1,5 +1,5 @@
-//! The table of static files: each as it is and gzipped, with one hash over all of them, so that a Pi neither compresses anything
-//! nor gets repeated requests for an unchanged file.
+//! Builds the table of static files: each one plain and gzipped, plus one hash over all of them. A Pi therefore never compresses
+//! anything, and browsers never request an unchanged file twice.
 
 use std::{
     fmt::Write as _,
@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::texts::Versions;
 
-/// The files so far.
+/// The files added so far.
 pub(crate) struct Pack {
     out: PathBuf,
     rows: Vec<String>,
@@ -21,7 +21,7 @@ pub(crate) struct Pack {
 }
 
 impl Pack {
-    /// An empty one, which keeps its files in `out`.
+    /// Creates an empty pack that writes its files to `out`.
     pub(crate) fn new(out: &Path) -> Self {
         Self {
             out: out.to_owned(),
@@ -35,7 +35,7 @@ impl Pack {
         self.add_for(None, path, content);
     }
 
-    /// Adds a file in each language; only once if they do not differ.
+    /// Adds a file for each language, or only once if all versions are identical.
     pub(crate) fn add_versions(&mut self, path: &str, versions: Versions) {
         let (_, first) = &versions[0];
         if versions.iter().all(|(_, content)| content == first) {
@@ -55,22 +55,22 @@ impl Pack {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         encoder
             .write_all(content.as_bytes())
-            .expect("memory takes everything");
+            .expect("writing to memory cannot fail");
         let plain = self.out.join(self.rows.len().to_string());
         let packed = plain.with_extension("gz");
         fs::write(&plain, content).expect("OUT_DIR can be written");
-        fs::write(&packed, encoder.finish().expect("memory takes everything"))
+        fs::write(&packed, encoder.finish().expect("writing to memory cannot fail"))
             .expect("OUT_DIR can be written");
         self.rows.push(format!(
             "File {{ path: {path:?}, language: {language:?}, content: include_bytes!({plain:?}), gzip: include_bytes!({packed:?}) }},\n"
         ));
     }
 
-    /// What `src/assets.rs` includes.
+    /// Returns the code that `src/assets.rs` includes.
     pub(crate) fn into_rust(self) -> String {
         let mut version = String::new();
         for byte in self.hash.finalize().iter().take(8) {
-            write!(version, "{byte:02x}").expect("a String takes everything");
+            write!(version, "{byte:02x}").expect("writing to a String cannot fail");
         }
         format!(
             "pub(super) static FILES: &[File] = &[\n{}];\n\

@@ -1,8 +1,8 @@
-//! The portal's static files, inside the program (`build/` packs them): a card needs no further files, and nothing
-//! comes from outside.
+//! Serves the portal's static files, which `build/` embeds in the program. The portal loads nothing from the SD card or the
+//! Internet.
 //!
-//! Their URL contains a hash over all of them and the language, and their modules import each other by relative paths, so that
-//! browsers keep every file until the program changes.
+//! Their URL contains the language and a hash of all files, and modules import each other by relative path, so browsers can cache
+//! every file until the program changes.
 
 use axum::{
     extract::{Path, Request},
@@ -19,16 +19,16 @@ mod packed {
 
 use packed::VERSION;
 
-/// The URL of the files in `language`.
+/// Returns the base URL of the files in `language`.
 pub(crate) fn address(language: Language) -> String {
     format!("/ui/static/{VERSION}-{}", language.code())
 }
 
-/// One file.
+/// An embedded file.
 struct File {
     /// Path below `/ui/static/VERSION-LANGUAGE/`.
     path: &'static str,
-    /// The code of its language, if it has texts.
+    /// The language code, if the file differs between languages.
     language: Option<&'static str>,
     content: &'static [u8],
     gzip: &'static [u8],
@@ -58,8 +58,8 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
         return StatusCode::NOT_FOUND.into_response();
     };
     let wanted = request.headers();
-    // While a bramble is upgraded node by node, a page of one version may request a file from a node of another: it
-    // gets the present file, and must not cache it under the wrong name.
+    // During a rolling update, a page of one version may request a file from a node of another. It gets this node's file, and
+    // must not cache it under the wrong version.
     let keep = match version == VERSION {
         true => "public, max-age=31536000, immutable",
         false => "no-cache",
@@ -108,13 +108,13 @@ mod tests {
 
     use super::*;
 
-    /// Size limit for what the first visit of any page loads of these files, in bytes on the wire.
-    const MOST_BYTES: usize = 90_000;
+    /// The maximum compressed size of the files that one page loads on a first visit, in bytes.
+    const MAX_PAGE_BYTES: usize = 90_000;
 
-    /// Size limit for the component that only the page with the editor loads.
-    const MOST_BYTES_OF_THE_EDITOR: usize = 150_000;
+    /// The maximum compressed size of the editor component, which only the code page loads.
+    const MAX_EDITOR_BYTES: usize = 150_000;
 
-    /// Adds `path` to `all`, with the modules that it imports, and theirs.
+    /// Adds `path` and everything that it imports to `all`.
     fn load(path: &str, language: Language, all: &mut BTreeMap<String, usize>) {
         let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
         if all.insert(path.to_owned(), file.gzip.len()).is_some() || path.starts_with("vendor/") {
@@ -142,8 +142,8 @@ mod tests {
             let editor = all.remove("vendor/codemirror.js").unwrap_or(0);
             let sum: usize = all.values().sum();
             println!("{} ({}): {sum} bytes", page.path, language.code());
-            assert!(sum < MOST_BYTES, "{}: {all:#?}", page.path);
-            assert!(editor < MOST_BYTES_OF_THE_EDITOR, "{editor}");
+            assert!(sum < MAX_PAGE_BYTES, "{}: {all:#?}", page.path);
+            assert!(editor < MAX_EDITOR_BYTES, "{editor}");
         }
     }
 

@@ -1,6 +1,6 @@
-//! Examples to begin a function with: the files in `web/examples/`, whose first line is a comment with the title.
+//! Templates for new functions: the files in `web/examples/`. The first line of each is a comment with its title.
 //!
-//! Other clients may offer them as well: each has the `source` of a deployment.
+//! Other clients can offer them too, because each includes the `source` of a deployment.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use api::{
 use axum::Json;
 use serde::Serialize;
 
-/// Language, name and text of each example, from the file of that name.
+/// Builds the runtime, name and code of each example from the file with that name.
 macro_rules! examples {
     ($($runtime:ident in $folder:literal, $ending:literal: $($name:literal)+;)+) => {
         &[$($((
@@ -22,7 +22,7 @@ macro_rules! examples {
     };
 }
 
-/// All of them, in the order in which users see them.
+/// All examples, in display order.
 const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
     Python in "python", ".py": "hello" "dice" "weather" "page" "counter" "letters" "light";
     JavaScript in "javascript", ".js": "hello" "dice" "weather" "page" "counter" "letters" "light";
@@ -32,9 +32,9 @@ const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
 /// One example.
 #[derive(Serialize)]
 pub(crate) struct Example {
-    /// A name for the function.
+    /// The suggested function name.
     name: &'static str,
-    /// What it shows, in a few words.
+    /// A short description.
     title: &'static str,
     /// The id of the title: `examples.<name>`.
     title_i18n: MessageId,

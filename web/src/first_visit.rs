@@ -1,4 +1,4 @@
-//! The first visit: a user with the code that each Pi shows chooses the admin password, and is signed in with it.
+//! The first visit: a user enters the first-visit code, chooses the admin password and is signed in.
 
 use api::Message;
 use askama::Template;
@@ -15,7 +15,7 @@ use crate::{
     session::{self, START},
 };
 
-/// Codes in the forms that are generated: for a class card, and by a bramble whose cards have none.
+/// Sample codes in the two generated formats: one for class cards, and one for brambles whose SD cards have no code.
 const EXAMPLES: [&str; 2] = ["k7q2m-9fdx3", "k7q2-m9fd"];
 
 #[derive(Template)]
@@ -25,7 +25,7 @@ struct FirstVisitPage {
     problem: Option<Message>,
     code: String,
     example: &'static str,
-    /// Whether the mistake was in the password, so that the cursor belongs there.
+    /// Whether the error concerns the password, which then gets the focus.
     at_password: bool,
 }
 
@@ -37,13 +37,13 @@ pub(crate) struct FirstVisitForm {
     again: String,
 }
 
-/// An example in the form of `code`; none for a code that somebody made up, of which it would tell too much.
+/// Returns a sample in the same format as `code`. It is empty for a custom code, whose format must not be revealed.
 fn example_of(code: &str) -> &'static str {
     let has_its_form = |example: &&str| example.split('-').map(str::len).eq(code.split('-').map(str::len));
     EXAMPLES.into_iter().find(has_its_form).unwrap_or_default()
 }
 
-/// The page where the admin password is chosen.
+/// Renders the form for choosing the admin password.
 pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Option<Message>) -> Response {
     let page = FirstVisitPage {
         frame: Frame {
@@ -58,7 +58,7 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Opti
     render(status, &page)
 }
 
-/// Asks for code and password; once a password is set, redirects to the portal's start page.
+/// Shows the form, or redirects to the start page if a password is already set.
 pub(crate) async fn page(visit: Visit) -> Response {
     match visit.controller.awaits_first_visit() {
         true => ask(StatusCode::OK, &visit, String::new(), None),
@@ -66,14 +66,14 @@ pub(crate) async fn page(visit: Visit) -> Response {
     }
 }
 
-/// Chooses the admin password.
+/// Sets the admin password and signs the user in.
 pub(crate) async fn choose(
     visit: Visit,
     visitor: Option<Extension<Visitor>>,
     Form(form): Form<FirstVisitForm>,
 ) -> Response {
-    if session::is_from_elsewhere(&visit.headers) {
-        return session::from_elsewhere();
+    if session::is_cross_origin(&visit.headers) {
+        return session::refuse_cross_origin();
     }
     if form.password != form.again {
         let problem = visit.frame().t("welcome.differ").into();

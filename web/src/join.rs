@@ -1,4 +1,4 @@
-//! The page on which pupils join a lesson, without a password. Its module asks the management API.
+//! The page where pupils join a lesson without a password. Its script calls the management API.
 
 use askama::Template;
 use axum::{extract::Query, response::Response};
@@ -14,14 +14,14 @@ struct JoinPage {
     code: String,
 }
 
-/// The query of the address in a QR code.
+/// The query string of the URL in a lesson's QR code.
 #[derive(Deserialize)]
 pub(crate) struct Invitation {
     #[serde(default)]
     code: String,
 }
 
-/// Asks for the code and a first name, also on a device that somebody else has signed in on.
+/// Asks for the lesson code and a first name, even if another user is signed in on this device.
 pub(crate) async fn page(visit: Visit, Query(Invitation { code }): Query<Invitation>) -> Response {
     let signed_in = visit
         .controller

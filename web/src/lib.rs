@@ -1,13 +1,12 @@
 //! The portal: the web interface at `/ui/`.
 //!
-//! Here: the pages (askama), what each person may do on them (`rights`) and their security policy (`policy`), signing in and out
-//! (`session`), the first visit (`first_visit`), joining a lesson (`join`, `qr`), the static files (`assets`) with their ES modules,
-//! the languages (`texts`), and what new functions begin with (`examples`).
-//! Pages are empty frames: their modules fill them with data of the management API, which any other client gets as
-//! well, kept live by its one stream of events.
+//! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
+//! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
+//! signing in (`session`, `first_visit`), lessons (`join`, `qr`), the projector (`show`), languages (`texts`), templates for new
+//! functions (`examples`) and the pages of a node without a controller (`meanwhile`).
 //!
-//! May touch: signing in at the [`Controller`], and the first visit. Not here: the API's answers
-//! (`controller::http`).
+//! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
+//! `controller::http`.
 
 mod assets;
 mod examples;
@@ -29,7 +28,7 @@ use axum::{
 };
 use controller::Controller;
 
-/// The portal's routes, below `/ui/`, and the API's page.
+/// Returns the portal's routes: everything below `/ui/`, and the API reference.
 pub fn router(controller: Controller) -> Router {
     Router::new()
         .route("/ui/", get(pages::overview))

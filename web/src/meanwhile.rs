@@ -1,7 +1,7 @@
-//! The portal of a node that reaches no controller: because it is part of no bramble yet, or because too many Pis are off.
+//! The pages of a node that cannot reach a controller, because it has not joined a bramble yet or too many Pis are off.
 //!
-//! The node says what it knows. Nobody is signed in here, so the pages show only what anybody on the network could find out. Their module
-//! asks for [`PATH`] again and again, until a controller answers that.
+//! Users cannot sign in here, so the pages show only information that is available to anyone on the network. Their script polls
+//! [`PATH`] until a controller responds.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -27,47 +27,47 @@ use crate::{
     texts::Language,
 };
 
-/// Where an open page gets its next version; from a controller, 204 once the portal is there.
+/// The path that an open page polls for updates. A controller responds with 204 once the portal is available.
 pub(crate) const PATH: &str = "/ui/meanwhile";
 
-/// Most Pis and most functions on a page.
+/// The maximum number of Pis, and of functions, on a page.
 const MOST: usize = 48;
 
-/// Why there is no controller.
+/// The reason why no controller is available.
 #[derive(Clone, Debug)]
 pub enum Meanwhile {
-    /// The node is part of no bramble yet.
+    /// The node has not joined a bramble yet.
     Joining(Joining),
-    /// It is, and none of the controllers answers.
+    /// The node is a member, but no controller responds.
     Alone(Alone),
 }
 
-/// How far a node is on its way into a bramble.
+/// A node's progress in joining a bramble.
 #[derive(Clone, Debug)]
 pub struct Joining {
-    /// What it does.
+    /// The current step.
     pub step: Step,
-    /// The Pis that it has found, itself first.
+    /// The Pis found so far, starting with this one.
     pub pis: Vec<FoundPi>,
     /// Whether it has seen a bramble with another join key.
     pub saw_other_key: bool,
 }
 
-/// What a node does that is part of no bramble.
+/// The state of a node that has not joined a bramble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It has no network.
+    /// It has no network connection.
     Offline,
-    /// It looks for others.
+    /// It is looking for other Pis.
     Looking {
-        /// How long it has done so.
+        /// The time spent looking so far.
         since: Duration,
-        /// How long that takes, for all that it knows.
+        /// The expected duration of the search.
         takes: Duration,
     },
-    /// It waits to be admitted.
+    /// It is waiting to be admitted.
     Waiting {
-        /// What the portal shows for it.
+        /// The fingerprint that the portal shows for this node.
         fingerprint: String,
     },
     /// It was not admitted.
@@ -79,27 +79,27 @@ pub enum Step {
     Removed,
 }
 
-/// A Pi that was found.
+/// A Pi found on the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundPi {
-    /// Its board, in plain words.
+    /// The model name of its board.
     pub board: String,
-    /// The end of its name.
+    /// The suffix of its name.
     pub tail: String,
 }
 
-/// What a member knows while no controller answers.
+/// A member's view of the bramble while no controller responds.
 #[derive(Clone, Debug)]
 pub struct Alone {
-    /// Why nobody leads; `None` while somebody may be about to.
+    /// The reason why there is no leader, or `None` while an election may still succeed.
     pub standstill: Option<Standstill>,
-    /// Why this node's own controller does not run, in sentences.
+    /// The reason why this node's controller is not running.
     pub trouble: Option<Message>,
-    /// How long it has heard from no leader.
+    /// The time since the last contact with a leader.
     pub silence: Duration,
     /// All Pis.
     pub pis: Vec<KnownPi>,
-    /// Names of the functions that have a replica on a Pi that answers.
+    /// The names of the functions that have a replica on a reachable Pi.
     pub functions: Vec<String>,
 }
 
@@ -110,9 +110,9 @@ pub struct KnownPi {
     pub name: String,
     /// Its address.
     pub address: IpAddr,
-    /// Whether it answers.
+    /// Whether it is reachable.
     pub answers: bool,
-    /// Whether it is the one that serves the page.
+    /// Whether it is serving this page.
     pub is_me: bool,
 }
 
@@ -133,7 +133,7 @@ struct AlonePage {
 }
 
 impl AlonePage {
-    /// How old its knowledge is.
+    /// Returns a sentence that states the age of the information on the page.
     fn age(&self) -> String {
         let frame = &self.frame;
         match self.alone.silence.as_secs() {
@@ -149,19 +149,19 @@ pub fn is_for_file(request: &Parts) -> bool {
     request.method.is_safe() && request.uri.path().starts_with("/ui/static/")
 }
 
-/// Whether it comes from somebody who opens a page. The portal's own scripts show an error as text, as other programs do.
+/// Whether the request is a browser navigation. Other clients, including the portal's scripts, get errors as plain text.
 pub fn is_for_page(request: &Parts) -> bool {
     let accept = request.headers.get(header::ACCEPT);
     accept.is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"))
 }
 
-/// Answers a request for a static file.
+/// Serves a static file.
 pub async fn file(request: Parts) -> Response {
     let router = Router::new().route("/ui/static/{version}/{*file}", get(assets::serve));
     answer(router, request).await
 }
 
-/// Answers a request for any page of the bramble that its cards call `name`.
+/// Serves the status page in place of any portal page. `name` is the bramble's name from the SD card.
 pub async fn page(request: Parts, name: &str, meanwhile: Meanwhile) -> Response {
     let router = Router::new().fallback(show).layer(from_fn(policy::guard));
     let name = if name == DEFAULT_NAME { "Bramble" } else { name };
@@ -182,7 +182,7 @@ async fn show(
 ) -> Response {
     let frame = Frame {
         module: "meanwhile",
-        ..Frame::at_the_door(nonce, Language::of(&headers), name)
+        ..Frame::signed_out(nonce, Language::of(&headers), name)
     };
     let status = match uri.path() {
         PATH => StatusCode::OK,
@@ -212,7 +212,7 @@ async fn show(
     response
 }
 
-/// GET [`PATH`] at a controller: 204 if it has a page to show, 202 while it still sets up a new bramble.
+/// Handles GET [`PATH`] on a controller: 204 if the portal is available, or 202 while a new bramble is being set up.
 pub(crate) async fn is_over(State(controller): State<Controller>) -> impl IntoResponse {
     let state = controller.state();
     let status = match state.users().is_empty() && state.first_visit_code().is_none() {

@@ -1,4 +1,4 @@
-//! The pages for signed-in users, each a frame with its module, and the sign-in page for all others.
+//! The pages for signed-in users. Each is a template with a script. Other visitors get the sign-in page.
 
 use std::{convert::Infallible, fmt::Display};
 
@@ -13,30 +13,30 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, header, request::Parts};
 
 use crate::{assets, first_visit, policy::Nonce, rights::Rights, session, texts::Language};
 
-/// The data of every page.
+/// The template data that all pages share.
 #[derive(Debug)]
 pub(crate) struct Frame {
     /// The nonce that permits its scripts and styles.
     pub(crate) nonce: String,
-    /// The language that the browser asked for.
+    /// The browser's preferred language.
     pub(crate) language: Language,
-    /// What the bramble is called.
+    /// The bramble's display name.
     pub(crate) name: String,
     /// The signed-in user; empty on the sign-in page.
     pub(crate) user: String,
-    /// What they may do here.
+    /// The user's permissions on this page.
     pub(crate) rights: Rights,
     /// The page's entry in the navigation.
     pub(crate) here: &'static str,
     /// The module in `static/pages/` that fills the page.
     pub(crate) module: &'static str,
-    /// Why nothing can be changed, while nobody can lead.
+    /// The reason why changes are not possible, while there is no leader.
     pub(crate) standstill: Option<Message>,
 }
 
 impl Frame {
-    /// The data of a page for users who have not signed in.
-    pub(crate) fn at_the_door(nonce: String, language: Language, name: String) -> Self {
+    /// Creates the frame for a visitor who is not signed in.
+    pub(crate) fn signed_out(nonce: String, language: Language, name: String) -> Self {
         Self {
             nonce,
             language,
@@ -49,17 +49,17 @@ impl Frame {
         }
     }
 
-    /// The URL of the static files.
+    /// Returns the base URL of the static files.
     pub(crate) fn files(&self) -> String {
         assets::address(self.language)
     }
 
-    /// The text with this key.
+    /// Returns the text for `key`.
     pub(crate) fn t(&self, key: &'static str) -> &'static str {
         self.language.text(key)
     }
 
-    /// The same, with `value` in place of `{placeholder}`.
+    /// Returns the text for `key`, with `value` in place of `{placeholder}`.
     pub(crate) fn t_with(&self, key: &'static str, placeholder: &str, value: impl Display) -> String {
         self.t(key)
             .replace(&format!("{{{placeholder}}}"), &value.to_string())
@@ -75,7 +75,7 @@ impl Frame {
     }
 }
 
-/// Shown while the controllers elect a new leader: until then sessions cannot be checked reliably.
+/// Shown during a leader election, when sessions cannot be checked reliably.
 #[derive(Template)]
 #[template(path = "no_leader.html")]
 struct NoLeaderPage {
@@ -88,13 +88,13 @@ struct NothingHerePage {
     frame: Frame,
 }
 
-/// The answer to all other addresses below `/ui/`.
+/// Handles unknown paths below `/ui/`.
 pub(crate) async fn nothing_here(visit: Visit) -> Response {
     render(StatusCode::NOT_FOUND, &NothingHerePage { frame: visit.frame() })
 }
 
 /// Interval at which the browser retries while there is no leader.
-const LOOK_AGAIN_SECONDS: &str = "1";
+const RETRY_SECONDS: &str = "1";
 
 /// A request for a page.
 pub(crate) struct Visit {
@@ -103,7 +103,7 @@ pub(crate) struct Visit {
     pub(crate) headers: HeaderMap,
     /// The requested page, to return to after signing in.
     to: String,
-    /// The namespace that the page is about, if it is about one.
+    /// The namespace that the page belongs to, if any.
     namespace: Option<String>,
 }
 
@@ -126,17 +126,17 @@ impl FromRequestParts<Controller> for Visit {
     }
 }
 
-/// Pages for those, too, who may only call functions.
+/// Pages that are also open to users who can only call functions.
 const FOR_EVERYBODY: [&str; 2] = ["people", "docs"];
 
 impl Visit {
-    /// The data of a page for anybody. Its module translates what elements with `data-translate` quote from the API.
+    /// Returns the frame for any visitor. Its script translates elements that have a `data-i18n` attribute.
     pub(crate) fn frame(&self) -> Frame {
         let language = Language::of(&self.headers);
         Frame {
             module: "door",
             standstill: self.standstill(),
-            ..Frame::at_the_door(self.nonce.clone(), language, self.controller.name())
+            ..Frame::signed_out(self.nonce.clone(), language, self.controller.name())
         }
     }
 
@@ -145,13 +145,14 @@ impl Visit {
         self.controller.standstill().map(Message::from)
     }
 
-    /// The same, to a page about functions in this namespace.
+    /// Sets the namespace that the page belongs to.
     fn about(self, namespace: &str) -> Self {
         let namespace = (!namespace.is_empty()).then(|| namespace.to_owned());
         Self { namespace, ..self }
     }
 
-    /// Renders the page of `make` for a signed-in user; the sign-in page, which leads back here, for all others.
+    /// Renders the page that `make` creates if the user is signed in. Otherwise renders the sign-in page, which redirects back
+    /// here.
     pub(crate) async fn show<T: Template>(
         self,
         here: &'static str,
@@ -177,7 +178,7 @@ impl Visit {
             Err(AuthError::NoLeader) => {
                 let page = NoLeaderPage { frame: self.frame() };
                 let mut response = render(StatusCode::SERVICE_UNAVAILABLE, &page);
-                let soon = HeaderValue::from_static(LOOK_AGAIN_SECONDS);
+                let soon = HeaderValue::from_static(RETRY_SECONDS);
                 response.headers_mut().insert(header::REFRESH, soon);
                 response
             }
@@ -186,7 +187,7 @@ impl Visit {
                 first_visit::ask(StatusCode::OK, &self, String::new(), problem)
             }
             Err(_) => {
-                // A program without a session learns from the status that it is not signed in.
+                // Clients other than browsers rely on the status code to detect that they are not signed in.
                 let status = match controller::is_browser(&self.headers) {
                     true => StatusCode::OK,
                     false => StatusCode::UNAUTHORIZED,
@@ -205,7 +206,7 @@ pub(crate) fn render(status: StatusCode, page: &impl Template) -> Response {
     }
 }
 
-/// The page of the template `$file`, at the entry `$here` of the navigation.
+/// Defines a handler that renders the template `$file` and highlights the navigation entry `$here`.
 macro_rules! page {
     ($(#[$doc:meta])* $handler:ident, $page:ident, $file:literal, $here:literal) => {
         #[derive(Template)]
@@ -222,7 +223,7 @@ macro_rules! page {
 }
 
 page!(
-    /// The nodes as a stack, with the replicas on each.
+    /// The nodes and the replicas on each.
     overview, OverviewPage, "overview.html", "overview"
 );
 page!(
@@ -230,11 +231,11 @@ page!(
     functions, FunctionsPage, "functions.html", "functions"
 );
 page!(
-    /// The built-in functions, to deploy with one click.
+    /// The store of built-in functions.
     store, StorePage, "store.html", "store"
 );
 page!(
-    /// A form for any image.
+    /// The form for deploying an image or a stack file.
     deploy, DeployPage, "deploy.html", "functions"
 );
 page!(
@@ -250,20 +251,20 @@ page!(
     activity, ActivityPage, "activity.html", "activity"
 );
 page!(
-    /// One's own account, all users, and namespaces.
+    /// The user's account, all users, and namespaces.
     people, PeoplePage, "people.html", "people"
 );
 page!(
-    /// Switching off, backups and updates.
+    /// Power, backups, updates and other settings.
     settings, SettingsPage, "settings.html", "settings"
 );
 page!(
-    /// The management API, to read and to try.
+    /// The interactive reference for the management API.
     docs, DocsPage, "docs.html", "docs"
 );
 
 page!(
-    /// Lessons: how pupils join, and what they do.
+    /// Lessons, with their join codes and the pupils' progress.
     lessons, LessonsPage, "lessons.html", "lessons"
 );
 
@@ -275,7 +276,7 @@ struct FunctionPage {
     name: String,
 }
 
-/// One function: trying it, its replicas, logs, settings.
+/// A function's page: calls, replicas, logs and settings.
 pub(crate) async fn function(Path((namespace, name)): Path<(String, String)>, visit: Visit) -> Response {
     visit
         .about(&namespace)
@@ -287,7 +288,7 @@ pub(crate) async fn function(Path((namespace, name)): Path<(String, String)>, vi
         .await
 }
 
-/// The code of a function; without a name, of one that is about to be written.
+/// The editor page. `name` is empty for a new function.
 #[derive(Template)]
 #[template(path = "code.html")]
 struct CodePage {
@@ -296,7 +297,7 @@ struct CodePage {
     name: String,
 }
 
-/// The editor, for the code of a function that has any.
+/// The editor for an existing function's source code.
 pub(crate) async fn code(Path((namespace, name)): Path<(String, String)>, visit: Visit) -> Response {
     visit
         .about(&namespace)
@@ -308,7 +309,7 @@ pub(crate) async fn code(Path((namespace, name)): Path<(String, String)>, visit:
         .await
 }
 
-/// The editor with an example, for a function that does not exist yet.
+/// The editor for a new function, prefilled with an example.
 pub(crate) async fn new_function(visit: Visit) -> Response {
     code(Path((String::new(), String::new())), visit).await
 }

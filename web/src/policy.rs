@@ -1,8 +1,8 @@
 //! The Content-Security-Policy of the portal's pages.
 //!
-//! Scripts and styles need a nonce that is new for every page; the origin alone is not enough: functions answer at
-//! the same origin, so that `'self'` would permit their scripts. No frames, no forms to other sites, and no data
-//! becomes HTML (`require-trusted-types-for`), except in the sandboxed preview of a response.
+//! Scripts and styles need a nonce that is unique to each response. `'self'` would not be safe, because functions are served from
+//! the same origin. The policy also forbids frames, forms that post to other sites, and turning data into HTML
+//! (`require-trusted-types-for`), except in the sandboxed preview of a response.
 
 use axum::{extract::Request, middleware::Next, response::Response};
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
@@ -34,7 +34,7 @@ pub(crate) async fn guard(mut request: Request, next: Next) -> Response {
     let nonce = Nonce::draw();
     let policy = match &nonce {
         Some(nonce) => nonce.policy(),
-        // Without a nonce nothing runs: the page says that it needs scripts.
+        // Without a nonce no script can run, and the page reports that it needs JavaScript.
         None => "default-src 'none'; form-action 'self'; frame-ancestors 'none'".to_owned(),
     };
     request
@@ -47,8 +47,8 @@ pub(crate) async fn guard(mut request: Request, next: Next) -> Response {
     }
     for (name, value) in [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // Not `no-referrer`: the origin of a form would then be `null`, and signing in could not tell its own form
-        // from another site's.
+        // With `no-referrer`, a form's origin would be `null`, and sign-in could not distinguish the portal's form from another
+        // site's.
         (header::REFERRER_POLICY, "same-origin"),
         (
             HeaderName::from_static("permissions-policy"),

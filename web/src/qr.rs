@@ -1,4 +1,4 @@
-//! QR codes of addresses, as pictures.
+//! Renders URLs as QR codes.
 
 use axum::{
     extract::Query,
@@ -8,13 +8,13 @@ use http::{StatusCode, header};
 use qrcode::{Color, QrCode};
 use serde::Deserialize;
 
-/// Light cells around the code, without which scanners do not find it.
+/// The width of the blank margin that scanners need, in cells.
 const QUIET: usize = 4;
 
-/// Longest text: the address of a bramble and a code are far shorter.
+/// The maximum text length. A bramble's URL with a lesson code is much shorter.
 const MAX_TEXT: usize = 300;
 
-/// The query of the picture.
+/// The query string of the request.
 #[derive(Deserialize)]
 pub(crate) struct Wanted {
     text: String,

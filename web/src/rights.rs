@@ -1,5 +1,5 @@
-//! What the person who is signed in may do on a page. The page says it to its style sheet and its modules, so that nothing is offered
-//! that would be refused.
+//! The signed-in user's permissions on a page. The page passes them to its style sheet and scripts, which hide actions that would
+//! be refused.
 
 use api::ids::DEFAULT_NAMESPACE;
 use cluster::{
@@ -8,22 +8,22 @@ use cluster::{
     state::User,
 };
 
-/// Uploading, building and removing images: a change of functions that concerns the whole bramble.
+/// The permission to upload, build and remove images, which requires changing functions in all namespaces.
 const CHANGE_IMAGES: &str = "change_images";
 
-/// The rights of a person on one page.
+/// A user's permissions on one page.
 #[derive(Debug, Default)]
 pub(crate) struct Rights {
-    /// Their permissions, with blanks between.
+    /// The permissions, separated by spaces.
     pub(crate) may: String,
-    /// The namespace of the functions that they make.
+    /// The namespace for the user's new functions.
     pub(crate) home: String,
-    /// Whether they have a password. Pupils sign in without one.
+    /// Whether the user has a password. Pupils sign in without one.
     pub(crate) has_password: bool,
 }
 
 impl Rights {
-    /// Those of the user `name`, where a page is about functions in `namespace`; without one, about those that they make.
+    /// Returns the permissions of the user `name` in `namespace`, or in their home namespace if it is `None`.
     pub(crate) fn of(state: &State, name: &str, namespace: Option<&str>) -> Self {
         let Some(user) = state.users().get(name) else {
             return Self::default();
@@ -31,7 +31,7 @@ impl Rights {
         let home = home(user);
         let namespace = namespace.unwrap_or(home);
         let has = |permission: &Permission| match permission {
-            // Whoever may look looks everywhere.
+            // View permissions apply to all namespaces.
             Permission::ViewFunctions | Permission::ViewNodes | Permission::ViewInfo => {
                 user.role.may(*permission)
             }
@@ -50,7 +50,7 @@ impl Rights {
     }
 }
 
-/// A paused lesson goes on soon.
+/// Whether the page offers an action. A paused lesson does not hide it, because pauses are short.
 fn is_offered(state: &State, user: &str, permission: Permission, namespace: Option<&str>) -> bool {
     matches!(
         allows(state, user, permission, namespace),
@@ -58,7 +58,7 @@ fn is_offered(state: &State, user: &str, permission: Permission, namespace: Opti
     )
 }
 
-/// The usual namespace, unless they change things only in others.
+/// Returns the default namespace, unless the user is limited to others.
 fn home(user: &User) -> &str {
     match &user.namespaces {
         Some(own) if !own.contains(DEFAULT_NAMESPACE) => {

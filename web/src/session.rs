@@ -21,7 +21,7 @@ pub(crate) const START: &str = "/ui/";
 struct SignInPage {
     frame: Frame,
     problem: Option<Message>,
-    /// The name that was tried last.
+    /// The username from the last attempt.
     user: String,
     to: String,
 }
@@ -42,14 +42,14 @@ pub(crate) struct SignInForm {
     to: String,
 }
 
-/// The query of the sign-in page.
+/// The query string of the sign-in page.
 #[derive(Deserialize)]
 pub(crate) struct Wanted {
     #[serde(default)]
     to: String,
 }
 
-/// The sign-in page; after signing in, the user is redirected to `to`.
+/// Renders the sign-in page, which redirects to `to` on success.
 pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<Message>) -> Response {
     let page = SignInPage {
         frame: visit.frame(),
@@ -60,7 +60,7 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<M
     render(status, &page)
 }
 
-/// `to` if it is one of the portal's pages; a link to the sign-in page can redirect nowhere else.
+/// Returns `to` if it is a portal page, and the start page otherwise. This prevents open redirects.
 fn page_within(to: &str) -> &str {
     let plain = to.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
     match (to.starts_with(START) || to == "/docs")
@@ -73,8 +73,7 @@ fn page_within(to: &str) -> &str {
     }
 }
 
-/// Shows the sign-in page, also to a user who is already signed in. While there are no users, redirects to the first
-/// visit.
+/// Shows the sign-in page, even to a signed-in user. Redirects to the first visit while there are no users.
 pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> Response {
     if visit.controller.awaits_first_visit() {
         return Redirect::to("/ui/first-visit").into_response();
@@ -84,13 +83,13 @@ pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> 
 
 /// Opens a session.
 pub(crate) async fn sign_in(visit: Visit, Form(form): Form<SignInForm>) -> Response {
-    if is_from_elsewhere(&visit.headers) {
-        return from_elsewhere();
+    if is_cross_origin(&visit.headers) {
+        return refuse_cross_origin();
     }
     open(&visit, form.user, form.password, &form.to).await
 }
 
-/// Signs a user in who gives the right password, and redirects to `to`.
+/// Checks the password, opens a session and redirects to `to`.
 pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str) -> Response {
     let auth = visit.controller.auth();
     let frame = visit.frame();
@@ -111,8 +110,8 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
 
 /// Ends the session.
 pub(crate) async fn sign_out(visit: Visit) -> Response {
-    if is_from_elsewhere(&visit.headers) {
-        return from_elsewhere();
+    if is_cross_origin(&visit.headers) {
+        return refuse_cross_origin();
     }
     if let Err(error) = visit.controller.auth().sign_out(&visit.headers).await {
         let mut frame = visit.frame();
@@ -127,9 +126,9 @@ pub(crate) async fn sign_out(visit: Visit) -> Response {
     )
 }
 
-/// Whether the browser reports that a page of another origin sent this request. Programs send no such header, and no
-/// page can make them send requests.
-pub(crate) fn is_from_elsewhere(headers: &HeaderMap) -> bool {
+/// Whether the browser reports a cross-origin request. Other clients send neither header, and a web page cannot make them send
+/// requests.
+pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
     const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
     let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("null"));
     if let Some(site) = text(&SEC_FETCH_SITE) {
@@ -142,7 +141,7 @@ pub(crate) fn is_from_elsewhere(headers: &HeaderMap) -> bool {
     }
 }
 
-pub(crate) fn from_elsewhere() -> Response {
+pub(crate) fn refuse_cross_origin() -> Response {
     let words =
         "This form was submitted from another page, not the portal. Open the portal and sign in there.\n";
     (StatusCode::FORBIDDEN, words).into_response()
@@ -200,7 +199,7 @@ mod tests {
             vec![host, ("sec-fetch-site", "same-origin")],
             vec![host, ("sec-fetch-site", "none")],
         ] {
-            assert!(!is_from_elsewhere(&headers(&own)), "{own:?}");
+            assert!(!is_cross_origin(&headers(&own)), "{own:?}");
         }
         for other in [
             ("origin", "null"),
@@ -208,7 +207,7 @@ mod tests {
             ("sec-fetch-site", "cross-site"),
             ("sec-fetch-site", "same-site"),
         ] {
-            assert!(is_from_elsewhere(&headers(&[host, other])), "{other:?}");
+            assert!(is_cross_origin(&headers(&[host, other])), "{other:?}");
         }
     }
 }

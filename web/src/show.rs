@@ -1,4 +1,4 @@
-//! The projector, `/ui/show`: for users, and with the code of the read-only link for anybody.
+//! The projector page, `/ui/show`. It is open to signed-in users and to anyone with the read-only link.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use crate::pages::{Frame, Visit, render};
 #[template(path = "show.html")]
 struct ShowPage {
     frame: Frame,
-    /// The code of the link, for a visitor who came by it.
+    /// The code from the read-only link, if the visitor used one.
     code: Option<String>,
-    /// Whether the Pis are those of the demo.
+    /// Whether the Pis are the demo's virtual ones, which the page can unplug.
     has_plugs: bool,
 }
 
@@ -27,13 +27,13 @@ struct ClosedPage {
     too_many: bool,
 }
 
-/// The query of the read-only link.
+/// The query string of the read-only link.
 #[derive(Deserialize)]
 pub(crate) struct Link {
     code: Option<String>,
 }
 
-/// The page. With a code it is read-only for users as well: they see what the class sees.
+/// Renders the page. With a code it is read-only even for signed-in users, so that they see the same view as the class.
 pub(crate) async fn page(
     visit: Visit,
     visitor: Option<Extension<Visitor>>,

@@ -1,21 +1,21 @@
-//! The languages of the portal, and their texts: the files in `web/texts/`, one folder for each language.
+//! The portal's languages and their texts, from `web/texts/<language>/`.
 
 use http::{HeaderMap, header};
 
 /// All texts of one language.
 #[derive(Debug)]
 struct Catalogue {
-    /// As browsers name the language.
+    /// The language code, as in `Accept-Language`.
     code: &'static str,
     /// The features whose messages are translated, separated by spaces.
     translated_features: &'static str,
-    /// In the order of their keys.
+    /// The texts, sorted by key.
     texts: &'static [(&'static str, &'static str)],
 }
 
 static CATALOGUES: &[Catalogue] = include!(concat!(env!("OUT_DIR"), "/texts.rs"));
 
-/// A language that the portal speaks.
+/// A language that the portal supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Language(&'static Catalogue);
 
@@ -26,27 +26,27 @@ impl Default for Language {
 }
 
 impl Language {
-    /// The one with this code, such as `de`.
+    /// Returns the language with this code, such as `de`.
     pub(crate) fn named(code: &str) -> Option<Self> {
         let mut all = CATALOGUES.iter();
         all.find(|known| known.code.eq_ignore_ascii_case(code)).map(Self)
     }
 
-    /// The one that the sender of a request likes best.
+    /// Returns the supported language that the request prefers.
     pub(crate) fn of(headers: &HeaderMap) -> Self {
-        let weighed = |wish: &str| {
-            let mut parts = wish.split(';').map(str::trim);
+        let weighed = |preference: &str| {
+            let mut parts = preference.split(';').map(str::trim);
             let language = Self::named(parts.next()?.split('-').next()?)?;
             let weight = parts.find_map(|part| part.strip_prefix("q="));
             let weight = weight.map_or(Some(1.0), |weight| weight.parse::<f32>().ok())?;
             (weight > 0.0).then_some((language, weight))
         };
         let values = headers.get_all(header::ACCEPT_LANGUAGE).iter();
-        let wishes = values
+        let preferences = values
             .filter_map(|value| value.to_str().ok())
             .flat_map(|value| value.split(','));
-        // Of equals, the first.
-        let best = wishes
+        // The first one wins a tie.
+        let best = preferences
             .filter_map(weighed)
             .min_by(|(_, one), (_, other)| other.total_cmp(one));
         best.map_or_else(Self::default, |(language, _)| language)
@@ -61,7 +61,7 @@ impl Language {
         self.0.translated_features
     }
 
-    /// The text `topic.key`; the key itself if there is none, which a test prevents.
+    /// Returns the text for `topic.key`, or the key itself if the text is missing, which a test prevents.
     pub(crate) fn text(self, key: &'static str) -> &'static str {
         let place = self.0.texts.binary_search_by_key(&key, |(key, _)| key);
         place.map_or(key, |place| self.0.texts[place].1)
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn the_browser_chooses_the_language_and_english_is_for_all_others() {
-        for (wishes, code) in [
+        for (preferences, code) in [
             ("de-DE,de;q=0.9,en-US;q=0.8,en;q=0.7", "de"),
             ("DE-ch", "de"),
             ("en-GB, de", "en"),
@@ -88,8 +88,8 @@ mod tests {
             ("fr, *;q=0.1", "en"),
             ("", "en"),
         ] {
-            let headers = HeaderMap::from_iter([(header::ACCEPT_LANGUAGE, wishes.parse().unwrap())]);
-            assert_eq!(Language::of(&headers).code(), code, "{wishes}");
+            let headers = HeaderMap::from_iter([(header::ACCEPT_LANGUAGE, preferences.parse().unwrap())]);
+            assert_eq!(Language::of(&headers).code(), code, "{preferences}");
         }
         assert_eq!(Language::of(&HeaderMap::new()).code(), "en");
     }

@@ -1,4 +1,4 @@
-//! One line of the catalogue.
+//! An entry in the catalogue.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -55,21 +55,21 @@ pub(super) struct Function {
     /// The command that an image runs; for `direct` only.
     #[serde(skip_serializing_if = "Option::is_none")]
     entrypoint: Option<Vec<&'static str>>,
-    /// Further variables of its image.
+    /// Additional environment variables of its image.
     env: BTreeMap<&'static str, &'static str>,
     /// Annotations that it is deployed with.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     annotations: BTreeMap<&'static str, &'static str>,
-    /// The variable that chooses the port it listens on; 8080 without.
+    /// The environment variable that sets its port. The default is 8080.
     port_env: &'static str,
     /// The suggested memory limit of a replica.
     memory: &'static str,
     /// Whether it writes no files, so that its root may be read-only.
     read_only_root: bool,
-    /// Whether it is no function for people to deploy: it is in no list for them.
+    /// Whether it is hidden from the store and from `functions list`.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) hidden: bool,
-    /// The program of its machine that its image needs: `python3` with its standard library, or `sh`.
+    /// The host program that its image needs: `python3` with its standard library, or `sh`.
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,7 +123,7 @@ impl Function {
         }
     }
 
-    /// A function that answers HTTP itself.
+    /// A function with its own HTTP server.
     pub(super) fn server(
         name: &'static str,
         words: [&'static str; 2],
@@ -140,7 +140,7 @@ impl Function {
         }
     }
 
-    /// What runs functions that users write in one language. The watchdog adds the folder of the code to `fprocess`.
+    /// A runtime for source code in one language. The watchdog appends the code's folder to `fprocess`.
     pub(super) fn runtime(
         name: &'static str,
         words: [&'static str; 2],
@@ -158,7 +158,7 @@ impl Function {
         runtime
             .env("mode", "source")
             .env("fprocess", fprocess)
-            // What is printed goes to the log as it is.
+            // Output is logged without a prefix.
             .env("prefix_logs", "false")
             // One variable decides how long a call may take.
             .env("exec_timeout", "10s")
@@ -166,7 +166,7 @@ impl Function {
             .memory("128Mi")
     }
 
-    /// Its image needs this program of its machine.
+    /// Declares that its image needs this program from the host.
     pub(super) fn needs(mut self, program: &'static str) -> Self {
         self.needs = Some(program);
         self
@@ -184,7 +184,7 @@ impl Function {
         self
     }
 
-    /// Declares in its image that it answers with text.
+    /// Declares that it responds with plain text.
     pub(super) fn text(self) -> Self {
         self.env("content_type", super::example::TEXT)
     }
@@ -201,7 +201,7 @@ impl Function {
     }
 }
 
-/// The whole answer of `functions list --json`.
+/// The output of `functions list --json`.
 #[derive(Debug, Serialize)]
 pub(super) struct Table {
     pub(super) v: u32,

@@ -1,4 +1,4 @@
-//! Functions that show the properties of a function, and of the machine below it.
+//! Functions that inspect or control their environment and their Pi.
 
 use super::entry::{Function, icon};
 use super::example::{Expected, TEXT, get, post};
@@ -72,7 +72,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Blinks an LED on GPIO 17, or on another pin with ?pin=. An admin must first allow GPIO access on the Pi.",
             ],
             icon!("blink"),
-            // Without pins it says so, and how to get them.
+            // Without access to the pins, it explains how to allow it.
             get("pin=17&times=3").tells("GPIO 17 "),
         )
         .asks_for("gpio"),

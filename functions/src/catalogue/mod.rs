@@ -20,7 +20,7 @@ pub(crate) use list::{help, list};
 
 use entry::{Category, Function};
 
-/// All functions, in the order in which people should see them; hidden ones come last.
+/// Returns all functions in display order, with hidden ones last.
 fn functions() -> Vec<Function> {
     let of = |category, functions: Vec<Function>| {
         functions

@@ -1,4 +1,4 @@
-//! No text is missing in any language, none is left over, and none stands outside of `web/texts/`.
+//! Checks that every language has every text, that every text is used, and that no text is hard-coded outside `web/texts/`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use toml::{Table, Value};
 
 use super::{CATALOGUES, Language};
 
-/// Name and content of the files with this ending in a folder of this crate, and in those of its folders that are named in `also`.
+/// Returns the name and content of each file with this extension in `folder`, and in the subfolders listed in `also`.
 fn files(folder: &str, ending: &str, also: &[&str]) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
@@ -34,7 +34,7 @@ fn templates() -> Vec<(String, String)> {
     files("templates", ".html", &["run", "settings"])
 }
 
-/// What the first group of `pattern` finds in `text`.
+/// Returns the first capture group of each match.
 fn find(pattern: &Regex, text: &str) -> Vec<String> {
     let found = pattern.captures_iter(text);
     found.map(|found| found[1].to_owned()).collect()
@@ -45,13 +45,13 @@ fn find_in(files: &[(String, String)], pattern: &str) -> BTreeSet<String> {
     files.iter().flat_map(|(_, text)| find(&pattern, text)).collect()
 }
 
-/// The keys of a language's texts, each with its placeholders.
+/// Returns the keys of a language's texts, each with its placeholders.
 fn keys(code: &str) -> BTreeMap<String, BTreeSet<String>> {
     let placeholder = Regex::new(r"\{(\w+)\}").unwrap();
     let mut keys = BTreeMap::new();
     for (topic, content) in files(&format!("texts/{code}"), ".toml", &[]) {
         for (key, text) in content.parse::<Table>().unwrap() {
-            // The other forms may say the number in a word.
+            // The singular may spell out the number, so only the plural is compared.
             let text = text.get("other").unwrap_or(&text);
             let text = Value::as_str(text).filter(|text| !text.is_empty());
             let text = text.unwrap_or_else(|| panic!("{code}: {topic}.{key} has no text"));
