@@ -50,13 +50,13 @@ pub struct Names {
 #[derive(Debug, thiserror::Error)]
 pub enum NamesError {
     /// No source knows the name, or none has such records of it.
-    #[error("the name `{0}` is unknown: it is neither in /etc/hosts nor known to the name servers")]
+    #[error("the name `{0}` is unknown: it was not found in /etc/hosts or by the name servers")]
     Unknown(String),
     /// A part, or all of it, is too long.
-    #[error("`{0}` is not a name: its parts may have 63 letters, all of it 255")]
+    #[error("`{0}` is not a valid host name: the limits are 63 characters per label and 255 in total")]
     Invalid(String),
     /// No server gave a usable answer.
-    #[error("no name server tells the address of `{name}`: {ip}: {trouble}", ip = server.ip())]
+    #[error("cannot resolve `{name}`: name server {ip}: {trouble}", ip = server.ip())]
     Unanswered {
         /// The name.
         name: String,

@@ -19,19 +19,19 @@ pub(super) type Records = Vec<RData<'static>>;
 #[derive(Debug, thiserror::Error)]
 pub enum Trouble {
     /// It did not answer.
-    #[error("no answer in time")]
+    #[error("the query timed out")]
     Silent,
     /// It cannot be reached.
     #[error("{0}")]
     Unreachable(#[from] io::Error),
     /// It answered with an error.
-    #[error("it answered with an error ({0:?})")]
+    #[error("it returned an error ({0:?})")]
     Refused(RCODE),
     /// Its answer cannot be read.
-    #[error("its answer makes no sense ({0})")]
+    #[error("its response is invalid ({0})")]
     Garbled(#[from] SimpleDnsError),
     /// Its answer is to another query.
-    #[error("it answered another question")]
+    #[error("its response does not match the query")]
     Astray,
 }
 

@@ -298,7 +298,7 @@ fn where_nobody_answers_the_last_servers_trouble_is_told() {
         ..names
     };
     let why = look_up(&names, "db").unwrap_err().to_string();
-    assert!(why.contains("no answer in time"), "{why}");
+    assert!(why.contains("the query timed out"), "{why}");
 }
 
 #[test]

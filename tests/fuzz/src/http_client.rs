@@ -52,7 +52,7 @@ pub(crate) fn run(input: &[u8]) {
         (Err(Error::Invalid("an invalid trailer")), Ok(_)) if has_bare_line_feed(bytes) => {}
         (Err(Error::Invalid("a chunk without a size")), Ok(_)) if has_long_number(bytes) => {}
         // hyper ignores an invalid length where it does not need one.
-        (Err(Error::Invalid("a wrong Content-Length")), Ok(_)) => {}
+        (Err(Error::Invalid("an invalid Content-Length")), Ok(_)) => {}
         (Err(error), Ok(hypers)) => panic!("only hyper accepts {hypers:?}: {error}"),
         (Err(_), Err(_)) => {}
     }

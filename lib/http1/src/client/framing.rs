@@ -59,7 +59,7 @@ impl Framing {
             let Some(end) = line.position(|byte| *byte == b'\n') else {
                 return match arrived.len() < LONGEST_LINE {
                     true => Ok(()),
-                    false => Err(Error::Invalid("too long a line between chunks")),
+                    false => Err(Error::Invalid("an overlong line between chunks")),
                 };
             };
             *self = match (*self, &arrived[..=end]) {
@@ -70,7 +70,9 @@ impl Framing {
                 (Self::Trailers(bytes), _) if bytes < LONGEST_LINE => Self::Trailers(bytes + end + 1),
                 (Self::Trailers(_), _) => return Err(Error::Invalid("too many trailers")),
                 (Self::Chunk(_), b"\r\n") => Self::ChunkSize,
-                (Self::Chunk(_), _) => return Err(Error::Invalid("a chunk that is longer than its size")),
+                (Self::Chunk(_), _) => {
+                    return Err(Error::Invalid("a chunk that is longer than its declared size"));
+                }
                 (_, line) => match httparse::parse_chunk_size(line) {
                     Ok(Status::Complete((_, 0))) if line[0] == b'0' => Self::Trailers(0),
                     Ok(Status::Complete((_, size @ 1..))) => Self::Chunk(size),

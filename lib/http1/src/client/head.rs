@@ -115,11 +115,15 @@ pub(super) fn parse(
         let length = match status {
             Ok(Status::Complete(length)) => length,
             Ok(Status::Partial) if arrived.len() < limit.bytes => break,
-            Ok(Status::Partial) => return Err(Error::Invalid("too long a head")),
-            Err(_) => return Err(Error::Invalid("a head that is not HTTP/1.1, or too many headers")),
+            Ok(Status::Partial) => return Err(Error::Invalid("headers that are too large")),
+            Err(_) => {
+                return Err(Error::Invalid(
+                    "a head that is not valid HTTP/1.1, or too many headers",
+                ));
+            }
         };
         let head = match parsed.code.and_then(|code| StatusCode::from_u16(code).ok()) {
-            None | Some(StatusCode::SWITCHING_PROTOCOLS) => return Err(Error::Invalid("a wrong status")),
+            None | Some(StatusCode::SWITCHING_PROTOCOLS) => return Err(Error::Invalid("an invalid status")),
             Some(status) if status.is_informational() => None,
             Some(status) => Some(read(&parsed, status, &arrived[..length], method)?),
         };
@@ -213,7 +217,7 @@ fn length(headers: &mut Headers) -> Result<Option<u64>, Error> {
     let mut length = None;
     for word in headers.words(CONTENT_LENGTH) {
         let number = decimal(word).filter(|number| length.is_none_or(|known| known == *number));
-        length = Some(number.ok_or(Error::Invalid("a wrong Content-Length"))?);
+        length = Some(number.ok_or(Error::Invalid("an invalid Content-Length"))?);
     }
     if let Some(length) = length {
         headers.insert(CONTENT_LENGTH, itoa::Buffer::new().format(length));

@@ -48,13 +48,13 @@ const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The connection had ended before a byte was sent.
-    #[error("the connection had ended")]
+    #[error("the connection was already closed")]
     Untouched,
     /// The other side closed the connection without a byte of a response. Only with TLS does that say that it meant to.
-    #[error("the connection was closed before a response")]
+    #[error("the connection was closed before a response arrived")]
     Closed,
     /// It broke without a byte of a response.
-    #[error("the connection broke before a response")]
+    #[error("the connection failed before a response arrived")]
     Unanswered,
     /// The connection ended in the middle of the response.
     #[error("the response is incomplete")]
@@ -66,7 +66,7 @@ pub enum Error {
     #[error("the response has a Transfer-Encoding other than chunked: use Content-Encoding for compression")]
     Encoded,
     /// The client failed to send its request.
-    #[error("the request's body broke off")]
+    #[error("the request body was interrupted")]
     Body(#[source] BoxError),
 }
 

@@ -110,14 +110,14 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
         ("HTTP/1.1 200 OK|Content-Length: 3||hi", "the response is incomplete"),
         (&format!("{chunked}2|hi|"), "the response is incomplete"),
         (&format!("{chunked}2|hi|0|"), "the response is incomplete"),
-        (&format!("{chunked}1|hi|0||"), "the response has a chunk that is longer than its size"),
+        (&format!("{chunked}1|hi|0||"), "the response has a chunk that is longer than its declared size"),
         (&format!("{chunked}|hi|0||"), "the response has a chunk without a size"),
         (&format!("{chunked}fffffffffffffffff|"), "the response has a chunk without a size"),
-        ("HTTP/1.1 200 OK|Content-Length: 2|Content-Length: 3||hi", "the response has a wrong Content-Length"),
-        ("HTTP/1.1 200 OK|Content-Length: +2||hi", "the response has a wrong Content-Length"),
+        ("HTTP/1.1 200 OK|Content-Length: 2|Content-Length: 3||hi", "the response has an invalid Content-Length"),
+        ("HTTP/1.1 200 OK|Content-Length: +2||hi", "the response has an invalid Content-Length"),
         ("HTTP/1.0 200 OK|Transfer-Encoding: chunked||0||", "the response has a Transfer-Encoding in HTTP/1.0"),
-        ("HTTP/1.1 101 Switching Protocols||", "the response has a wrong status"),
-        ("hello||", "the response has a head that is not HTTP/1.1, or too many headers"),
+        ("HTTP/1.1 101 Switching Protocols||", "the response has an invalid status"),
+        ("hello||", "the response has a head that is not valid HTTP/1.1, or too many headers"),
     ] {
         assert_eq!(outcome(Method::GET, &text.replace('|', "\r\n")).await, expected, "{text}");
     }

@@ -148,7 +148,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             let bytes = self.piece.len() as u64;
             match &mut self.left {
                 Some(left) if bytes > *left || (is_last && bytes < *left) => {
-                    return Err("it has another length than it said".into());
+                    return Err("its length does not match Content-Length".into());
                 }
                 Some(left) => *left -= bytes,
                 None if bytes == 0 => self.after = if is_last { b"0\r\n\r\n" } else { b"" },
