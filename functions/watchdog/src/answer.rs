@@ -61,9 +61,9 @@ impl Content {
 /// Why an answer was cut off after its head.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
-    #[error("the function broke off its answer")]
+    #[error("the function's response was interrupted")]
     Broken(#[source] BoxError),
-    #[error("cannot read the answer")]
+    #[error("cannot read the response")]
     Unreadable(#[source] io::Error),
 }
 

@@ -68,7 +68,7 @@ impl Children {
     ) -> io::Result<(Child, Group, oneshot::Receiver<Ended>)> {
         let child = command.process_group(0).spawn()?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let leader = pid.ok_or_else(|| io::Error::other("the system gave a process no usable id"))?;
+        let leader = pid.ok_or_else(|| io::Error::other("the system returned an invalid process ID"))?;
         let (ended, when_ended) = oneshot::channel();
         // Nothing awaits between the spawn and this line, so the collector cannot have seen the child yet.
         self.living.borrow_mut().insert(leader, ended);

@@ -146,13 +146,13 @@ pub(crate) struct Fprocess {
 /// Why a watchdog cannot start.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ConfigError {
-    #[error("set `fprocess` (or `function_process`) to the command of the function")]
+    #[error("set `fprocess` (or `function_process`) to the function's command")]
     NoProcess,
     #[error("mode `{0}` is not supported; supported: {names}", names = Mode::NAMES)]
     UnknownMode(String),
     #[error(
-        "mode `inproc` is not supported: it is for handlers compiled into a watchdog, and their images bring that \
-         watchdog; supported: {names}",
+        "mode `inproc` is not supported: it is for handlers compiled into a watchdog, whose images include \
+         that watchdog; supported: {names}",
         names = Mode::NAMES
     )]
     InProcess,
@@ -161,7 +161,9 @@ pub(crate) enum ConfigError {
         names = Mode::NAMES
     )]
     Afterburn,
-    #[error("`jwt_auth` is not supported: this watchdog checks no tokens; unset it to accept every request")]
+    #[error(
+        "`jwt_auth` is not supported: this watchdog does not check tokens; unset it to accept every request"
+    )]
     Tokens,
     #[error("http mode needs `upstream_url` (or `http_upstream_url`), for example http://127.0.0.1:3000")]
     NoUpstream,
@@ -173,7 +175,7 @@ pub(crate) enum ConfigError {
         value: String,
         kind: &'static str,
     },
-    #[error("`write_timeout` must be over 0s")]
+    #[error("`write_timeout` must be greater than 0s")]
     NoWriteTimeout,
 }
 
@@ -402,7 +404,7 @@ mod tests {
                 &[("fprocess", "cat"), ("mode", "carrier-pigeon")],
                 "mode `carrier-pigeon` is not supported; supported: streaming, serializing, http, source, static",
             ),
-            (&[("mode", "inproc")], "their images bring that watchdog"),
+            (&[("mode", "inproc")], "whose images include that watchdog"),
             (&[("fprocess", "cat"), ("mode", "afterburn")], "use http instead"),
             (&[("fprocess", "cat"), ("jwt_auth", "true")], "`jwt_auth`"),
             (&[("mode", "serializing")], "fprocess"),

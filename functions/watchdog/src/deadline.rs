@@ -21,7 +21,7 @@ pub(crate) struct Limit {
 /// The part that takes too long.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 pub(crate) enum Reason {
-    #[error("no complete answer within write_timeout")]
+    #[error("the response was not completed within write_timeout")]
     Answer,
     #[error("the function took longer than exec_timeout ({0}) and was killed")]
     Process(GoDuration),

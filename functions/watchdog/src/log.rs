@@ -144,7 +144,8 @@ pub(crate) fn release_held() {
     let (dropped, lines) = released.unwrap_or_default();
     if dropped > 0 {
         log!(
-            "{dropped} lines were left out because the function prints too fast: print less, or raise bramble_log_rate"
+            "{dropped} lines were dropped because the function prints too fast: print less, or raise \
+             bramble_log_rate"
         );
     }
     for (stream, text) in lines {

@@ -281,7 +281,8 @@ impl Queue {
             self.is_unread = false;
             let lost = std::mem::take(&mut self.lost);
             if lost > 0 {
-                let text = format!("{lost} lines of this log were lost: it was not read fast enough\n");
+                let text =
+                    format!("{lost} lines of this log were lost because it was not read fast enough\n");
                 self.add(Line {
                     stream: Stream::Stderr,
                     text: text.into_bytes().into(),

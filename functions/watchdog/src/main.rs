@@ -87,7 +87,8 @@ fn main() -> ExitCode {
         }
         Some(_) => {
             eprintln!(
-                "usage: fwatchdog [-run-healthcheck | -version]; all else is set by environment variables"
+                "usage: fwatchdog [-run-healthcheck | -version]; all other settings are environment \
+                 variables"
             );
             return ExitCode::FAILURE;
         }
@@ -217,7 +218,7 @@ fn metrics_server(config: &Config) -> Option<Server> {
     let port = config.metrics_port?;
     let server = Server::bind(config, ListenerKind::Metrics, port);
     server
-        .inspect_err(|error| log!("No metrics at port {port}: {error}"))
+        .inspect_err(|error| log!("Cannot serve metrics on port {port}: {error}"))
         .ok()
 }
 

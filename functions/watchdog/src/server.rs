@@ -147,7 +147,7 @@ impl Connection {
         tokio::select! {
             biased;
             () = served => {}
-            why = too_late(&self.deadline, check, self.write_timeout) => log!("Connection cut: {why}"),
+            why = too_late(&self.deadline, check, self.write_timeout) => log!("Connection closed: {why}"),
         }
     }
 

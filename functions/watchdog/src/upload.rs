@@ -33,9 +33,9 @@ struct UnreadBody {
 /// Why a body did not arrive completely.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UploadError {
-    #[error("the request body paused for longer than read_timeout")]
+    #[error("the request body stalled for longer than read_timeout")]
     Stalled,
-    #[error("the request body broke off")]
+    #[error("the request body was interrupted")]
     Broken(#[source] hyper::Error),
 }
 

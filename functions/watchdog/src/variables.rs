@@ -40,7 +40,7 @@ impl Variables {
     pub(crate) fn doubt(&self, name: &str) -> Option<String> {
         let text = self.get(name).filter(|text| duration::parse(text).is_none())?;
         Some(format!(
-            "`{name}` is `{text}`, which is not a duration such as 30s or 1m30s: the default is used"
+            "`{name}` is `{text}`, which is not a duration such as 30s or 1m30s; using the default"
         ))
     }
 

@@ -27,9 +27,9 @@ pub(super) struct BufferBudget {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BufferError {
     /// The whole budget, in bytes.
-    #[error("there is room for {0} bytes")]
+    #[error("the buffer is limited to {0} bytes")]
     Full(u64),
-    #[error("there is no file in memory")]
+    #[error("cannot create an in-memory file")]
     NoFile(#[source] io::Error),
 }
 

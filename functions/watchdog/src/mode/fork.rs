@@ -55,17 +55,18 @@ pub(super) struct Running {
 pub(super) enum Failure {
     #[error("cannot start `{0}`: {1}")]
     NotStarted(String, io::Error),
-    #[error("cannot read the output of the function: {0}")]
+    #[error("cannot read the function's output: {0}")]
     Unreadable(io::Error),
-    #[error("cannot store the output of the function: {0}")]
+    #[error("cannot store the function's output: {0}")]
     BufferError(BufferError),
     #[error(
-        "the function was killed: it printed more than there is memory for ({0} for all answers together); with mode=streaming, answers go out as they come"
+        "the function was killed because its output does not fit in memory ({0} for all responses \
+         combined); use mode=streaming to send output as it is produced"
     )]
     TooMuch(HumanSize),
     #[error("the function took longer than exec_timeout ({0}) and was killed")]
     TooLong(GoDuration),
-    #[error("the request body did not arrive whole; the function was killed")]
+    #[error("the request body is incomplete; the function was killed")]
     NoBody,
     #[error("{0}")]
     Ended(Ended),

@@ -117,15 +117,15 @@ pub(crate) struct Http {
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the function does not listen at {0}: {1}")]
+    #[error("the function is not listening on {0}: {1}")]
     Unreachable(String, io::Error),
-    #[error("the function did not answer: {0}")]
+    #[error("the function did not respond: {0}")]
     NoAnswer(String),
     #[error("{}", Error::Encoded)]
     Encoded,
-    #[error("the request body did not arrive whole: {0}")]
+    #[error("the request body is incomplete: {0}")]
     NoBody(String),
-    #[error("the request cannot be passed on: {0}")]
+    #[error("the request cannot be forwarded: {0}")]
     Unsendable(hyper::http::Error),
     #[error("the function took longer than {0}")]
     TooLong(GoDuration),
@@ -181,7 +181,7 @@ impl Http {
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
             if Instant::now() >= patience {
-                log!("The function does not listen at {} yet: {why}", self.authority());
+                log!("The function is not listening on {} yet: {why}", self.authority());
                 return;
             }
             sleep(START_POLL).await;

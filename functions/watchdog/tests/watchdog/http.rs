@@ -209,7 +209,7 @@ fn a_body_that_breaks_off_is_told_in_the_same_words_with_and_without_buffering()
         assert_eq!(response.status, 500);
         assert_eq!(
             response.text(),
-            "the request body did not arrive whole: the request body broke off\n",
+            "the request body is incomplete: the request body was interrupted\n",
             "buffered: {buffered}"
         );
     }

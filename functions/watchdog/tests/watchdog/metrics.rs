@@ -114,7 +114,9 @@ fn a_taken_port_is_said_and_is_no_reason_not_to_run() {
 
     assert_eq!(watchdog.post(b"served").text(), "served");
     assert!(
-        watchdog.log().contains(&format!("No metrics at port {port}: ")),
+        watchdog
+            .log()
+            .contains(&format!("Cannot serve metrics on port {port}: ")),
         "{}",
         watchdog.log()
     );

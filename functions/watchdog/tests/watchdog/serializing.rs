@@ -395,7 +395,7 @@ fn more_than_there_is_memory_for_is_refused_in_words() {
         assert_eq!(response.status, 500);
         let said = response.text();
         assert!(
-            said.contains("more than there is memory for (102.4MB") && said.contains("mode=streaming"),
+            said.contains("does not fit in memory (102.4MB") && said.contains("mode=streaming"),
             "{said}"
         );
         eventually("the function is killed", || function.children().is_empty());

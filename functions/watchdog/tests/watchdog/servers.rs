@@ -119,7 +119,8 @@ fn a_late_answer_is_cut_and_logged_after_the_reason() {
         assert!(Response::read(&mut stream).is_none());
         eventually("it is logged", || {
             let log = watchdog.log();
-            let cut = log.split_once("Connection cut: no complete answer within write_timeout");
+            let cut =
+                log.split_once("Connection closed: the response was not completed within write_timeout");
             cut.is_some_and(|(_, after)| after.contains("GET / - 500 "))
         });
     }

@@ -164,7 +164,11 @@ fn an_answer_cut_at_write_timeout_is_told_as_such() {
         watchdog.log().contains("GET / - 500 ") && watchdog.children().is_empty()
     });
 
-    assert!(watchdog.log().contains("no complete answer within write_timeout"));
+    assert!(
+        watchdog
+            .log()
+            .contains("the response was not completed within write_timeout")
+    );
     assert_eq!(
         counted(port),
         "http_requests_total{code=\"500\",method=\"get\"} 1"

@@ -194,7 +194,7 @@ fn half_a_body_is_never_taken_for_a_whole_one() {
         .unwrap();
 
     eventually("the function was there and is gone", || {
-        watchdog.log().contains("the request body did not arrive whole") && watchdog.children().is_empty()
+        watchdog.log().contains("the request body is incomplete") && watchdog.children().is_empty()
     });
     assert!(!watchdog.folder.path().join("ended").exists());
 }

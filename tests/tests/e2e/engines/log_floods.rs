@@ -18,5 +18,5 @@ fn source_code_that_floods_its_log_loses_lines_but_not_its_last_one() {
         let log = demo.client().get("/system/logs?name=flood&tail=1000").text();
         log.contains("the end").then_some(log)
     });
-    assert!(log.contains("lines were left out because the function prints too fast"));
+    assert!(log.contains("lines were dropped because the function prints too fast"));
 }

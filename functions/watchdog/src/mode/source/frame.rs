@@ -95,10 +95,10 @@ impl Frame {
         }
         let too_long = |what: &str, length: usize, most: usize| {
             let (has, may) = (length.div_ceil(1 << 20), most >> 20);
-            (length > most).then(|| format!("{what} {has} MiB, and the most is {may} MiB."))
+            (length > most).then(|| format!("{what} {has} MiB, but the limit is {may} MiB."))
         };
-        let sentence = too_long("The headers of the answer have", head_length, MOST_HEAD)
-            .or_else(|| too_long("The answer has", body_length, MOST));
+        let sentence = too_long("The response headers are", head_length, MOST_HEAD)
+            .or_else(|| too_long("The response is", body_length, MOST));
         if let Some(sentence) = sentence {
             let rest = head_length as u64 + body_length as u64;
             tokio::io::copy(&mut from.take(rest), &mut tokio::io::sink()).await?;
@@ -178,13 +178,13 @@ mod tests {
         assert!(back.head.starts_with(b"500\n"));
         assert_eq!(
             &back.body[..],
-            b"The answer has 17 MiB, and the most is 16 MiB.\n"
+            b"The response is 17 MiB, but the limit is 16 MiB.\n"
         );
         let head = vec![b'x'; MOST_HEAD + 1];
         let back = there_and_back(Frame { head, ..answer(3) }).await;
         assert_eq!(
             &back.body[..],
-            b"The headers of the answer have 2 MiB, and the most is 1 MiB.\n"
+            b"The response headers are 2 MiB, but the limit is 1 MiB.\n"
         );
     }
 

@@ -80,21 +80,22 @@ pub(crate) struct Source {
 /// Why there is no answer, in words for the caller, who may be the author of the code.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("The code of this function is not here yet: {0}.")]
+    #[error("This function's source code is not available yet: {0}.")]
     NoCode(io::Error),
     #[error("The function cannot be started: {0}.")]
     NotStarted(io::Error),
-    #[error("The request did not arrive whole.")]
+    #[error("The request is incomplete.")]
     NoBody,
-    #[error("The request is too long: a function takes up to {} MiB.", MOST >> 20)]
+    #[error("The request is too large: functions accept up to {} MiB.", MOST >> 20)]
     TooLong,
-    #[error("The function still ran after {0}, and was stopped.")]
+    #[error("The function was still running after {0} and was stopped.")]
     TooSlow(GoDuration),
     #[error(
-        "The function ended in the midst of this call ({0}). That happens when it needs more memory than it may have; its log may say more."
+        "The function exited during this call ({0}). This can happen when it exceeds its memory limit; \
+         check its log for details."
     )]
     Ended(Ended),
-    #[error("The function answered with `{0}`, which is neither a status such as 200 nor a header.")]
+    #[error("The function returned `{0}`, which is neither a status such as 200 nor a header.")]
     NoAnswer(String),
 }
 
@@ -225,7 +226,7 @@ impl Source {
             Ok(Frame::failure(
                 500,
                 Some(&place),
-                &format!("the interpreter ended here ({ended})."),
+                &format!("the interpreter exited here ({ended})."),
             ))
         })
     }
@@ -256,7 +257,7 @@ impl Source {
             _ = timeout(LAST_WORDS, answer).await;
         }
         let place = interpreter.crashed_in().ok_or(Failure::TooSlow(limit))?;
-        let sentence = format!("this still ran after {limit}, and was stopped.");
+        let sentence = format!("this was still running after {limit} and was stopped.");
         Ok(Frame::failure(504, Some(&place), &sentence))
     }
 
