@@ -27,7 +27,7 @@ pub(crate) fn parse<T: FromStr>(text: &str) -> Result<T, Failure> {
 
 pub(crate) fn utf8(word: OsString) -> Result<String, Failure> {
     word.into_string()
-        .map_err(|word| Failure::Usage(format!("`{}` is not text", word.to_string_lossy())))
+        .map_err(|word| Failure::Usage(format!("`{}` is not valid UTF-8", word.to_string_lossy())))
 }
 
 /// All arguments as text.

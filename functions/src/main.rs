@@ -111,7 +111,7 @@ fn version() -> Result<u8, Failure> {
 
 fn usage() -> Failure {
     Failure::Usage(
-        "say `list`, `run FUNCTION`, `serve FUNCTION` or a tool with its arguments; --help tells more"
+        "expected `list`, `run FUNCTION`, `serve FUNCTION`, or a tool and its arguments; see --help"
             .to_owned(),
     )
 }

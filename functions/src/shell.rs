@@ -246,7 +246,7 @@ fn expanded<'a>(
 }
 
 fn unfinished(what: &str) -> Failure {
-    Failure::Usage(format!("the end of {what} is missing"))
+    Failure::Usage(format!("unterminated {what}"))
 }
 
 #[cfg(test)]
@@ -315,7 +315,7 @@ mod tests {
             ("| cat", "missing"),
             ("cat |", "missing"),
             ("a && ", "missing"),
-            ("echo 'a", "end of '"),
+            ("echo 'a", "unterminated '"),
         ] {
             let message = parsed(line).unwrap_err().to_string();
             assert!(message.contains(part), "{line}: {message}");

@@ -19,7 +19,7 @@ fn a_body_that_is_too_large_is_refused_in_words() {
     assert_eq!(answer.status, 413);
     assert_eq!(
         answer.text(),
-        "That is too large: this function takes up to 1 KiB.\n"
+        "The request is too large: this function accepts up to 1 KiB.\n"
     );
 }
 
@@ -34,7 +34,7 @@ fn a_mistake_is_the_callers_and_told_in_words() {
     );
     assert_eq!(
         answer.text(),
-        "That is not a picture this function can read: send PNG or JPEG.\n"
+        "This function cannot read that format: send a PNG or JPEG picture.\n"
     );
     assert_eq!(resize.get("").status, 400);
 }

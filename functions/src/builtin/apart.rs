@@ -40,7 +40,12 @@ pub(super) async fn answer(
     head: &Parts,
     body: &[u8],
 ) -> Result<Answer, Refusal> {
-    let broken = |_| Refusal::with_status(500, "The function could not be started; the node has no room.");
+    let broken = |_| {
+        Refusal::with_status(
+            500,
+            "The function could not be started because the node is out of resources.",
+        )
+    };
     let turn = bounds.at_once.acquire().await;
     let mut child = Command::new(THIS_PROGRAM)
         .args(["apart", builtin.name])
@@ -64,14 +69,14 @@ pub(super) async fn answer(
         let seconds = bounds.time.as_secs();
         Refusal::with_status(
             504,
-            format!("That took longer than {seconds} seconds; ask for less."),
+            format!("The call took longer than {seconds} seconds; send a smaller request."),
         )
     };
     parse(&output.map_err(too_long)?).ok_or_else(|| {
         let mib = bounds.memory / 1024 / 1024;
         Refusal::with_status(
             422,
-            format!("That takes too much memory: the function may use {mib} MiB."),
+            format!("The call needs too much memory: this function is limited to {mib} MiB."),
         )
     })
 }

@@ -132,7 +132,7 @@ impl Call {
         match text.trim().parse() {
             Ok(number) if range.contains(&number) => Ok(number),
             _ => Err(Refusal::new(format!(
-                "{name} is `{text}`; it has to be a number from {} to {}.",
+                "{name} is `{text}`, but it must be a number from {} to {}.",
                 range.start(),
                 range.end()
             ))),
@@ -152,7 +152,10 @@ impl Call {
         let found = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
         found.map(|(_, value)| *value).ok_or_else(|| {
             let words: Vec<_> = choices.iter().map(|(word, _)| *word).collect();
-            Refusal::new(format!("{name} is `{text}`; it can be {}.", words.join(", ")))
+            Refusal::new(format!(
+                "{name} is `{text}`, but it must be one of: {}.",
+                words.join(", ")
+            ))
         })
     }
 
@@ -162,12 +165,13 @@ impl Call {
         let text = if self.body.is_empty() {
             self.option("text").unwrap_or_default()
         } else {
-            str::from_utf8(&self.body)
-                .map_err(|_| Refusal::new("The body is not text in UTF-8: save it as UTF-8.".to_owned()))?
+            str::from_utf8(&self.body).map_err(|_| {
+                Refusal::new("The body is not valid UTF-8 text. Save it as UTF-8 and try again.".to_owned())
+            })?
         };
         if text.trim().is_empty() {
             return Err(Refusal::new(format!(
-                "Send {wanted} as the body, or as ?text=… in the address."
+                "Send {wanted} as the body, or as ?text=… in the URL."
             )));
         }
         Ok(text)
@@ -257,7 +261,7 @@ impl Refusal {
         };
         Self::with_status(
             413,
-            format!("That is too large: this function takes up to {limit}."),
+            format!("The request is too large: this function accepts up to {limit}."),
         )
     }
 }
@@ -297,7 +301,7 @@ mod tests {
             .unwrap_err();
         assert_eq!(
             refusal.sentence,
-            "width is `200`; it has to be a number from 1 to 100."
+            "width is `200`, but it must be a number from 1 to 100."
         );
     }
 
@@ -324,6 +328,6 @@ mod tests {
             assert_eq!(Call::of(saved, "").line("a text").unwrap(), "Äpfel", "{saved:?}");
         }
         let refusal = Call::of(b"\xc4pfel", "").text("a text").unwrap_err();
-        assert!(refusal.sentence.contains("save it as UTF-8"), "{refusal}");
+        assert!(refusal.sentence.contains("Save it as UTF-8"), "{refusal}");
     }
 }

@@ -170,7 +170,7 @@ fn find(name: &str) -> Result<&'static Builtin, Failure> {
     let found = BUILTINS.iter().find(|builtin| builtin.name == name);
     found.ok_or_else(|| {
         Failure::Usage(format!(
-            "there is no function `{name}` here; `functions list` shows all"
+            "unknown function `{name}`; run `functions list` to list all functions"
         ))
     })
 }

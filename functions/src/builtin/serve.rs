@@ -56,7 +56,7 @@ async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, Refusal> {
     let mut collected = Vec::new();
     let arrival = async {
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|_| Refusal::new("The body did not arrive whole.".to_owned()))?;
+            let frame = frame.map_err(|_| Refusal::new("The request body is incomplete.".to_owned()))?;
             let Ok(data) = frame.into_data() else { continue };
             if collected.len() + data.len() > limit {
                 return Err(Refusal::too_large(limit));

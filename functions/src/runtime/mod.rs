@@ -31,7 +31,8 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let words = args::all_utf8(arguments)?;
     let [language, folder] = words.as_slice() else {
         return Err(Failure::Usage(
-            "say `runtime python`, `javascript` or `shell`, and the folder of the code".to_owned(),
+            "expected `runtime python`, `javascript` or `shell`, followed by the source code folder"
+                .to_owned(),
         ));
     };
     // The function's own files have short names then.
@@ -43,6 +44,6 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
         "python" => python::run(folder),
         "javascript" => javascript::run(),
         "shell" => shell::run(),
-        _ => Err(Failure::Usage(format!("there is no runtime `{language}`"))),
+        _ => Err(Failure::Usage(format!("unknown runtime `{language}`"))),
     }
 }

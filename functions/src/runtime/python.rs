@@ -29,7 +29,7 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
         .exec();
     let sentence = match why.kind() {
         io::ErrorKind::NotFound => {
-            "Python is not installed on this node. On Debian: apt install python3.".to_owned()
+            "Python is not installed on this node. On Debian, run: apt install python3.".to_owned()
         }
         _ => format!("Python cannot be started on this node: {why}."),
     };

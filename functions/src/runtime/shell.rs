@@ -95,7 +95,7 @@ pub(super) fn run() -> Result<u8, Failure> {
             }
             STOP => {
                 let limit = String::from_utf8_lossy(&frame.body);
-                let sentence = format!("{SCRIPT} still ran after {limit}, and was stopped.");
+                let sentence = format!("{SCRIPT} was still running after {limit} and was stopped.");
                 // The watchdog ends this process next, and with it what the script has started.
                 calls.end(call, Ok(channel::failure(504, None, &sentence)));
             }

@@ -109,7 +109,7 @@ pub(super) fn nl(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
                 all = match args::text(&mut parser)?.as_str() {
                     "a" => true,
                     "t" => false,
-                    other => return Err(Failure::Usage(format!("-b takes a or t and not `{other}`"))),
+                    other => return Err(Failure::Usage(format!("-b must be a or t, not `{other}`"))),
                 }
             }
             other => return Err(other.unexpected().into()),
@@ -149,7 +149,7 @@ impl Ranges {
                 None => (args::parse(range)?, args::parse(range)?),
             };
             match first {
-                0 => Err(Failure::Usage(format!("`{list}`: positions begin with 1"))),
+                0 => Err(Failure::Usage(format!("`{list}`: positions start at 1"))),
                 _ => Ok((first, last)),
             }
         });
@@ -183,7 +183,7 @@ pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
                 let text = args::text(&mut parser)?;
                 let [byte] = text.as_bytes() else {
                     return Err(Failure::Usage(format!(
-                        "the delimiter must be one character and not `{text}`"
+                        "the delimiter must be a single character, not `{text}`"
                     )));
                 };
                 delimiter = *byte;
@@ -200,8 +200,8 @@ pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         };
         wanted = Some((unit, Ranges::parse(&args::text(&mut parser)?)?));
     }
-    let (unit, ranges) =
-        wanted.ok_or_else(|| Failure::Usage("say what to keep with -f, -c or -b".to_owned()))?;
+    let (unit, ranges) = wanted
+        .ok_or_else(|| Failure::Usage("specify fields, characters or bytes with -f, -c or -b".to_owned()))?;
     streams.for_each_line(&names, |line, _, output| {
         let kept: Vec<u8> = match unit {
             Unit::Bytes => keep(line.iter().copied().map(|byte| [byte]), &ranges).concat(),

@@ -38,37 +38,37 @@ macro_rules! tools {
 }
 
 tools! {
-    "base64" digest::base64, "Encodes in base64, or decodes with -d.";
-    "cat" streams::cat, "Passes on what it reads, or the files named.";
-    "cut" lines::cut, "Keeps fields (-f, -d) or characters (-c, -b) of every line.";
-    "date" system::date, "Prints the time, in a +FORMAT if one is given; always UTC.";
+    "base64" digest::base64, "Encodes base64, or decodes it with -d.";
+    "cat" streams::cat, "Prints its input or the given files.";
+    "cut" lines::cut, "Selects fields (-f, -d) or characters (-c, -b) from each line.";
+    "date" system::date, "Prints the time in UTC, optionally in a +FORMAT.";
     "echo" print::echo, "Prints its arguments.";
-    "env" system::env, "Prints its environment, or runs a command in a changed one.";
+    "env" system::env, "Prints the environment, or runs a command in a modified one.";
     "false" system::no, "Fails.";
-    "grep" grep::grep, "Keeps the lines that match a pattern (-v -i -n -c -o -q -w -x -E -F).";
-    "head" streams::head, "Keeps the first lines (-n) or bytes (-c).";
+    "grep" grep::grep, "Prints lines that match a pattern (-v -i -n -c -o -q -w -x -E -F).";
+    "head" streams::head, "Prints the first lines (-n) or bytes (-c).";
     "hostname" system::hostname, "Prints the name of this computer or container.";
     "md5sum" digest::md5sum, "Prints MD5 checksums.";
     "nl" lines::nl, "Numbers lines.";
-    "printenv" system::printenv, "Prints the environment, or single variables of it.";
-    "printf" print::printf, "Prints its arguments in a format.";
-    "rev" streams::rev, "Turns every line around.";
-    "sed" sed::sed, "Edits lines: s/…/…/, d, p, q, on all or on /matching/ or numbered lines.";
-    "seq" print::seq, "Prints numbers from first to last.";
+    "printenv" system::printenv, "Prints all environment variables, or the given ones.";
+    "printf" print::printf, "Formats and prints its arguments.";
+    "rev" streams::rev, "Reverses each line.";
+    "sed" sed::sed, "Edits all, /matching/ or numbered lines with s/…/…/, d, p and q.";
+    "seq" print::seq, "Prints a sequence of numbers.";
     "sh" crate::shell::sh, "Runs -c 'tool | tool; tool && tool', with quotes and $VARIABLES.";
     "sha256sum" digest::sha256sum, "Prints SHA-256 checksums.";
     "sha512sum" digest::sha512sum, "Prints SHA-512 checksums.";
-    "sleep" system::sleep, "Waits for the seconds given.";
+    "sleep" system::sleep, "Waits for the given number of seconds.";
     "sort" sort::sort, "Sorts lines (-n -r -u -f -k -t).";
-    "tac" streams::tac, "Puts the last line first.";
-    "tail" streams::tail, "Keeps the last lines (-n) or bytes (-c).";
-    "tee" streams::tee, "Passes on what it reads and keeps a copy in files.";
+    "tac" streams::tac, "Prints lines in reverse order.";
+    "tail" streams::tail, "Prints the last lines (-n) or bytes (-c).";
+    "tee" streams::tee, "Copies its input to its output and to files.";
     "tr" tr::tr, "Translates, deletes (-d) or squeezes (-s) characters.";
     "true" system::yes_of_course, "Succeeds.";
-    "uname" system::uname, "Prints what system this is.";
-    "uniq" lines::uniq, "Drops lines that repeat the one before (-c -d -u -i).";
+    "uname" system::uname, "Prints system information.";
+    "uniq" lines::uniq, "Removes adjacent duplicate lines (-c -d -u -i).";
     "wc" lines::wc, "Counts lines, words and bytes.";
-    "yes" streams::yes, "Prints y, or its arguments, for ever.";
+    "yes" streams::yes, "Prints y, or its arguments, repeatedly.";
 }
 
 /// The tool of that name.

@@ -243,7 +243,7 @@ fn convert(
             conversion.pad(&conversion.signed(text), true, output)
         }
         other => Err(Failure::Usage(format!(
-            "there is no conversion %{}",
+            "unknown conversion %{}",
             char::from(other)
         ))),
     }
@@ -269,7 +269,7 @@ pub(super) fn seq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         [last] => ("1", "1", last.as_str()),
         [first, last] => (first.as_str(), "1", last.as_str()),
         [first, step, last] => (first.as_str(), step.as_str(), last.as_str()),
-        _ => return Err(Failure::Usage("give [FIRST [STEP]] LAST".to_owned())),
+        _ => return Err(Failure::Usage("expected [FIRST [STEP]] LAST".to_owned())),
     };
     let decimals = |text: &str| text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     let places = decimals(first).max(decimals(step));

@@ -225,13 +225,13 @@ impl Reader<'_> {
             other => {
                 let name = other.map_or_else(String::new, String::from);
                 return Err(Failure::Usage(format!(
-                    "`{name}` is not one of the commands s, d, p, q"
+                    "unknown command `{name}`: use s, d, p or q"
                 )));
             }
         };
         self.rest = self.rest.trim_start_matches([' ', '\t']);
         if !self.rest.is_empty() && !self.rest.starts_with([';', '\n']) {
-            return Err(Failure::Usage(format!("cannot make sense of `{}`", self.rest)));
+            return Err(Failure::Usage(format!("cannot parse `{}`", self.rest)));
         }
         Ok(Command {
             from,
@@ -323,7 +323,7 @@ impl Reader<'_> {
                 text.push(letter);
             }
         }
-        Err(Failure::Usage(format!("`{delimiter}` is missing at the end")))
+        Err(Failure::Usage(format!("the closing `{delimiter}` is missing")))
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn sort(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                 let text = args::text(&mut parser)?;
                 let [byte] = text.as_bytes() else {
                     return Err(Failure::Usage(format!(
-                        "the separator must be one character and not `{text}`"
+                        "the separator must be a single character, not `{text}`"
                     )));
                 };
                 order.separator = Some(*byte);
@@ -78,7 +78,7 @@ impl Order {
             None => (args::parse(&digits)?, usize::MAX),
         };
         if first == 0 {
-            return Err(Failure::Usage(format!("`{text}`: fields begin with 1")));
+            return Err(Failure::Usage(format!("`{text}`: fields start at 1")));
         }
         self.key = Some((first, last));
         Ok(())

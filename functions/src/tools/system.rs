@@ -31,7 +31,7 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                 let word = args::utf8(word)?;
                 let wanted = word.strip_prefix('+');
                 format = wanted
-                    .ok_or_else(|| Failure::Usage(format!("`{word}`: a format begins with +")))?
+                    .ok_or_else(|| Failure::Usage(format!("`{word}`: a format must start with +")))?
                     .to_owned();
             }
             Short('u') | Long("utc") => {}
@@ -46,8 +46,8 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                 let text = args::text(&mut parser)?;
                 let seconds = text
                     .strip_prefix('@')
-                    .ok_or_else(|| Failure::Usage("-d takes @SECONDS".to_owned()))?;
-                let out_of_range = |_| Failure::Usage(format!("`{text}` is beyond the calendar"));
+                    .ok_or_else(|| Failure::Usage("-d requires @SECONDS".to_owned()))?;
+                let out_of_range = |_| Failure::Usage(format!("`{text}` is out of range"));
                 moment = Timestamp::from_second(args::parse(seconds)?).map_err(out_of_range)?;
             }
             other => return Err(other.unexpected().into()),
@@ -72,7 +72,7 @@ pub(super) fn env(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
             Some("--") => break,
             _ => {
                 return Err(Failure::Usage(format!(
-                    "there is no option `{}`",
+                    "unknown option `{}`",
                     word.to_string_lossy()
                 )));
             }
@@ -173,7 +173,7 @@ pub(super) fn uname(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8
 pub(super) fn sleep(arguments: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
     let words = args::all_utf8(arguments)?;
     if words.is_empty() {
-        return Err(Failure::Usage("say how many seconds".to_owned()));
+        return Err(Failure::Usage("specify the number of seconds".to_owned()));
     }
     let mut seconds = 0.0;
     for word in &words {
@@ -188,7 +188,7 @@ pub(super) fn sleep(arguments: Vec<OsString>, _: Streams) -> Result<u8, Failure>
     }
     let wait = Duration::try_from_secs_f64(seconds);
     std::thread::sleep(
-        wait.map_err(|_| Failure::Usage(format!("`{}` is not a time to wait", words.join(" "))))?,
+        wait.map_err(|_| Failure::Usage(format!("`{}` is not a valid duration", words.join(" "))))?,
     );
     Ok(0)
 }

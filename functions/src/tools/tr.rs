@@ -21,7 +21,7 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
             other => return Err(other.unexpected().into()),
         }
     }
-    let usage = || Failure::Usage("give two sets, or one with -d or -s".to_owned());
+    let usage = || Failure::Usage("specify two sets, or one with -d or -s".to_owned());
     let mut sets = sets.into_iter();
     let (mut from, to) = (sets.next().ok_or_else(usage)?, sets.next());
     if sets.next().is_some() || (to.is_none() && !delete && !squeeze) {
@@ -114,7 +114,7 @@ fn bytes_of_set(set: &str) -> Result<Vec<u8>, Failure> {
             let (last, after) = one(&after[1..]);
             if last < first {
                 return Err(Failure::Usage(format!(
-                    "`{set}`: a range ends before it begins at `{}`",
+                    "`{set}`: the range ending at `{}` is in reverse order",
                     *end as char
                 )));
             }

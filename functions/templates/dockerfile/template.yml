@@ -1,3 +1,3 @@
 language: dockerfile
 welcome_message: |
-  `bramble up` builds the image on the bramble and deploys it, without Docker on this computer.
+  Run `bramble up` to build the image on the bramble and deploy it. You do not need Docker on this computer.

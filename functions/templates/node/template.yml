@@ -1,4 +1,4 @@
 language: node
 welcome_message: |
-  `bramble up` deploys the function, without Docker on this computer.
-  It has JavaScript and `fetch`, but not the modules of Node.js. For those and for npm, use node22 from OpenFaaS's store.
+  Run `bramble up` to deploy the function. You do not need Docker on this computer.
+  This template supports JavaScript and `fetch`. For Node.js modules and npm, use node22 from the OpenFaaS store.

@@ -1,4 +1,4 @@
-# Build it on the bramble, which has this image on every node: `bramble up`.
+# Run `bramble up` to build this on the bramble, where every node has the base image.
 FROM bramble/python
 COPY --chown=12000:12000 function /home/app/function/1
 # The version to run.

@@ -1,4 +1,4 @@
 language: python3
 welcome_message: |
-  `bramble up` deploys the function, without Docker on this computer.
-  It has Python's standard library. For packages from requirements.txt, use a template from OpenFaaS's store.
+  Run `bramble up` to deploy the function. You do not need Docker on this computer.
+  This template includes Python's standard library. To install packages from requirements.txt, use a template from the OpenFaaS store.

@@ -1,3 +1,3 @@
 language: shell
 welcome_message: |
-  `bramble up` deploys the function, without Docker on this computer.
+  Run `bramble up` to deploy the function. You do not need Docker on this computer.

@@ -74,7 +74,7 @@ fn a_function_runs_in_a_pipeline_as_well() {
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(
         String::from_utf8(output.stderr).unwrap(),
-        "functions: `warm` is not a temperature; write 20 C, 68 F or 293.15 K.\n"
+        "functions: `warm` is not a valid temperature; use a value such as 20 C, 68 F or 293.15 K.\n"
     );
 }
 

@@ -70,7 +70,7 @@ fn curl_tells_what_went_wrong() {
     let curl = Programs::find().start_named("curl");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let big = curl.post("", format!("{server}/big").as_bytes());
-    assert_eq!((big.status, big.text().contains("more than 1 MiB")), (502, true));
+    assert_eq!((big.status, big.text().contains("limit of 1 MiB")), (502, true));
     let gone = curl.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
     assert!(gone.text().contains("cannot be reached"), "{}", gone.text());
     assert_eq!(curl.post("", b"--proxy x http://a/").status, 400);
@@ -85,7 +85,7 @@ fn certinfo_tells_of_a_certificate_that_nobody_signed() {
         "(TLS 1.3)",
         "Names:        localhost, 127.0.0.1\n",
         "Fingerprint:  SHA-256 ",
-        "Trusted:      no: it is not signed by an authority that browsers trust\n",
+        "Trusted:      no: it is not signed by a certificate authority that browsers trust\n",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }

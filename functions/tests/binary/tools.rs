@@ -214,7 +214,7 @@ fn tools_fail_with_the_status_and_a_word() {
         ("grep -E (", 2, "("),
         ("sed s/a/b", 2, "missing"),
         ("sed y/a/b/", 2, "`y`"),
-        ("base64 -d", 2, "not base64"),
+        ("base64 -d", 2, "invalid base64"),
         ("sleep soon", 2, "soon"),
         ("no-such-tool", 127, "no-such-tool: not found"),
         ("cat | no-such-tool | cat", 127, "no-such-tool: not found"),

@@ -19,9 +19,9 @@ use crate::builtin::call::{Answer, Call, Refusal, Reply};
 const LABELS: [&str; 3] = ["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
 
 /// Explains how to deploy it with pins.
-const NO_PINS: &str = "this function was given no pins of a Raspberry Pi. Deploy it with the annotation \
-                       bramble.devices=gpio, as the store does, and have an admin say of a Pi: \
-                       bramble nodes devices NAME --allow gpio";
+const NO_PINS: &str = "this function has no access to GPIO pins. Deploy it with the annotation \
+     bramble.devices=gpio, as the store does, and ask an admin to run: bramble nodes devices NAME --allow \
+     gpio";
 
 /// The options of a call.
 #[derive(Debug, PartialEq, Eq)]
@@ -109,10 +109,11 @@ impl Trouble {
 /// The library reports the kernel's reasons only in its texts.
 fn kernel_says(text: &str) -> String {
     if text.contains("(os error 16)") {
-        "the pin is in use, by another replica, by this node's light or by a driver; take another one with ?pin=…"
+        "the pin is in use by another replica, this node's status light or a driver; choose another with \
+         ?pin=…"
             .to_owned()
     } else if text.contains("(os error 1)") || text.contains("(os error 13)") {
-        "only root may use the chip on this node; give it to a group there with a udev rule such as \
+        "only root can use the GPIO chip on this node; grant access to a group with a udev rule such as \
          SUBSYSTEM==\"gpio\", GROUP=\"plugdev\", MODE=\"0660\""
             .to_owned()
     } else {
@@ -187,7 +188,7 @@ mod tests {
         let refusal = read(Call::of(b"", "pin=0")).unwrap_err();
         assert_eq!(
             refusal.sentence,
-            "pin is `0`; it has to be a number from 2 to 27."
+            "pin is `0`, but it must be a number from 2 to 27."
         );
     }
 

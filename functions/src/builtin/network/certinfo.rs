@@ -21,7 +21,7 @@ const MOST_NAMES: usize = 20;
 
 pub(crate) async fn answer(call: Call) -> Reply {
     let line = call
-        .line("the name of a server such as example.com, or example.com:8443")?
+        .line("a server name such as example.com or example.com:8443")?
         .trim();
     let address = line.strip_prefix("https://").unwrap_or(line);
     let (mut target, uri) = Target::of(&format!("https://{address}"))?;
@@ -29,7 +29,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     target.port = uri.port_u16().unwrap_or(443);
     timeout(TIME, look(target))
         .await
-        .unwrap_or_else(|_| Err(Refusal::with_status(504, "That took longer than 10 seconds.")))
+        .unwrap_or_else(|_| Err(Refusal::with_status(504, "The check timed out after 10 seconds.")))
 }
 
 async fn look(target: Target) -> Reply {
@@ -39,7 +39,7 @@ async fn look(target: Target) -> Reply {
     let version = match connection.protocol_version() {
         Some(ProtocolVersion::TLSv1_3) => "TLS 1.3",
         Some(ProtocolVersion::TLSv1_2) => "TLS 1.2",
-        _ => "another",
+        _ => "other version",
     };
     let unreadable =
         || Refusal::with_status(502, format!("The certificate of {} cannot be read.", target.host));
@@ -68,7 +68,7 @@ fn describe(certificate: &X509Certificate<'_>, now: Timestamp) -> String {
     };
     let days = (until - now.as_second()) / 86_400;
     let left = match now.as_second() {
-        now if now < from => "not yet valid; is the clock of this node right?".to_owned(),
+        now if now < from => "not yet valid; check this node's clock".to_owned(),
         now if now > until => format!("expired {} days ago", -days),
         _ => format!("{days} days left"),
     };
@@ -124,16 +124,16 @@ fn in_words(why: &rustls::Error) -> String {
     use rustls::CertificateError as Error;
     match why {
         rustls::Error::InvalidCertificate(Error::UnknownIssuer) => {
-            "it is not signed by an authority that browsers trust".to_owned()
+            "it is not signed by a certificate authority that browsers trust".to_owned()
         }
         rustls::Error::InvalidCertificate(Error::Expired | Error::ExpiredContext { .. }) => {
             "it has expired".to_owned()
         }
         rustls::Error::InvalidCertificate(Error::NotValidYet | Error::NotValidYetContext { .. }) => {
-            "it is not valid yet; is the clock of this node right?".to_owned()
+            "it is not valid yet; check this node's clock".to_owned()
         }
         rustls::Error::InvalidCertificate(Error::NotValidForName | Error::NotValidForNameContext { .. }) => {
-            "it is for another name".to_owned()
+            "it was issued for a different name".to_owned()
         }
         other => other.to_string(),
     }

@@ -35,7 +35,7 @@ impl Target {
     pub(super) fn of(address: &str) -> Result<(Self, Uri), Refusal> {
         let bad = || {
             Refusal::new(format!(
-                "`{address}` is not an address; write it like http://gateway:8080/healthz."
+                "`{address}` is not a valid URL; use one such as http://gateway:8080/healthz."
             ))
         };
         let whole = match address.contains("://") {
@@ -71,7 +71,7 @@ impl Target {
     /// The name that the server's certificate must contain.
     pub(super) fn server_name(&self) -> Result<ServerName<'static>, Refusal> {
         let host = self.host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        ServerName::try_from(host).map_err(|_| unreachable(&self.host, "that is not the name of a server"))
+        ServerName::try_from(host).map_err(|_| unreachable(&self.host, "the server name is invalid"))
     }
 
     /// A plain connection to the first of its addresses that accepts one.
@@ -87,7 +87,7 @@ impl Target {
                     return Ok(stream);
                 }
                 Ok(Err(why)) => reason = format!("{address} port {}: {why}", self.port),
-                Err(_) => reason = format!("{address} port {} does not answer", self.port),
+                Err(_) => reason = format!("{address} port {} is not responding", self.port),
             }
         }
         Err(unreachable(&self.host, reason))
@@ -100,7 +100,7 @@ impl Target {
         match timeout(PATIENCE, connected).await {
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(why)) => Err(unreachable(&self.host, why)),
-            Err(_) => Err(unreachable(&self.host, "it does not speak TLS")),
+            Err(_) => Err(unreachable(&self.host, "it does not support TLS")),
         }
     }
 

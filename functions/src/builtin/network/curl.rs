@@ -26,13 +26,14 @@ const LONGEST: usize = 1024 * 1024;
 const MOST_REDIRECTIONS: usize = 5;
 
 pub(crate) async fn answer(call: Call) -> Reply {
-    let line = call
-        .line("an address such as http://gateway:8080/healthz, perhaps after -i, -I, -L, -k, -X, -H or -d")?;
+    let line = call.line(
+        "a URL such as http://gateway:8080/healthz, optionally preceded by -i, -I, -L, -k, -X, -H or -d,",
+    )?;
     let wish = Wish::read(line)?;
     timeout(TIME, fetch(wish)).await.unwrap_or_else(|_| {
         Err(Refusal::with_status(
             504,
-            format!("That took longer than {} seconds.", TIME.as_secs()),
+            format!("The request timed out after {} seconds.", TIME.as_secs()),
         ))
     })
 }
@@ -59,7 +60,7 @@ impl Wish {
         }
         Self::parse(words).map_err(|why| {
             Refusal::new(format!(
-                "{why}. This curl knows -i, -I, -L, -k, -s, -X, -H and -d."
+                "{why}. This curl supports -i, -I, -L, -k, -s, -X, -H and -d."
             ))
         })
     }
@@ -79,13 +80,15 @@ impl Wish {
                 Short('s' | 'S' | 'f') | Long("silent" | "show-error" | "fail") => {}
                 Short('X') | Long("request") => {
                     let text = args::text(&mut parser)?;
-                    let bad = |_| Failure::Usage(format!("`{text}` is not a method"));
+                    let bad = |_| Failure::Usage(format!("`{text}` is not a valid method"));
                     wish.method = Some(text.parse().map_err(bad)?);
                 }
                 Short('H') | Long("header") => {
                     let text = args::text(&mut parser)?;
                     let (name, value) = header(&text).ok_or_else(|| {
-                        Failure::Usage(format!("`{text}` is not a header such as `Accept: text/html`"))
+                        Failure::Usage(format!(
+                            "`{text}` is not a valid header such as `Accept: text/html`"
+                        ))
                     })?;
                     wish.headers.append(name, value);
                 }
@@ -95,7 +98,7 @@ impl Wish {
             }
         }
         if wish.address.is_empty() {
-            return Err(Failure::Usage("there is no address".to_owned()));
+            return Err(Failure::Usage("the URL is missing".to_owned()));
         }
         Ok(wish)
     }
@@ -147,7 +150,7 @@ async fn fetch(mut wish: Wish) -> Reply {
     }
     Err(Refusal::with_status(
         502,
-        format!("{} redirects again and again.", target.host),
+        format!("{} redirected too many times.", target.host),
     ))
 }
 
@@ -197,7 +200,12 @@ mod tests {
         assert_eq!(wish.method, Some(Method::PUT));
         assert_eq!(wish.headers["x-a"], "b");
         assert_eq!(wish.data.as_deref(), Some("x=1"));
-        assert!(Wish::read("-i").unwrap_err().sentence.contains("no address"));
+        assert!(
+            Wish::read("-i")
+                .unwrap_err()
+                .sentence
+                .contains("the URL is missing")
+        );
         assert!(Wish::read("--upload-file x http://a").is_err());
     }
 

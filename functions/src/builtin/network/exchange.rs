@@ -68,7 +68,7 @@ impl Exchange {
         }
         let request = request
             .body(Full::new(body))
-            .map_err(|_| Refusal::new(format!("`{uri}` is not an address.")))?;
+            .map_err(|_| Refusal::new(format!("`{uri}` is not a valid URL.")))?;
         let failed = |why| broken(&self.host, &why);
         self.sender.ready().await.map_err(failed)?;
         self.sender
@@ -122,10 +122,10 @@ pub(super) async fn whole(body: Incoming, most: usize, host: &str) -> Result<Byt
     let body = Limited::new(body, most).collect().await.map_err(|why| {
         let sentence = match why.is::<LengthLimitError>() {
             true => format!(
-                "{host} sends more than {} MiB; this function takes no more.",
+                "The response from {host} is larger than this function's limit of {} MiB.",
                 most >> 20
             ),
-            false => format!("{host} broke off: {why}."),
+            false => format!("The connection to {host} was interrupted: {why}."),
         };
         Refusal::with_status(502, sentence)
     })?;
@@ -133,5 +133,5 @@ pub(super) async fn whole(body: Incoming, most: usize, host: &str) -> Result<Byt
 }
 
 pub(super) fn broken(host: &str, why: &hyper::Error) -> Refusal {
-    Refusal::with_status(502, format!("{host} broke off: {why}."))
+    Refusal::with_status(502, format!("The connection to {host} was interrupted: {why}."))
 }

@@ -47,7 +47,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     let Ok(_turn) = TURN.try_acquire() else {
         return Err(Refusal::with_status(
             429,
-            "This replica is generating load already; try again when it is done.",
+            "This replica is already generating load; try again when it has finished.",
         ));
     };
     let started = Instant::now();
@@ -56,7 +56,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     let total = started.elapsed();
     let mut text = report(&outcomes, total);
     if outcomes.len() >= MOST_REQUESTS && total < time {
-        text += &format!("\nStopped after {MOST_REQUESTS} requests, the most of one run.\n");
+        text += &format!("\nStopped after {MOST_REQUESTS} requests, the maximum for one run.\n");
     }
     Ok(Answer::text(text))
 }
@@ -87,8 +87,9 @@ impl Plan {
     fn parse(words: Vec<std::ffi::OsString>, usual: &str) -> Result<Self, Refusal> {
         let told = |why: Failure| {
             Refusal::new(format!(
-                "{why}. Send -n requests (up to {MOST_REQUESTS}), -c at once (up to {MOST_WORKERS}), -z seconds (up to \
-                 {MOST_SECONDS}), -m method, -d body, and an address; all may be left out."
+                "{why}. Send any of these options: -n requests (up to {MOST_REQUESTS}), -c concurrent \
+                 requests (up to {MOST_WORKERS}), -z seconds (up to {MOST_SECONDS}), -m method, -d body, \
+                 and a URL."
             ))
         };
         let (mut requests, mut workers, mut seconds) = (None, 10, None);
@@ -119,7 +120,7 @@ impl Plan {
         let method = match (&method, &body) {
             (Some(text), _) => text
                 .parse()
-                .map_err(|_| Refusal::new(format!("`{text}` is not a method.")))?,
+                .map_err(|_| Refusal::new(format!("`{text}` is not a valid method.")))?,
             (None, Some(_)) => Method::POST,
             (None, None) => Method::GET,
         };
@@ -146,7 +147,7 @@ fn within<T: PartialOrd + std::fmt::Display + From<u8>>(
         Ok(number)
     } else {
         Err(Failure::Usage(format!(
-            "{option} is {number}; it can be 1 to {most}"
+            "{option} is {number}, but it must be from 1 to {most}"
         )))
     }
 }
@@ -327,7 +328,7 @@ mod tests {
         assert!(
             plan("-n 1000000")
                 .unwrap_err()
-                .contains("-n is 1000000; it can be 1 to 20000")
+                .contains("-n is 1000000, but it must be from 1 to 20000")
         );
         assert!(plan("-c 0").unwrap_err().contains("-c is 0"));
         assert!(plan("-z 1h").unwrap_err().contains("not a valid number"));

@@ -10,7 +10,7 @@ use super::resolve::{names, sentence};
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
 const WANTED: &str =
-    "a name, and perhaps a kind of record (A, AAAA, CNAME, MX, NS, PTR, SOA, SRV, TXT) and a server";
+    "a name, optionally followed by a record type (A, AAAA, CNAME, MX, NS, PTR, SOA, SRV, TXT) and a server";
 
 pub(crate) async fn answer(call: Call) -> Reply {
     let mut words = call.line(WANTED)?.split_whitespace();
@@ -94,7 +94,7 @@ fn server_of(word: &str) -> Result<SocketAddr, Refusal> {
     };
     with_port.or_else(|_| alone()).map_err(|_| {
         Refusal::new(format!(
-            "`{word}` is neither a kind of record nor the address of a server. Send {WANTED}."
+            "`{word}` is neither a record type nor a server address. Send {WANTED}."
         ))
     })
 }

@@ -26,16 +26,16 @@ pub(super) async fn addresses(name: &str) -> Result<Vec<IpAddr>, String> {
 pub(super) fn sentence(error: &NamesError) -> String {
     match error {
         NamesError::Unknown(name) => {
-            format!("the name `{name}` is unknown; is it spelled right?")
+            format!("the name `{name}` is unknown; check the spelling")
         }
         NamesError::Invalid(_) => error.to_string(),
         NamesError::Unanswered {
             server,
             trouble: Trouble::Refused(code),
             ..
-        } => format!("the name server {server} refuses to answer ({code:?})"),
+        } => format!("the name server {server} refused the query ({code:?})"),
         NamesError::Unanswered { server, .. } => {
-            format!("the name server {server} does not answer; is there a connection to the Internet?")
+            format!("the name server {server} is not responding; check the Internet connection")
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn split(line: &str) -> Result<Vec<OsString>, Refusal> {
         }
     }
     if quote.is_some() {
-        return Err(Refusal::new("A quote is opened and never closed.".to_owned()));
+        return Err(Refusal::new("A closing quote is missing.".to_owned()));
     }
     words.extend(word.map(OsString::from));
     Ok(words)

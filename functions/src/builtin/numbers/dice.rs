@@ -8,11 +8,12 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let asked = if call.body.is_empty() && call.option("text").is_none() {
         "1d6"
     } else {
-        call.line("dice such as 2d6+1")?.trim()
+        call.line("a dice roll such as 2d6+1")?.trim()
     };
     let roll = Roll::read(asked).ok_or_else(|| {
         Refusal::new(format!(
-            "`{asked}` are not dice; write 2d6+1 for two with six sides and one more, up to 100 with 1000 sides."
+            "`{asked}` is not a valid dice roll. For example, 2d6+1 rolls two six-sided dice and adds 1. \
+             You can roll up to 100 dice with up to 1000 sides."
         ))
     })?;
     let seed = call.option("seed").map_or_else(now, |text| {

@@ -32,7 +32,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         None => Timestamp::now().to_zoned(TimeZone::UTC).date(),
         Some(text) => text.parse().map_err(|_| {
             Refusal::new(format!(
-                "date is `{text}`; write it as year, month and day: 1969-07-20."
+                "date is `{text}`, but it must be a year, month and day, such as 1969-07-20."
             ))
         })?,
     };

@@ -20,7 +20,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         .filter(|below| (3..=MOST).contains(below));
     let below = below.ok_or_else(|| {
         Refusal::new(format!(
-            "`{}` is not accepted; send a number from 3 to {MOST}.",
+            "`{}` is not valid; send a number from 3 to {MOST}.",
             asked.trim()
         ))
     })?;

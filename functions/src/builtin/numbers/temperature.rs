@@ -9,12 +9,12 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let text = call.line("a temperature such as 20 C, 68 F or 293.15 K")?.trim();
     let celsius = read(text).ok_or_else(|| {
         Refusal::new(format!(
-            "`{text}` is not a temperature; write 20 C, 68 F or 293.15 K."
+            "`{text}` is not a valid temperature; use a value such as 20 C, 68 F or 293.15 K."
         ))
     })?;
     if celsius < ABSOLUTE_ZERO - 1e-9 {
         return Err(Refusal::new(format!(
-            "Nothing is that cold: the lowest temperature there can be is {ABSOLUTE_ZERO} °C."
+            "Nothing is that cold: the lowest possible temperature is {ABSOLUTE_ZERO} °C."
         )));
     }
     Ok(Answer::text(format!(
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn what_cannot_be_is_refused() {
         assert!(told("-300 C").unwrap_err().contains("cold"));
-        assert!(told("warm").unwrap_err().contains("not a temperature"));
-        assert!(told("20 X").unwrap_err().contains("not a temperature"));
+        assert!(told("warm").unwrap_err().contains("not a valid temperature"));
+        assert!(told("20 X").unwrap_err().contains("not a valid temperature"));
     }
 }

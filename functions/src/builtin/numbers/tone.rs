@@ -50,7 +50,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     };
     if melody.iter().map(|(_, seconds)| seconds).sum::<f64>() > LONGEST {
         return Err(Refusal::new(format!(
-            "That lasts longer than {LONGEST} seconds; send fewer notes."
+            "The tune is longer than {LONGEST} seconds; send fewer notes."
         )));
     }
     let samples: Vec<u8> = melody
@@ -66,7 +66,8 @@ pub(crate) fn answer(call: &Call) -> Reply {
 fn note(text: &str) -> Result<Note, Refusal> {
     let bad = || {
         Refusal::new(format!(
-            "`{text}` is not a note; write C4, F#5 or Bb3, - for a rest, and :2 for twice as long."
+            "`{text}` is not a valid note; use notes such as C4, F#5 or Bb3, - for a rest, and :2 to double \
+             the length."
         ))
     };
     let (name, beats) = text.split_once(':').unwrap_or((text, "1"));

@@ -58,7 +58,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
         }),
         method => Err(Refusal::with_status(
             405,
-            format!("A guestbook can be read (GET) and signed (POST), but not {method}."),
+            format!("The guestbook supports GET (read) and POST (sign), but not {method}."),
         )),
     }
 }
@@ -79,12 +79,13 @@ async fn sign(entry: Entry) -> Result<(), Refusal> {
     }
     Err(Refusal::with_status(
         503,
-        "Many people sign at this moment: try again.",
+        "Too many people are signing at the same time. Try again.",
     ))
 }
 
 fn parse(kept: &[u8]) -> Result<Book, Refusal> {
-    let damaged = || format!("What is kept as `{KEY}` is no guestbook: delete it, then there is a new one.");
+    let damaged =
+        || format!("The value stored under `{KEY}` is not a guestbook. Delete it to start a new one.");
     serde_json::from_slice(kept).map_err(|_| Refusal::with_status(500, damaged()))
 }
 
@@ -106,10 +107,10 @@ fn read(call: &Call, time: Timestamp) -> Result<Entry, Refusal> {
         let text = found.map_or("", |(_, value)| value.as_str()).trim();
         match text.chars().count() {
             0 => Err(Refusal::new(format!(
-                "The {wanted} is missing; send name=… and message=… as a form does."
+                "The {wanted} is missing; send name=… and message=… as form fields."
             ))),
             length if length > longest => Err(Refusal::new(format!(
-                "The {wanted} is too long: it may have {longest} letters."
+                "The {wanted} is too long: the limit is {longest} characters."
             ))),
             _ => Ok(text.to_owned()),
         }
@@ -134,16 +135,19 @@ fn page(book: &Book, is_kept: bool) -> Answer {
         );
     }
     if book.is_empty() {
-        entries += "<li><p>Nobody has signed here yet.</p></li>\n";
+        entries += "<li><p>Nobody has signed the guestbook yet.</p></li>\n";
     }
     let replica = format!("<strong>{}</strong>", escaped(&replica()));
     let note = match is_kept {
         true => {
-            format!("All replicas show this book, and the bramble keeps it. This page is from {replica}.")
+            format!(
+                "The bramble stores this guestbook, so all replicas show the same entries. This page \
+                 was served by {replica}."
+            )
         }
         false => format!(
-            "Every replica keeps a book of its own, in its memory: this is the one of {replica}. Another replica shows another \
-             book, and a replica that stops takes its book with it."
+            "Each replica keeps its own guestbook in memory. This one belongs to {replica}. Other replicas \
+             show different entries, and a replica loses its entries when it stops."
         ),
     };
     let texts = [
@@ -187,7 +191,7 @@ mod tests {
                 .contains("name is missing")
         );
         let long = format!("name=Ada&message={}", "x".repeat(501));
-        assert!(signed(&long).unwrap_err().sentence.contains("500 letters"));
+        assert!(signed(&long).unwrap_err().sentence.contains("500 characters"));
     }
 
     #[test]

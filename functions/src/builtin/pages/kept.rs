@@ -85,11 +85,19 @@ async fn send(
 ) -> Result<Response<Bytes>, Refusal> {
     let headers: HeaderMap = condition.into_iter().collect();
     let answer = timeout(TIME, ask(method, address, &headers, body, LONGEST)).await;
-    answer.unwrap_or_else(|_| Err(Refusal::with_status(504, "The key-value store does not answer.")))
+    answer.unwrap_or_else(|_| {
+        Err(Refusal::with_status(
+            504,
+            "The key-value store is not responding.",
+        ))
+    })
 }
 
 /// The store's own sentence.
 fn refused(answer: &Response<Bytes>) -> Refusal {
     let words = String::from_utf8_lossy(answer.body());
-    Refusal::with_status(503, format!("The key-value store refuses: {}.", words.trim()))
+    Refusal::with_status(
+        503,
+        format!("The key-value store refused the request: {}.", words.trim()),
+    )
 }

@@ -68,7 +68,7 @@ async fn other(function: &str) -> Reply {
         .join(&format!("{FUNCTION}{function}"))
         .ok()
         .filter(|address| address.path().len() > FUNCTION.len() && address.path().starts_with(FUNCTION))
-        .ok_or_else(|| Refusal::new(format!("`{function}` is not the name of a function.")))?;
+        .ok_or_else(|| Refusal::new(format!("`{function}` is not a valid function name.")))?;
     let late = || Refusal::with_status(504, format!("{function} took longer than {} s.", TIME.as_secs()));
     let head = timeout(TIME, head_of(address.as_str()))
         .await

@@ -49,7 +49,8 @@ fn read(text: &str) -> Result<[u8; 3], Refusal> {
     let [_, red, green, blue] = number
         .ok_or_else(|| {
             Refusal::new(format!(
-                "`{text}` is not a colour; write it like #e0426f: red, green and blue."
+                "`{text}` is not a valid colour; use hexadecimal red, green and blue values, such as \
+                 #e0426f."
             ))
         })?
         .to_be_bytes();

@@ -135,7 +135,7 @@ fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
         || pixels > MOST_NEW_PIXELS
     {
         return Err(Refusal::new(format!(
-            "{width} x {height} is too large: this function makes pictures of up to 4 million pixels."
+            "{width} x {height} is too large: this function creates pictures of up to 4 million pixels."
         )));
     }
     Ok((width, height))
@@ -143,23 +143,24 @@ fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
 
 fn read_head(file: &[u8]) -> Result<Head, Refusal> {
     if file.is_empty() {
-        return Err(Refusal::new(
-            "Send a picture, PNG or JPEG, as the body.".to_owned(),
-        ));
+        return Err(Refusal::new("Send a PNG or JPEG picture as the body.".to_owned()));
     }
     let (mut decoder, format) = decoder(file)?;
     let (width, height) = decoder.dimensions();
     if u64::from(width) * u64::from(height) > MOST_PIXELS {
         return Err(Refusal::with_status(
             413,
-            format!("{width} x {height} is too large: this function takes up to 20 million pixels."),
+            format!("{width} x {height} is too large: this function accepts up to 20 million pixels."),
         ));
     }
     if decoder.total_bytes() > MOST_BYTES {
         let mb = decoder.total_bytes() / 1_000_000;
         return Err(Refusal::with_status(
             413,
-            format!("{width} x {height} in these colours takes {mb} MB of memory; this function has 60."),
+            format!(
+                "{width} x {height} at this colour depth needs {mb} MB of memory, but this function is \
+                 limited to 60 MB."
+            ),
         ));
     }
     Ok(Head {
@@ -187,12 +188,12 @@ fn unpack(call: &Call) -> Result<DynamicImage, Refusal> {
 }
 
 fn no_picture() -> Refusal {
-    Refusal::new("That is not a picture this function can read: send PNG or JPEG.".to_owned())
+    Refusal::new("This function cannot read that format: send a PNG or JPEG picture.".to_owned())
 }
 
 fn pack(picture: &DynamicImage, format: ImageFormat) -> Reply {
     let mut file = Vec::new();
-    let failed = |why| Refusal::with_status(500, format!("The picture cannot be packed: {why}."));
+    let failed = |why| Refusal::with_status(500, format!("The picture cannot be encoded: {why}."));
     let (width, height, kind) = (picture.width(), picture.height(), picture.color().into());
     if format == ImageFormat::Jpeg {
         JpegEncoder::new_with_quality(&mut file, QUALITY)

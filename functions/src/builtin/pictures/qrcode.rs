@@ -18,9 +18,9 @@ pub(crate) fn answer(call: &Call) -> Reply {
     ];
     let level = call.choice("level", &levels, EcLevel::M)?;
     let png = wants_png(call, true)?;
-    let text = call.line("a text or an address")?;
+    let text = call.line("some text or a URL")?;
     let code = QrCode::with_error_correction_level(text, level).map_err(|_| {
-        Refusal::new("That is too long for a QR code, which holds some two thousand letters.".to_owned())
+        Refusal::new("The text is too long for a QR code, which holds about 2,000 characters.".to_owned())
     })?;
     let width = code.width();
     let cells = width + 2 * QUIET;

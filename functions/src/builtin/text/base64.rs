@@ -8,7 +8,7 @@ use crate::builtin::call::{Answer, Call, Refusal, Reply};
 pub(crate) fn answer(call: &Call) -> Reply {
     let back = call.choice("mode", &[("encode", false), ("decode", true)], false)?;
     let sent = match call.body.is_empty() {
-        true => call.text("a text")?.as_bytes(),
+        true => call.text("some text")?.as_bytes(),
         false => &call.body,
     };
     if !back {
@@ -21,7 +21,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         .collect();
     let bytes = STANDARD
         .decode(letters)
-        .map_err(|why| Refusal::new(format!("That is not base64: {why}.")))?;
+        .map_err(|why| Refusal::new(format!("The input is not valid base64: {why}.")))?;
     Ok(match String::from_utf8(bytes) {
         Ok(text) => Answer::text(text),
         Err(error) => Answer::new("application/octet-stream", error.into_bytes()),

@@ -4,7 +4,7 @@ use crate::builtin::call::{Answer, Call, Reply};
 
 pub(crate) fn answer(call: &Call) -> Reply {
     let shift = call.number("shift", -25..=25, 3)?;
-    let text = call.text("a text")?;
+    let text = call.text("some text")?;
     Ok(Answer::text(moved(text, shift)))
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         ("raspberry", RASPBERRY),
     ];
     let animal = call.choice("animal", &animals, COW)?;
-    let lines = wrap(call.text("a text for the animal")?.trim(), WIDTH);
+    let lines = wrap(call.text("some text for the animal to say")?.trim(), WIDTH);
     Ok(Answer::text(bubble(&lines) + animal))
 }
 

@@ -59,7 +59,7 @@ impl Serialize for Value<'_> {
 pub(crate) fn answer(call: &Call) -> Reply {
     let (text, guessed) = match str::from_utf8(&call.body) {
         Ok(_) => {
-            let text = call.text("a table whose first line has the names of the columns")?;
+            let text = call.text("a table with the column names in its first line")?;
             (text.to_owned(), false)
         }
         Err(_) => decoded(&call.body)?,
@@ -79,7 +79,7 @@ fn decoded(body: &[u8]) -> Result<(String, bool), Refusal> {
     let is_sign_of_none = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}');
     match text.contains(is_sign_of_none) {
         true => Err(Refusal::new(
-            "The encoding of the table is unknown: save the table as UTF-8 (in Excel as `CSV UTF-8`)."
+            "The table's encoding is unknown: save the table as UTF-8 (in Excel, choose `CSV UTF-8`)."
                 .to_owned(),
         )),
         false => Ok((text.into_owned(), doubt.is_some())),
@@ -103,8 +103,8 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     rows.retain(|row| row.iter().any(|text| !text.is_empty()));
     if let Some(row) = rows.iter().find(|row| row.len() != names.len()) {
         return Err(Refusal::new(format!(
-            "Line {} has {} values, and the first line names {}: the names of all columns have to be the first line, and a value \
-             with the separator in it has to stand in quotes.",
+            "Line {} has {} values, but the first line has {}. The first line must name every column, and \
+             values that contain the separator must be in quotes.",
             line(text, row),
             row.len(),
             names.len()
@@ -115,7 +115,8 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     let usual = (separator == b',').then_some(Decimal::Point);
     let kinds = columns::kinds(&rows, names.len(), decimal, usual).map_err(|Ambiguous { row, number }| {
         Refusal::new(format!(
-            "Line {}: `{number}` may have decimals or thousands: add ?decimal=comma or ?decimal=point to the address.",
+            "Line {}: the separator in `{number}` could mark decimals or thousands. Add ?decimal=comma or \
+             ?decimal=point to the URL.",
             line(text, &rows[row])
         ))
     })?;
@@ -125,12 +126,10 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     let mut there = columns.iter().filter(|column| column.is_there());
     if let Some(Column { name, .. }) = there.find(|column| !seen.insert(column.name)) {
         return Err(Refusal::new(match *name {
-            "" => {
-                "Several columns have no name: the names of all columns have to be the first line.".to_owned()
+            "" => "Several columns have no name. The first line must name every column.".to_owned(),
+            name => {
+                format!("Two columns are named `{name}`, but JSON keys must be unique. Rename one of them.")
             }
-            name => format!(
-                "Two columns are called `{name}`, and JSON can keep only one of them: give each a name of its own."
-            ),
         }));
     }
     let rows = rows.into_iter().map(|values| Row {
@@ -193,7 +192,7 @@ fn line(text: &str, row: &StringRecord) -> usize {
 }
 
 fn bad(why: csv::Error) -> Refusal {
-    Refusal::new(format!("That is not a valid table: {why}."))
+    Refusal::new(format!("The input is not a valid table: {why}."))
 }
 
 #[cfg(test)]
@@ -271,7 +270,7 @@ mod tests {
         let table = "name;price\na;1.234\nb;20\n";
         assert_eq!(
             refused(table, ""),
-            "Line 2: `1.234` may have decimals or thousands: add ?decimal=comma or ?decimal=point to the address."
+            "Line 2: the separator in `1.234` could mark decimals or thousands. Add ?decimal=comma or ?decimal=point to the URL."
         );
         for (query, expected) in [("decimal=comma", "1234"), ("decimal=point", "1.234")] {
             let json = answer(&Call::of(table.as_bytes(), query)).unwrap().body;
@@ -286,7 +285,7 @@ mod tests {
     #[test]
     fn two_columns_of_one_name_are_refused_and_nothing_is_lost() {
         let refusal = refused("a,b,a\n1,2,3\n", "");
-        assert!(refusal.contains("Two columns are called `a`"), "{refusal}");
+        assert!(refusal.contains("Two columns are named `a`"), "{refusal}");
     }
 
     #[test]
@@ -337,7 +336,7 @@ mod tests {
             ("a,b\r\n\r\n1,2\r\n\r\n1,2,3", 5),
         ] {
             let refusal = refused(table, "");
-            let expected = format!("Line {line} has 3 values, and the first line names 2");
+            let expected = format!("Line {line} has 3 values, but the first line has 2");
             assert!(refusal.contains(&expected), "{table}: {refusal}");
         }
     }

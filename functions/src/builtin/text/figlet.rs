@@ -18,7 +18,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let width = call.number("width", 20..=400, 80)?;
     let font = font().expect("the fonts come with the program");
     let mut drawn = String::new();
-    for line in call.line("a text")?.lines() {
+    for line in call.line("some text")?.lines() {
         let mut words = line.split_whitespace().peekable();
         // As many words beside each other as fit.
         while let Some(word) = words.next() {
@@ -42,7 +42,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
 fn draw(font: &FIGlet, text: &str) -> Result<String, Refusal> {
     let unknown = || {
         Refusal::new(format!(
-            "The font has no letters for `{text}`; it knows English ones."
+            "The font cannot draw `{text}`; it only supports English letters."
         ))
     };
     let figure = font.convert(text).ok_or_else(unknown)?.as_str();

@@ -53,8 +53,8 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let arena = Arena::default();
     let bad_filter = || {
         Refusal::new(format!(
-            "The filter `{code}` cannot be understood; try .name or .[0] or map(.name). Regular expressions, dates and \
-             formats such as @csv are not part of this jq."
+            "The filter `{code}` is not valid; try .name, .[0] or map(.name). This jq does not support \
+             regular expressions, dates or formats such as @csv."
         ))
     };
     let modules = Loader::new(definitions)
@@ -72,10 +72,10 @@ pub(crate) fn answer(call: &Call) -> Reply {
     };
     let mut output = Vec::new();
     for value in read::parse_many(text.as_bytes()) {
-        let value: Val = value.map_err(|why| Refusal::new(format!("That is not JSON: {why}.")))?;
+        let value: Val = value.map_err(|why| Refusal::new(format!("The input is not valid JSON: {why}.")))?;
         let context = Ctx::<data::JustLut<Val>>::new(&filter.lut, Vars::new([]));
         for result in filter.id.run((context, value)).map(unwrap_valr) {
-            let result = result.map_err(|why| Refusal::new(format!("The filter fails: {why}.")))?;
+            let result = result.map_err(|why| Refusal::new(format!("The filter failed: {why}.")))?;
             write::write(&mut output, &style, 0, &result).expect("a Vec takes everything");
             output.push(b'\n');
         }
@@ -128,13 +128,13 @@ mod tests {
 
     #[test]
     fn what_cannot_be_understood_is_told() {
-        assert!(filtered("{", ".").unwrap_err().contains("not JSON"));
-        assert!(filtered("{}", ".[").unwrap_err().contains("cannot be understood"));
+        assert!(filtered("{", ".").unwrap_err().contains("not valid JSON"));
+        assert!(filtered("{}", ".[").unwrap_err().contains("is not valid; try"));
         assert!(
             filtered("{}", "nonsense")
                 .unwrap_err()
-                .contains("cannot be understood")
+                .contains("is not valid; try")
         );
-        assert!(filtered("[]", ".a").unwrap_err().contains("fails"));
+        assert!(filtered("[]", ".a").unwrap_err().contains("The filter failed"));
     }
 }

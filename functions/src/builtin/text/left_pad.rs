@@ -8,14 +8,14 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let mut characters = fill.chars();
     let (Some(fill), None) = (characters.next(), characters.next()) else {
         return Err(Refusal::new(format!(
-            "with is `{fill}`; it has to be one character."
+            "with is `{fill}`, but it must be a single character."
         )));
     };
     let mut padded = String::new();
-    let mut lines = call.text("a text")?.split_inclusive('\n');
+    let mut lines = call.text("some text")?.split_inclusive('\n');
     // A short line may become long: the output has a limit as well.
     if lines.clone().count() > 10_000 {
-        return Err(Refusal::new("That has more than 10000 lines.".to_owned()));
+        return Err(Refusal::new("The input has more than 10000 lines.".to_owned()));
     }
     lines.try_for_each(|line| {
         let length = line.trim_end_matches(['\n', '\r']).chars().count();

@@ -18,7 +18,7 @@ fn signs() -> impl Iterator<Item = (char, &'static str)> {
 }
 
 pub(crate) fn answer(call: &Call) -> Reply {
-    let text = call.line("a text, or Morse code")?;
+    let text = call.line("some text or Morse code")?;
     let is_code = text.chars().all(|c| ".-/ \n\r".contains(c));
     let back = call.choice("mode", &[("encode", false), ("decode", true)], is_code)?;
     let mut lines = Vec::new();
@@ -34,7 +34,8 @@ fn encoded(line: &str) -> Result<String, Refusal> {
         let mut letters = Vec::new();
         for c in word.chars() {
             let known = signs().find(|(letter, _)| *letter == c.to_ascii_uppercase());
-            let (_, sign) = known.ok_or_else(|| Refusal::new(format!("Morse has no sign for `{c}`.")))?;
+            let (_, sign) =
+                known.ok_or_else(|| Refusal::new(format!("There is no Morse code for `{c}`.")))?;
             letters.push(sign);
         }
         words.push(letters.join(" "));
@@ -50,8 +51,7 @@ fn decoded(line: &str) -> Result<String, Refusal> {
             continue;
         }
         let known = signs().find(|(_, known)| *known == sign);
-        let (letter, _) =
-            known.ok_or_else(|| Refusal::new(format!("`{sign}` is not a sign of Morse code.")))?;
+        let (letter, _) = known.ok_or_else(|| Refusal::new(format!("`{sign}` is not valid Morse code.")))?;
         text.push(letter);
     }
     Ok(text)

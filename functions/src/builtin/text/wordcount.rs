@@ -11,7 +11,7 @@ const READING: usize = 200;
 
 pub(crate) fn answer(call: &Call) -> Reply {
     // On a Mac, an ä may be an a and two dots.
-    let text = ComposingNormalizerBorrowed::new_nfc().normalize(call.text("a text")?);
+    let text = ComposingNormalizerBorrowed::new_nfc().normalize(call.text("some text")?);
     let most = call.number("top", 0..=100, 5)?;
     let words: Vec<String> = text
         .split(|c: char| !c.is_alphanumeric() && c != '\'' && c != '’')

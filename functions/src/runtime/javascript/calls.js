@@ -18,7 +18,7 @@
     return answer;
   }
   function quoted(key) {
-    if (String(key) === "") throw new TypeError("a key has at least one character");
+    if (String(key) === "") throw new TypeError("the key must not be empty");
     return encodeURIComponent(key);
   }
   globalThis.kv = {
@@ -39,7 +39,7 @@
 
   function readFileSync(path, encoding) {
     const content = host.read(String(path));
-    if (content === undefined) throw new Error(`there is no file \`${path}\``);
+    if (content === undefined) throw new Error(`the file \`${path}\` does not exist`);
     return encoding ? web.asText(content) : web.asBytes(content);
   }
   const fs = {
@@ -53,7 +53,7 @@
     const known = builtin[name.replace(/^node:/, "")];
     if (known) return known;
     if (!name.startsWith(".")) {
-      throw new Wrong(`the module \`${name}\` is not here; only the function's own files are, and \`fs\`. \`fetch\` asks other servers`);
+      throw new Wrong(`the module \`${name}\` is not available. You can only require \`fs\` and the function's own files. Use \`fetch\` to call other servers`);
     }
     const path = [];
     for (const part of [...folder, ...name.split("/")]) {
@@ -118,7 +118,7 @@
 
   function failed(number, reason) {
     console.error(reason);
-    if (!(reason instanceof Error)) return fail(number, 500, `the code threw this: ${web.shown(reason)}`);
+    if (!(reason instanceof Error)) return fail(number, 500, `the code threw an exception: ${web.shown(reason)}`);
     const place = placeIn(reason.stack);
     const sentence = reason instanceof Wrong ? reason.message : explain(reason, place, place && sources.get(place[0]));
     fail(number, 500, sentence, place ?? (reason instanceof Wrong ? ["handler.js", 1] : null));
@@ -127,7 +127,7 @@
   /** An error that nobody waits for. Where one call is under way it is that one's. */
   function uncaught(reason) {
     if (open.size === 1) failed([...open][0], reason);
-    else console.error("Nobody caught this:", reason);
+    else console.error("Uncaught exception:", reason);
   }
 
   function succeed(number, context, value) {
@@ -139,14 +139,14 @@
     } else if (typeof value === "object") {
       [kind, content] = ["application/json", JSON.stringify(value)];
     } else if (typeof value === "function" || typeof value === "symbol") {
-      throw new Wrong(`the answer is a ${typeof value}, which cannot be sent: return a text, a number, bytes or an object`);
+      throw new Wrong(`the response is a ${typeof value}, which cannot be sent: return a string, a number, bytes or an object`);
     } else if (/^\s*<(!doctype )?html/i.test(value)) {
       kind = "text/html; charset=utf-8";
     }
     const headers = { ...context.headerValues };
     if (!Object.keys(headers).some((name) => name.toLowerCase() === "content-type")) headers["content-type"] = kind;
     if (Object.entries(headers).some((pair) => /[\r\n]/.test(pair.join()))) {
-      throw new Wrong("a header of the answer has more than one line");
+      throw new Wrong("a response header contains a line break");
     }
     send(number, context.statusCode, headers, content);
   }
@@ -187,7 +187,7 @@
     try {
       return JSON.parse(content);
     } catch (error) {
-      throw new Wrong(`the call says that it brings JSON, and it does not: ${error.message}`);
+      throw new Wrong(`the request has a JSON content type, but its body is not valid JSON: ${error.message}`);
     }
   }
 
@@ -206,7 +206,7 @@
     try {
       const handle = load("handler.js");
       if (typeof handle !== "function") {
-        throw new Wrong("`module.exports` is no function. Begin it with `module.exports = async (event, context) => {`");
+        throw new Wrong("`module.exports` is not a function. Define it as `module.exports = async (event, context) => {`");
       }
       const [method, target, ...lines] = head.split("\n");
       const [path, query = ""] = target.split(/\?(.*)/s);
@@ -235,8 +235,8 @@
     if (!open.has(number)) return;
     const place = placeIn(stack);
     console.error(`Stopped after ${limit}:\n${stack || web.waiting()}`.trimEnd());
-    if (place) fail(number, 504, `this still ran after ${limit}, and was stopped. Is there a loop that never ends, here or below?`, place);
-    else fail(number, 504, `the function still waited after ${limit}, and was stopped`, placeIn(web.waiting()));
+    if (place) fail(number, 504, `this was still running after ${limit} and was stopped. Check for an infinite loop here or below`, place);
+    else fail(number, 504, `the function was still waiting after ${limit} and was stopped`, placeIn(web.waiting()));
   }
 
   /** An error that code cannot catch, such as a lack of memory, has left calls without an answer: `number`, or all where it is 0. */

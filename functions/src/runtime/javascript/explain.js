@@ -27,24 +27,24 @@
 
   if (error instanceof ReferenceError && message.endsWith("is not defined")) {
     const meant = place && closest(name);
-    return `there is nothing called \`${name}\`. ${meant ? `Did you mean \`${meant}\`?` : "If it is a text, put it in quotes."}`;
+    return `\`${name}\` is not defined. ${meant ? `Did you mean \`${meant}\`?` : "If you meant it as text, put it in quotes."}`;
   }
-  if (message.endsWith("is not initialized")) return `\`${name}\` is used before the line that makes it`;
-  if (message.endsWith("is read-only")) return `\`${name}\` is made by \`const\` and cannot change. Make it with \`let\``;
+  if (message.endsWith("is not initialized")) return `\`${name}\` is used before the line that declares it`;
+  if (message.endsWith("is read-only")) return `\`${name}\` is declared with \`const\` and cannot be changed. Declare it with \`let\` instead`;
   if (error instanceof SyntaxError) {
     // Where JSON is read, the line is the one that reads it.
-    if (/\bparse\b|\.json\b/.test(line)) return `this is not JSON: ${message}`;
-    if (/^\s*import\b/.test(line)) return 'write `const name = require("./file")` in place of `import`';
-    if (/^\s*export\b/.test(line)) return "write `module.exports = …` in place of `export`";
-    if (/\bawait\b/.test(line)) return `\`await\` needs \`async\` before the function that it stands in (${message})`;
-    return `JavaScript cannot read this: ${message}. Look for a missing bracket, quote or comma, in the line before as well`;
+    if (/\bparse\b|\.json\b/.test(line)) return `this is not valid JSON: ${message}`;
+    if (/^\s*import\b/.test(line)) return 'write `const name = require("./file")` instead of `import`';
+    if (/^\s*export\b/.test(line)) return "write `module.exports = …` instead of `export`";
+    if (/\bawait\b/.test(line)) return `\`await\` can only be used inside an \`async\` function (${message})`;
+    return `syntax error: ${message}. Check this line and the one before it for a missing bracket, quote or comma`;
   }
   const [, property, nothing] = message.match(/^cannot read property '(.*)' of (undefined|null)$/) ?? [];
-  if (nothing) return `there is nothing (${nothing}) in front of \`.${property}\``;
-  if (message.endsWith("not a function")) return "this calls something with `(…)` that is no function. Is its name right?";
-  if (message.endsWith("not iterable")) return "this needs a list, and got something else";
-  if (message.startsWith("Maximum call stack")) return "a function calls itself again and again";
-  if (message === "out of memory") return "there is not enough memory. Keep less at once, or give the function a higher limit";
-  if (message === "circular reference") return "the answer contains itself, which JSON cannot say";
+  if (nothing) return `the value before \`.${property}\` is ${nothing}`;
+  if (message.endsWith("not a function")) return "the value called with `(…)` is not a function. Check the spelling of its name";
+  if (message.endsWith("not iterable")) return "this needs a list, but got a different type of value";
+  if (message.startsWith("Maximum call stack")) return "a function keeps calling itself and never stops";
+  if (message === "out of memory") return "there is not enough memory. Use less data at a time, or raise the function's memory limit";
+  if (message === "circular reference") return "the response contains a reference to itself, so it cannot be converted to JSON";
   return error.constructor === Error ? message : `${error.name}: ${message}`;
 });

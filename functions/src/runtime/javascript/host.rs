@@ -148,7 +148,7 @@ async fn fetch(
 ) -> Result<(Parts, Bytes), String> {
     let method: Method = method
         .parse()
-        .map_err(|_| format!("`{method}` is not a method such as GET or POST"))?;
+        .map_err(|_| format!("`{method}` is not a valid method such as GET or POST"))?;
     let mut all = HeaderMap::new();
     for pair in headers.chunks_exact(2) {
         let header = || {
@@ -158,7 +158,7 @@ async fn fetch(
             ))
         };
         let (name, value) =
-            header().ok_or_else(|| format!("`{}: {}` cannot be a header", pair[0], pair[1]))?;
+            header().ok_or_else(|| format!("`{}: {}` is not a valid header", pair[0], pair[1]))?;
         all.append(name, value);
     }
     let answer = exchange::ask(method, address, &all, body.into(), LONGEST).await;

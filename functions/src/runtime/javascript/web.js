@@ -99,7 +99,7 @@
   class URL {
     constructor(address, base = "") {
       const parts = host.url(String(address), String(base));
-      if (!parts) throw new TypeError(`\`${address}\` is not an address`);
+      if (!parts) throw new TypeError(`\`${address}\` is not a valid URL`);
       let query;
       [this.protocol, this.host, this.hostname, this.port, this.pathname, query, this.hash] = parts;
       this.searchParams = new URLSearchParams(query);
@@ -231,7 +231,7 @@
       if (url.origin !== origin) for (const name of ["authorization", "proxy-authorization", "cookie", "host"]) sent.delete(name);
       if (status < 304 && method !== "HEAD") [method, body] = ["GET", ""];
     }
-    throw new Error(`${url.host} redirects again and again`);
+    throw new Error(`${url.host} redirected too many times`);
   });
 
   Object.assign(globalThis, {

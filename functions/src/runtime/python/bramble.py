@@ -8,33 +8,33 @@ import os
 
 
 class Store:
-    """The key-value store of this function. Values are whatever JSON can say."""
+    """The key-value store of this function. Values can be anything that JSON can represent."""
 
     def get(self, key, default=None):
-        """The value of a key."""
+        """Returns the value of a key, or `default` if it does not exist."""
         found = ask("GET", path(key))
         return default if found is None else json.loads(found)
 
     def set(self, key, value):
-        """Remembers a value."""
+        """Stores a value."""
         ask("PUT", path(key), json.dumps(value, ensure_ascii=False).encode())
 
     def add(self, key, number=1):
-        """Adds to a number, which begins with 0, and returns the sum. Nobody else's addition is lost."""
+        """Atomically adds to a number, which starts at 0, and returns the sum."""
         return json.loads(ask("POST", f"{path(key)}?add={number}"))
 
     def delete(self, key):
-        """Forgets a key."""
+        """Deletes a key."""
         ask("DELETE", path(key))
 
     def keys(self, prefix=""):
-        """The keys that begin with `prefix`."""
+        """Returns the keys that start with `prefix`."""
         return json.loads(ask("GET", "?prefix=" + quoted(prefix)))
 
 
 def path(key):
     if key == "":
-        raise ValueError("a key has at least one character")
+        raise ValueError("the key must not be empty")
     return quoted(key)
 
 

@@ -179,7 +179,7 @@ def load():
         handler = sys.modules.get("handler") or imported()
     handle = getattr(handler, "handle", None)
     if not callable(handle):
-        raise Wrong("there is no function `handle`. Begin it with `def handle(event, context):`")
+        raise Wrong("the function `handle` is missing. Define it as `def handle(event, context):`")
     return handle
 
 
@@ -227,21 +227,21 @@ def answered(result):
         try:
             kind, body = "application/json", json.dumps(result, ensure_ascii=False).encode(errors="replace")
         except (TypeError, ValueError) as error:
-            raise Wrong(f"the answer cannot be written as JSON: {error}. str(…) makes a text of most things")
+            raise Wrong(f"the response cannot be converted to JSON: {error}. Use `str()` to turn a value into a string")
     elif isinstance(result, (str, int, float)):
         body = str(result).encode(errors="replace")
         if body[:20].lstrip().lower().startswith((b"<!doctype html", b"<html")):
             kind = "text/html; charset=utf-8"
     else:
         kind = type(result).__name__
-        cure = "write `def` without `async`" if kind == "coroutine" else "return a text, bytes, a dictionary or a list"
-        raise Wrong(f"`handle` returned something of the type `{kind}`, which cannot be sent: {cure}")
+        cure = "write `def` without `async`" if kind == "coroutine" else "return a string, bytes, a dictionary or a list"
+        raise Wrong(f"`handle` returned a value of type `{kind}`, which cannot be sent: {cure}")
     pairs = list(headers.items() if isinstance(headers, dict) else headers)
     if not any(str(name).lower() == "content-type" for name, _ in pairs):
         pairs.append(("content-type", kind))
     lines = [str(status), *(f"{name}: {value}" for name, value in pairs)]
     if any("\n" in line or "\r" in line for line in lines):
-        raise Wrong("a header of the answer has more than one line")
+        raise Wrong("a response header contains a line break")
     return "\n".join(lines), body
 
 
@@ -306,7 +306,7 @@ def stop(call, limit):
     found = [own(frames.pop(thread, None)), *map(own, frames.values())]
     frame = next(filter(None, found), None)
     file, line = (frame.f_code.co_filename, frame.f_lineno) if frame else (None, 0)
-    sentence = f"this still ran after {limit}, and was stopped. Is there a loop that never ends?"
+    sentence = f"this was still running after {limit} and was stopped. Check for an infinite loop."
     send(ANSWER, call, *failure(504, file, line, sentence))
     trace = ""
     while frame:

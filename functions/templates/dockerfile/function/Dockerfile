@@ -1,4 +1,4 @@
-# Any image will do whose program answers HTTP on port 8080. The watchdog in this one runs a command for each request:
-# the body of the request is its input, and its output is the answer.
+# You can use any image that serves HTTP on port 8080. In this one, the watchdog runs a command for each request.
+# The command reads the request body from standard input, and its output becomes the response.
 FROM bramble/sh
 ENV fprocess="tr a-z A-Z"

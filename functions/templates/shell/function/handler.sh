@@ -1,2 +1,2 @@
-# The body of the request is the input, and the output is the answer.
+# The request body arrives on standard input, and the output becomes the response.
 tr a-z A-Z

@@ -10,7 +10,7 @@ fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
     let script = "sleep 1000 &\necho $! >\"$TMPDIR/hangs\"\nwait\n";
     let function = Written::start("shell", "3s", &[("handler.sh", script)]);
     let answer = function.running.get("");
-    let sentence = "handler.sh still ran after 3s, and was stopped.\n";
+    let sentence = "handler.sh was still running after 3s and was stopped.\n";
     assert_eq!(told(&answer), (504, "", sentence.to_owned()));
     let command = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
     let state = format!("/proc/{}/stat", command.trim());
@@ -33,7 +33,7 @@ fn shell_scripts_that_are_too_many_at_a_time_take_turns_and_one_that_never_stops
     });
     function.save(2, &[("handler.sh", "yes\n")]);
     let answer = function.running.get("");
-    let sentence = "The answer has 17 MiB, and the most is 16 MiB.\n";
+    let sentence = "The response is 17 MiB, but the limit is 16 MiB.\n";
     assert_eq!(told(&answer), (500, "", sentence.to_owned()));
 }
 
@@ -70,7 +70,7 @@ fn an_endless_loop_is_stopped_with_its_line_and_holds_nobody_up() {
                 "{runtime}: {status} {found} {text}"
             );
             assert!(
-                text.contains("still ran after 5s") && text.contains("never ends"),
+                text.contains("still running after 5s") && text.contains("infinite loop"),
                 "{text}"
             );
         });
@@ -94,7 +94,7 @@ fn a_calculation_that_python_itself_never_ends_is_explained_too() {
         (
             504,
             "handler.py:3",
-            "handler.py, line 3: this still ran after 2s, and was stopped.\n".to_owned()
+            "handler.py, line 3: this was still running after 2s and was stopped.\n".to_owned()
         )
     );
     assert_eq!(function.running.get("").text(), "fine");
@@ -135,19 +135,19 @@ def handle(event, context):
         (
             500,
             "",
-            "The answer has 17 MiB, and the most is 16 MiB.\n".to_owned()
+            "The response is 17 MiB, but the limit is 16 MiB.\n".to_owned()
         )
     );
     let answer = function.running.get("/end");
     let (status, _, text) = told(&answer);
     assert!(
-        status == 500 && text.contains("signal: killed") && text.contains("more memory"),
+        status == 500 && text.contains("signal: killed") && text.contains("memory limit"),
         "{text}"
     );
     assert_eq!(function.running.get("").text(), "fine");
     let answer = function.running.post("", &vec![b'x'; 17 << 20]);
     assert_eq!(
         (answer.status, answer.text().as_str()),
-        (413, "The request is too long: a function takes up to 16 MiB.\n")
+        (413, "The request is too large: functions accept up to 16 MiB.\n")
     );
 }

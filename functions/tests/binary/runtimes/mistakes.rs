@@ -37,13 +37,13 @@ fn mistakes_in_python_are_explained_with_their_line() {
         (
             format!("{head}    name = 1\n    return nmae\n"),
             3,
-            "there is nothing called `nmae`. Did you mean `name`?",
+            "`nmae` is not defined. Did you mean `name`?",
         ),
-        (within("if True"), 2, "Python cannot read this: "),
+        (within("if True"), 2, "syntax error: "),
         (
             format!("{head}return 1\n"),
             2,
-            "the spaces before this line are not right: expected an indented block",
+            "the indentation is wrong: expected an indented block",
         ),
         (
             format!(
@@ -51,43 +51,39 @@ fn mistakes_in_python_are_explained_with_their_line() {
                 within("return greet()")
             ),
             5,
-            "this does not give a function the values that it takes: greet() missing 1",
+            "a function was called with the wrong arguments: greet() missing 1",
         ),
         (
             "def handle():\n    return 1\n".to_owned(),
             1,
-            "handle() takes 0 positional arguments but 1 was given. Begin it with `def handle(event, context):`",
+            "handle() takes 0 positional arguments but 1 was given. Define it as `def handle(event, context):`",
         ),
         (
             within("return event.query['name']"),
             2,
-            "there is no entry 'name' here.",
+            "the key 'name' does not exist.",
         ),
-        (
-            within("return [1][1]"),
-            2,
-            "there are fewer entries than this asks for.",
-        ),
+        (within("return [1][1]"), 2, "the index is out of range."),
         (within("return 1 / 0"), 2, "a number cannot be divided by zero."),
         (
             format!("import requests\n{}", within("return 1")),
             1,
-            "the module `requests` is not here; only Python's standard library is",
+            "the module `requests` is not available. You can only import Python's standard library",
         ),
         (
             "def hello(event, context):\n    return 1\n".to_owned(),
             1,
-            "there is no function `handle`.",
+            "the function `handle` is missing.",
         ),
         (
             within("return {1, 2}"),
             1,
-            "`handle` returned something of the type `set`, which cannot be sent",
+            "`handle` returned a value of type `set`, which cannot be sent",
         ),
         (
             within("return 'Hello ' + event.body"),
             2,
-            "a text and bytes cannot be put together.",
+            "a string and bytes cannot be combined.",
         ),
         (
             within("raise ValueError('the pump is off')"),
@@ -97,7 +93,7 @@ fn mistakes_in_python_are_explained_with_their_line() {
         (
             within("open('/dev/full', 'wb', 0).write(b'x')"),
             2,
-            "there is no room left for files",
+            "there is no space left for files",
         ),
         (within("return 'x' * 10**17"), 2, "there is not enough memory."),
         (
@@ -120,29 +116,29 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
         (
             within("const name = 1; return nmae;"),
             2,
-            "there is nothing called `nmae`. Did you mean `name`?",
+            "`nmae` is not defined. Did you mean `name`?",
         ),
-        (within("if (true {"), 2, "JavaScript cannot read this: "),
+        (within("if (true {"), 2, "syntax error: "),
         (
             within("return event.bdy.length;"),
             2,
-            "there is nothing (undefined) in front of `.length`.",
+            "the value before `.length` is undefined.",
         ),
         (
             within("return event.boddy();"),
             2,
-            "this calls something with `(…)` that is no function.",
+            "the value called with `(…)` is not a function.",
         ),
-        (within("return JSON.parse('{');"), 2, "this is not JSON: "),
+        (within("return JSON.parse('{');"), 2, "this is not valid JSON: "),
         (
             within("const a = 1; a = 2;"),
             2,
-            "`a` is made by `const` and cannot change.",
+            "`a` is declared with `const` and cannot be changed.",
         ),
         (
             within("const f = () => f() + 1; return f();"),
             2,
-            "a function calls itself again and again.",
+            "a function keeps calling itself and never stops.",
         ),
         (
             within("throw new Error('the pump is off');"),
@@ -157,22 +153,22 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
         (
             within("return () => 1;"),
             1,
-            "the answer is a function, which cannot be sent",
+            "the response is a function, which cannot be sent",
         ),
         (
             "import x from 'x'".to_owned(),
             1,
-            "write `const name = require(\"./file\")` in place of `import`.",
+            "write `const name = require(\"./file\")` instead of `import`.",
         ),
         (
             "const axios = require('axios');".to_owned(),
             1,
-            "the module `axios` is not here",
+            "the module `axios` is not available",
         ),
         (
             "exports.hello = () => 1;".to_owned(),
             1,
-            "`module.exports` is no function.",
+            "`module.exports` is not a function.",
         ),
     ];
     explained(&function, "handler.js", &cases);
