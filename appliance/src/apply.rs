@@ -128,14 +128,15 @@ pub fn read(found: &Found) -> Said {
     }
     if card.wifi.len() > MOST_NETWORKS {
         complaints.push(format!(
-            "wifi: there are {} networks, but only the first {MOST_NETWORKS} are used: remove some",
+            "wifi: {} networks are listed, but only the first {MOST_NETWORKS} are used: remove some",
             card.wifi.len()
         ));
         card.wifi.truncate(MOST_NETWORKS);
     }
     if card.access_point.is_some() && !card.wifi.is_empty() {
         complaints.push(
-            "bramble.toml: a Pi cannot create a Wi-Fi network and join another; it creates its own, and needs a cable for others"
+            "bramble.toml: a Pi cannot both create a Wi-Fi network and join one; it will create its own and \
+             needs a cable to reach other networks"
                 .to_owned(),
         );
     }
@@ -247,7 +248,8 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     };
     if name != MISNAMED && there(MISNAMED) {
         read.oddities.push(format!(
-            "{MISNAMED} is not read; bramble.toml is used instead: write your settings there, and remove the other file"
+            "{MISNAMED} is ignored because bramble.toml is used instead: move your settings there and \
+             remove the other file"
         ));
     }
     let Some(text) = text_of(found, name, &mut read.doubts) else {
@@ -261,7 +263,9 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     let (text, curly) = text::straighten(&text);
     if curly {
         read.oddities.push(
-            "bramble.toml: it contains curly quotes; use straight ones, with a plain text editor".to_owned(),
+            "bramble.toml: the file contains curly quotes; replace them with straight quotes in a plain \
+             text editor"
+                .to_owned(),
         );
     }
     read.text = text;
@@ -272,13 +276,14 @@ pub fn settings_file(found: &Found) -> SettingsFile {
 fn text_of(found: &Found, name: &str, complaints: &mut Vec<String>) -> Option<String> {
     if let Some(why) = found.unreadable.get(name) {
         complaints.push(format!(
-            "{name} cannot be read ({why}), so its settings are ignored: copy the file to the card again, or write the whole card again"
+            "{name} cannot be read ({why}), so its settings are ignored: copy the file to the card again, \
+             or flash the card again"
         ));
     }
     let bytes = found.files.get(name)?;
     if bytes.len() > MOST_BYTES {
         complaints.push(format!(
-            "{name} has more than {} KiB and is not used: leave only the settings in it",
+            "{name} is larger than {} KiB and is ignored: remove everything except the settings",
             MOST_BYTES / 1024
         ));
         return None;
@@ -296,7 +301,8 @@ fn time_zone(asked: String, there: &BTreeSet<String>, complaints: &mut Vec<Strin
     let meant = there.iter().find(|zone| zone.eq_ignore_ascii_case(&asked));
     if meant.is_none() {
         complaints.push(format!(
-            "time_zone = \"{asked}\" is unknown: write it like Europe/London; until then, the log uses UTC"
+            "time_zone = \"{asked}\" is unknown: use a name such as Europe/London; until then, the log uses \
+             UTC"
         ));
     }
     meant.cloned()
@@ -307,7 +313,9 @@ fn shorten(complaints: &mut Vec<String>) {
     let more = complaints.len().saturating_sub(MOST_COMPLAINTS);
     if more > 0 {
         complaints.truncate(MOST_COMPLAINTS);
-        complaints.push(format!("and {more} more, which are shown when these are fixed"));
+        complaints.push(format!(
+            "and {more} more, which will be shown once these are fixed"
+        ));
     }
 }
 

@@ -64,8 +64,8 @@ impl Wifi {
     pub fn new(ssid: Vec<u8>, password: Option<String>, hidden: bool) -> Result<Self, String> {
         if !(1..=32).contains(&ssid.len()) {
             return Err(
-                "ssid, the network's name, must have 1 to 32 characters; letters with accents and those of \
-                 other scripts count as two to four"
+                "the network name (ssid) must be 1 to 32 characters long; accented and non-Latin letters \
+                 count as two to four each"
                     .to_owned(),
             );
         }
@@ -74,7 +74,7 @@ impl Wifi {
             let printable = password.bytes().all(|byte| (b' '..=b'~').contains(&byte));
             let key = password.len() == 64 && password.bytes().all(|byte| byte.is_ascii_hexdigit());
             if !(key || printable && (8..=63).contains(&password.len())) {
-                return Err("the password must have 8 to 63 characters, without accents".to_owned());
+                return Err("the password must be 8 to 63 characters long, without accents".to_owned());
             }
         }
         Ok(Self {

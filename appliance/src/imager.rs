@@ -57,7 +57,9 @@ pub(crate) fn fill(card: &mut Card, name: &str, text: &str) -> Vec<String> {
     wrong
         .into_iter()
         .map(|words| {
-            format!("{name}, left by Raspberry Pi Imager: {words}; write the card again, or use bramble.toml")
+            format!(
+                "{name}, written by Raspberry Pi Imager: {words}; flash the card again, or use bramble.toml"
+            )
         })
         .collect()
 }

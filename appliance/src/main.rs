@@ -47,7 +47,7 @@ fn main() -> ExitCode {
         Some("watch") => watch(),
         Some("note") => note(),
         _ => {
-            eprintln!("bramble-firstboot is started by the system: apply, grow, watch or note");
+            eprintln!("bramble-firstboot is run by the system; its commands are apply, grow, watch and note");
             return ExitCode::from(2);
         }
     };
@@ -121,8 +121,8 @@ fn applied() -> Applied {
     if !mounted || listed.is_err() {
         applied.complaints.insert(
             0,
-            "the first partition cannot be read, so its settings are ignored: check the card on a computer, and write it \
-             again if its files cannot be opened there either"
+            "the first partition cannot be read, so its settings are ignored: check the card on a computer, \
+             and flash it again if its files cannot be opened there either"
                 .to_owned(),
         );
     }
@@ -182,7 +182,7 @@ fn fill_card() -> io::Result<()> {
     let disk = partition.parent().map(name).unwrap_or_default();
     if !partition.join("partition").exists() {
         return Err(io::Error::other(
-            "/var is not a separate partition; the card stays unchanged",
+            "/var is not a separate partition; the card was not changed",
         ));
     }
     let sectors = fs::read_to_string(format!("/sys/class/block/{disk}/size"))?;

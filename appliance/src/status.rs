@@ -73,16 +73,17 @@ impl Status {
         let mut text = format!("Bramble on {} ({})\n\n", self.board, self.hostname);
         text += &match (self.addresses.first(), self.answers) {
             (None, _) if self.wifi.joins.is_empty() => {
-                "No network: plug a cable in, or add Wi-Fi to bramble.toml on the card.\n".to_owned()
+                "No network: plug in a cable, or add Wi-Fi to bramble.toml on the card.\n".to_owned()
             }
-            (None, _) => "No network: plug a cable in, or check the Wi-Fi.\n".to_owned(),
+            (None, _) => "No network: plug in a cable, or check the Wi-Fi.\n".to_owned(),
             (Some(_), Portal::Starting) => {
-                "The node is starting. That takes a few minutes on a new card.\n".to_owned()
+                "The node is starting. This takes a few minutes on a new card.\n".to_owned()
             }
-            (Some(_), Portal::Answers) => "The portal answers. Open one of these in a browser:\n".to_owned(),
+            (Some(_), Portal::Answers) => {
+                "The portal is ready. Open one of these addresses in a browser:\n".to_owned()
+            }
             (Some(_), Portal::Silent) => {
-                "The portal does not answer just now. It comes back by itself when most Pis are on and connected.\n"
-                    .to_owned()
+                "The portal is not responding. It will be back when most Pis are on and online.\n".to_owned()
             }
         };
         if !self.addresses.is_empty() {
@@ -98,7 +99,8 @@ impl Status {
         if let (Some(name), false) = (&self.wifi.makes, self.wifi.works) {
             _ = writeln!(
                 text,
-                "\nThis Pi should create the Wi-Fi {name}, but has no working Wi-Fi: put the card into another Pi."
+                "\nThis Pi should create the Wi-Fi network {name}, but has no working Wi-Fi.\n\
+                 Put the card in another Pi."
             );
         }
         if let Some(address) = self
@@ -111,14 +113,14 @@ impl Status {
             let [one, other] = BLOCKS.into_iter().find(is_free).unwrap_or(BLOCKS[0]);
             _ = writeln!(
                 text,
-                "\nThe network of {}/{} and containers ({first}.{second}.0.0/16) have addresses in common:\n\
-                 functions cannot reach all of the network. Set other addresses below [card]:\n  \
+                "\nThe network {}/{} overlaps the container range {first}.{second}.0.0/16,\n\
+                 so functions cannot reach all of it. Set another range below [card]:\n  \
                  container_addresses = \"{one}.{other}.0.0/16\"",
                 address.ip, address.prefix
             );
         }
         if !self.complaints.is_empty() {
-            text += "\nPlease fix on the card:\n";
+            text += "\nPlease fix these problems on the card:\n";
             for complaint in &self.complaints {
                 _ = writeln!(text, "  - {complaint}");
             }
@@ -129,11 +131,12 @@ impl Status {
     fn why_no_wifi(&self) -> String {
         match self.wifi.works {
             true => format!(
-                "\nThe Wi-Fi {} is out of reach, or does not let this Pi in.\nCheck its name and password in \
-                 bramble.toml on the card. A Pi 3 B and a Zero 2 W\nsupport 2.4 GHz only.\n",
+                "\nThe Wi-Fi network {} is out of range or rejected this Pi.\n\
+                 Check its name and password in bramble.toml on the card. The Pi 3 B and\n\
+                 Zero 2 W support 2.4 GHz only.\n",
                 self.wifi.joins.join(" or ")
             ),
-            false => "\nThis Pi has no working Wi-Fi: it needs a cable.\n".to_owned(),
+            false => "\nThis Pi has no working Wi-Fi, so it needs a cable.\n".to_owned(),
         }
     }
 
@@ -210,7 +213,7 @@ mod tests {
     fn it_says_where_the_portal_is_and_what_to_mend() {
         assert_eq!(
             status().text(),
-            "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal answers. Open one of these in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
+            "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
         );
     }
 
@@ -220,7 +223,7 @@ mod tests {
             addresses: Vec::new(),
             ..status()
         };
-        assert!(alone.text().contains("plug a cable in"));
+        assert!(alone.text().contains("plug in a cable"));
         assert!(!alone.screen().contains('█'));
     }
 
@@ -234,17 +237,21 @@ mod tests {
         assert!(
             alone
                 .text()
-                .contains("This Pi has no working Wi-Fi: it needs a cable.")
+                .contains("This Pi has no working Wi-Fi, so it needs a cable.")
         );
         alone.wifi.works = true;
         assert!(
             alone
                 .text()
-                .contains("The Wi-Fi School is out of reach, or does not let this Pi in")
+                .contains("The Wi-Fi network School is out of range or rejected this Pi")
         );
         let mut teacher = status();
         teacher.wifi.makes = Some("Class 4b".to_owned());
-        assert!(teacher.text().contains("should create the Wi-Fi Class 4b"));
+        assert!(
+            teacher
+                .text()
+                .contains("should create the Wi-Fi network Class 4b")
+        );
         teacher.wifi.works = true;
         assert!(!teacher.text().contains("should create"));
     }
@@ -256,7 +263,7 @@ mod tests {
         both.wifi.works = true;
         for answers in [Portal::Starting, Portal::Answers, Portal::Silent] {
             both.answers = answers;
-            assert!(both.text().contains("The Wi-Fi School is out of reach"));
+            assert!(both.text().contains("The Wi-Fi network School is out of range"));
         }
         both.addresses.push(Address {
             is_wifi: true,
@@ -282,7 +289,7 @@ mod tests {
             ([10, 1, 2, 3], 8, "172.29.0.0/16"),
         ] {
             let text = told(ip, prefix);
-            assert!(text.contains("and containers (10.203.0.0/16) have addresses in common"));
+            assert!(text.contains("overlaps the container range 10.203.0.0/16"));
             assert!(
                 text.contains(&format!("container_addresses = \"{free}\"")),
                 "{text}"
@@ -312,7 +319,7 @@ mod tests {
     fn a_portal_that_was_there_is_not_called_starting() {
         let text = |answers| Status { answers, ..status() }.text();
         assert!(text(Portal::Starting).contains("The node is starting."));
-        assert!(text(Portal::Silent).contains("does not answer just now."));
+        assert!(text(Portal::Silent).contains("is not responding."));
     }
 
     #[test]

@@ -69,7 +69,7 @@ fn hundreds_of_networks_do_not_hold_up_the_start() {
     let applied = card(&[("bramble.toml", format!("[card]\nwifi = [{many}]\n").as_bytes())]);
     assert_eq!(
         applied.complaints,
-        ["wifi: there are 800 networks, but only the first 16 are used: remove some"]
+        ["wifi: 800 networks are listed, but only the first 16 are used: remove some"]
     );
     let wifi = content(&applied, "run/bramble/wpa_supplicant.conf");
     assert_eq!(wifi.matches("network={").count(), 16);
@@ -101,7 +101,7 @@ fn a_time_zone_that_does_not_exist_is_told_and_the_log_is_in_utc() {
     );
     let (link, complaints) = zone("Europe/Lundun");
     assert_eq!(link, "/usr/share/zoneinfo/Etc/UTC");
-    assert!(complaints[0].contains("\"Europe/Lundun\"") && complaints[0].contains("like Europe/London"));
+    assert!(complaints[0].contains("\"Europe/Lundun\"") && complaints[0].contains("such as Europe/London"));
 }
 
 #[test]
@@ -133,14 +133,17 @@ fn of_two_settings_files_the_one_that_is_not_read_is_named() {
     assert_eq!(
         both.complaints,
         [
-            "bramble.toml.txt is not read; bramble.toml is used instead: write your settings there, and remove the other file"
+            "bramble.toml.txt is ignored because bramble.toml is used instead: move your settings there and remove the other file"
         ]
     );
     // Also beside one that is empty, and beside one that is too long.
     let long = "#".repeat(MOST_BYTES + 1);
     for first in ["", &long] {
         let both = card(&[("bramble.toml", first.as_bytes()), ("bramble.toml.txt", b"")]);
-        let told = both.complaints.iter().filter(|it| it.contains("is not read;"));
+        let told = both
+            .complaints
+            .iter()
+            .filter(|it| it.contains("is ignored because"));
         assert_eq!(told.count(), 1, "{:?}", both.complaints);
     }
 }
@@ -231,7 +234,7 @@ fn a_file_that_is_too_long_is_told_and_not_used() {
         assert_eq!(
             applied.complaints,
             [format!(
-                "{name} has more than 64 KiB and is not used: leave only the settings in it"
+                "{name} is larger than 64 KiB and is ignored: remove everything except the settings"
             )]
         );
         let used = card(&[(name, long(MOST_BYTES - 100).as_bytes())]);
@@ -247,7 +250,7 @@ fn of_hundreds_of_complaints_the_first_are_shown_and_the_others_counted() {
     assert!(applied.complaints[0].contains("line 1"));
     assert_eq!(
         applied.complaints[8],
-        "and 92 more, which are shown when these are fixed"
+        "and 92 more, which will be shown once these are fixed"
     );
 }
 

@@ -99,7 +99,7 @@ impl Reader {
         if let Some(error) = errors.iter().min_by_key(|error| starts(error)) {
             piece.broken = starts(error);
             let words = format!(
-                "this cannot be read ({}); the rest still applies",
+                "this line is invalid ({}); the other settings still apply",
                 error.message()
             );
             self.complain(piece.line(piece.broken), words);
@@ -117,7 +117,7 @@ impl Reader {
                 _ => {
                     if !at_home {
                         let words = format!(
-                            "`{}` belongs below a line [card]; it applies anyway",
+                            "`{}` belongs below the [card] line; it is applied anyway",
                             key.get_ref()
                         );
                         self.complain(piece.line(key.span().start), words);
@@ -152,7 +152,7 @@ impl Reader {
             ("wifi" | "ssh_keys", value) => self.one_of_many(key, value),
             (_, value) => match self.seen.get(key) {
                 Some(first) => Err(format!(
-                    "`{key}` is written twice: the value in line {first} is used; remove one of them"
+                    "`{key}` is set twice; the value on line {first} is used: remove one of them"
                 )),
                 None => {
                     self.seen.insert(key.to_owned(), line);
@@ -184,7 +184,7 @@ impl Reader {
             "access_point" => {
                 let made = wifi(key, value)?;
                 if made.password.is_none() {
-                    return Err("access_point needs a password of 8 characters or more".to_owned());
+                    return Err("access_point needs a password of at least 8 characters".to_owned());
                 }
                 self.card.access_point = Some(made);
             }
@@ -198,13 +198,14 @@ impl Reader {
             }
             of_a_network if parts::OF_A_NETWORK.contains(&of_a_network) => {
                 return Err(format!(
-                    "`{of_a_network}` belongs to a network: write wifi = [{{ ssid = \"…\", password = \"…\" }}]"
+                    "`{of_a_network}` must be part of a network: write wifi = [{{ ssid = \"…\", password = \
+                     \"…\" }}]"
                 ));
             }
             unknown => {
                 return Err(format!(
-                    "`{unknown}` is not a setting below [card] and has no effect; the settings are {} (those of the node \
-                     belong above [card])",
+                    "`{unknown}` is not a [card] setting and has no effect; the valid settings are {} (node \
+                     settings belong above [card])",
                     parts::KEYS.join(", ")
                 ));
             }
@@ -216,7 +217,7 @@ impl Reader {
 fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     match value {
         DeValue::String(text) if !text.trim().is_empty() => Ok(text.trim().to_owned()),
-        DeValue::String(_) => Err(format!("{key} is empty: remove the line, or fill it in")),
+        DeValue::String(_) => Err(format!("{key} is empty: set a value or remove the line")),
         _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
     }
 }
@@ -224,7 +225,7 @@ fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
 fn wifi(key: &str, value: &DeValue<'_>) -> Result<Wifi, String> {
     let DeValue::Table(entries) = value else {
         return Err(format!(
-            "{key} must be written {key} = {{ ssid = \"…\", password = \"…\" }}"
+            "{key} must have the form {key} = {{ ssid = \"…\", password = \"…\" }}"
         ));
     };
     let (mut ssid, mut password, mut hidden) = (None, None, false);
@@ -238,7 +239,7 @@ fn wifi(key: &str, value: &DeValue<'_>) -> Result<Wifi, String> {
             (known @ ("ssid" | "password"), _) => return Err(format!("{key}: {known} must be in quotes")),
             (other, _) => {
                 return Err(format!(
-                    "{key}: `{other}` is not a setting of a network; the settings are {}",
+                    "{key}: `{other}` is not a network setting; the valid settings are {}",
                     parts::OF_A_NETWORK.join(", ")
                 ));
             }

@@ -78,8 +78,8 @@ fn what_stands_above_the_line_card_by_mistake_counts_and_is_told_where_it_belong
         assert_eq!(
             of_card,
             [
-                "bramble.toml, line 2: `country` belongs below a line [card]; it applies anyway",
-                "bramble.toml, line 3: `wifi` belongs below a line [card]; it applies anyway",
+                "bramble.toml, line 2: `country` belongs below the [card] line; it is applied anyway",
+                "bramble.toml, line 3: `wifi` belongs below the [card] line; it is applied anyway",
             ]
         );
         assert_eq!(of_node, [""; 0], "the node knows nothing of them");
@@ -91,7 +91,7 @@ fn a_network_that_stands_alone_is_told_how_it_is_written() {
     let (_, of_card, of_node) = all("ssid = \"School\"\npassword = \"correct horse\"\n");
     assert_eq!(of_node, [""; 0]);
     assert_eq!(of_card.len(), 2);
-    assert!(of_card[0].contains("line 1: `ssid` belongs to a network: write wifi = [{ ssid ="));
+    assert!(of_card[0].contains("line 1: `ssid` must be part of a network: write wifi = [{ ssid ="));
     assert_eq!(networks(&all("[wifi]\nssid = \"School\"\n").0), ["School"]);
 }
 
@@ -113,7 +113,7 @@ fn one_bad_entry_of_a_list_does_not_take_the_others_along() {
     assert_eq!(networks(&card), ["B"]);
     assert_eq!(card.ssh_keys, [A_KEY]);
     assert_eq!(of_card.len(), 3, "{of_card:?}");
-    assert!(of_card[0].contains("line 3: wifi: the password must have 8"));
+    assert!(of_card[0].contains("line 3: wifi: the password must be 8"));
     assert!(of_card[1].contains("line 7: ssh_keys: ") && of_card[2].contains("line 8: ssh_keys is empty"));
 }
 
@@ -155,7 +155,7 @@ fn a_half_written_line_does_not_take_the_others_along() {
         (networks(&card), card.country.as_deref()),
         (vec!["A"], Some("DE"))
     );
-    assert!(of_card[0].contains("cannot be read"), "{of_card:?}");
+    assert!(of_card[0].contains("this line is invalid"), "{of_card:?}");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn what_is_written_twice_is_told_with_the_line_that_counts() {
     assert_eq!(card.country.as_deref(), Some("DE"));
     assert_eq!(
         of_card,
-        ["bramble.toml, line 4: `country` is written twice: the value in line 2 is used; remove one of them"]
+        ["bramble.toml, line 4: `country` is set twice; the value on line 2 is used: remove one of them"]
     );
 }
 

@@ -7,7 +7,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use super::countries;
 
 /// The complaint about a text that is no public key.
-pub(crate) const NO_KEY: &str = "ssh_keys must be public keys: the one line of a file ending in .pub";
+pub(crate) const NO_KEY: &str = "ssh_keys must be public keys: use the line from a .pub file";
 
 /// Two letters, made upper case.
 pub(crate) fn country(text: &str) -> Result<String, String> {
@@ -22,7 +22,7 @@ pub(crate) fn country(text: &str) -> Result<String, String> {
     }
     let cure = match country.as_str() {
         "UK" => "the United Kingdom is GB",
-        _ => "until it is fixed, Wi-Fi uses only what is allowed everywhere",
+        _ => "until this is fixed, Wi-Fi uses only channels that are allowed worldwide",
     };
     Err(format!(
         "country = \"{country}\" is not a known country code; {cure}"
@@ -43,7 +43,7 @@ pub(crate) fn time_zone(text: &str) -> Result<String, String> {
     match is_zone && text.split('/').all(good) {
         true => Ok(text.to_owned()),
         false => Err(format!(
-            "time_zone = \"{text}\" must be written like Europe/London"
+            "time_zone = \"{text}\" must be a name such as Europe/London"
         )),
     }
 }
@@ -60,7 +60,8 @@ pub(crate) fn block(text: &str) -> Option<[u8; 2]> {
 /// lines, once each.
 pub fn ssh_keys(text: &str) -> (Vec<String>, Vec<String>) {
     if text.contains("PRIVATE KEY") {
-        let words = "ssh_keys: this is a private key, which must never leave your computer: remove it, and use the line of the file ending in .pub";
+        let words = "ssh_keys: this is a private key, which must never leave your computer: remove it and \
+             use the line from the .pub file instead";
         return (Vec::new(), vec![words.to_owned()]);
     }
     let (mut good, mut wrong) = (Vec::new(), Vec::new());
@@ -99,15 +100,15 @@ fn ssh_key(line: &str) -> Result<(), String> {
                 .is_some_and(|fields| fields.len() == *count && fields.first() == Some(&kind.as_bytes()));
             return match is_whole {
                 true => Ok(()),
-                false => Err(
-                    "ssh_keys: a part of a key is missing: copy the whole line of the file ending in .pub"
-                        .to_owned(),
-                ),
+                false => {
+                    Err("ssh_keys: a key is incomplete: copy the whole line from the .pub file".to_owned())
+                }
             };
         }
         if word == "ssh-dss" {
             return Err(
-                "ssh_keys: keys of the type ssh-dss are too weak and are ignored: create another with ssh-keygen -t ed25519"
+                "ssh_keys: ssh-dss keys are too weak and are ignored: create a new key with ssh-keygen -t \
+                 ed25519"
                     .to_owned(),
             );
         }
@@ -159,7 +160,7 @@ mod tests {
             ("UK", "the United Kingdom is GB"),
             (
                 "XX",
-                "until it is fixed, Wi-Fi uses only what is allowed everywhere",
+                "until this is fixed, Wi-Fi uses only channels that are allowed worldwide",
             ),
             ("England", "must be two letters"),
         ] {
@@ -174,7 +175,7 @@ mod tests {
         // The first would lead back to the setting itself.
         for name in ["localtime", "LocalTime", "posixrules", "leapseconds"] {
             let words = time_zone(name).unwrap_err();
-            assert!(words.contains("like Europe/London"), "{words}");
+            assert!(words.contains("such as Europe/London"), "{words}");
         }
     }
 
@@ -208,8 +209,8 @@ mod tests {
     fn what_is_no_public_key_is_named_and_never_repeated() {
         for (line, cure) in [
             ("ssh-dss AAAAsecret", "ssh-keygen -t ed25519"),
-            ("ssh-ed25519", "ending in .pub"),
-            ("secret", "ending in .pub"),
+            ("ssh-ed25519", ".pub file"),
+            ("secret", ".pub file"),
             (
                 "-----BEGIN OPENSSH PRIVATE KEY-----\nsecret\n",
                 "must never leave your computer",

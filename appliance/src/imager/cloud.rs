@@ -75,7 +75,7 @@ fn key(point: &Tree) -> Result<Option<String>, String> {
 fn tree(text: &str) -> Result<Tree, String> {
     match serde_saphyr::from_str(text) {
         Ok(read @ (Tree::Table(_) | Tree::Nothing)) => Ok(read),
-        Ok(_) => Err("it has no known settings".to_owned()),
+        Ok(_) => Err("it contains no known settings".to_owned()),
         Err(error) => Err(match error.location() {
             Some(place) if place.line() > 0 => format!("line {} cannot be read", place.line()),
             _ => "it cannot be read".to_owned(),

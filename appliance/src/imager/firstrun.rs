@@ -10,11 +10,11 @@ use crate::tree::Tree;
 
 pub(super) fn read(text: &str) -> Found {
     if !text.contains("firstrun.sh") && !text.contains("imager_custom") {
-        return Found::unreadable("it is not a script of Imager, and no script is run".to_owned());
+        return Found::unreadable("it is not an Imager script, and scripts are never run".to_owned());
     }
     let mut found = Found::default();
     if !text.lines().any(|line| line.trim() == "exit 0") {
-        found.wrong.push("its end is missing".to_owned());
+        found.wrong.push("the file is truncated".to_owned());
     }
     for (number, line) in text.lines().enumerate() {
         let Some((_, call)) = line.split_once("/imager_custom ") else {

@@ -43,7 +43,7 @@ pub(super) fn read(text: &str) -> Found {
             None => {
                 found
                     .wrong
-                    .push("ssid_hex is not a name in hexadecimal digits".to_owned());
+                    .push("ssid_hex is not a valid hexadecimal name".to_owned());
                 None
             }
         },

@@ -136,10 +136,10 @@ fn a_script_that_was_cut_gives_no_half_network() {
     for end in [call + 30, call + 38, call + 42] {
         let (card, complaints) = read(&[("firstrun.sh", &script[..end])]);
         assert_eq!(card.wifi, [], "{}", &script[..end]);
-        assert!(complaints[0].contains("its end is missing"), "{complaints:?}");
+        assert!(complaints[0].contains("the file is truncated"), "{complaints:?}");
     }
     let (_, complaints) = read(&[("firstrun.sh", "#!/bin/sh\nrm -rf /\n")]);
-    assert!(complaints[0].contains("no script is run"), "{complaints:?}");
+    assert!(complaints[0].contains("scripts are never run"), "{complaints:?}");
 }
 
 #[test]
@@ -236,8 +236,11 @@ fn one_thing_that_is_wrong_takes_nothing_else_along() {
         (2, Some("Europe/Paris"))
     );
     assert_eq!(complaints.len(), 1, "{complaints:?}");
-    assert!(complaints[0].starts_with("user-data, left by Raspberry Pi Imager: ssh_keys: keys of the type"));
-    assert!(complaints[0].ends_with("write the card again, or use bramble.toml"));
+    assert!(
+        complaints[0]
+            .starts_with("user-data, written by Raspberry Pi Imager: ssh_keys: ssh-dss keys are too weak")
+    );
+    assert!(complaints[0].ends_with("flash the card again, or use bramble.toml"));
 
     let custom = format!(
         "[ssh]\nauthorized_keys = [\"\", 3, \"{A_KEY} me\"]\n[wlan]\nssid = \"A\"\npassword = \"short\"\ncountry = \"gb\"\n[locale]\ntimezone = \"Moon\\n\"\n"
@@ -280,7 +283,7 @@ fn what_cannot_be_read_costs_the_part_where_it_stands() {
     assert_eq!(
         complaints,
         [
-            "custom.toml, left by Raspberry Pi Imager: line 5 cannot be read; write the card again, or use bramble.toml"
+            "custom.toml, written by Raspberry Pi Imager: line 5 cannot be read; flash the card again, or use bramble.toml"
         ]
     );
     let (card, complaints) = read(&[("network-config", "network:\n  wifis: {\"secret")]);
