@@ -7,9 +7,9 @@ use crate::base::pi_2_b;
 /// A kind of processor, and with it an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Arch {
-    /// 64 bits: Pi 3, 4, 400, Zero 2 W, and 2 B v1.2.
+    /// 64-bit: Pi 3, 4, 400, Zero 2 W and 2 B v1.2
     Arm64,
-    /// 32 bits: Pi 2 B v1.1.
+    /// 32-bit: Pi 2 B v1.1
     Armhf,
 }
 
@@ -58,7 +58,7 @@ impl Arch {
     pub fn boards(self) -> &'static str {
         match self {
             Self::Arm64 => "Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2",
-            Self::Armhf => "Raspberry Pi 2 B v1.1 (mixes with 64-bit boards in one bramble)",
+            Self::Armhf => "Raspberry Pi 2 B v1.1 (can share a bramble with 64-bit boards)",
         }
     }
 

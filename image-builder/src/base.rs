@@ -215,8 +215,8 @@ impl Base {
         let arch = self.arch.name();
         tools::run(tools::command("arch-test").arg(arch)).map(drop).with_context(|| {
             format!(
-                "this computer cannot run programs for {arch} yet. To enable that until the next restart, run this in the folder \
-                 of the repository: sudo scripts/dist-emulate true"
+                "this computer cannot run {arch} programs yet. To enable this until the next reboot, run in \
+                 the repository folder: sudo scripts/dist-emulate true"
             )
         })
     }
@@ -245,8 +245,8 @@ impl Base {
             }
         })
         .context(
-            "cannot build the Debian system. If the error says that the files of a mirror do not match, try again tomorrow, or \
-             build Debian as released with --without-updates",
+            "cannot build the Debian system. If the error reports mismatched files on a mirror, try again \
+             tomorrow, or use --without-updates to build Debian as released",
         )?;
         // It contains no secrets, and users other than root may build with it too.
         let made = part.as_file();

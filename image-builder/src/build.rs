@@ -74,7 +74,9 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     output_staging::is_a_name_for_an_image(&wanted.out, wanted.base.as_deref())?;
     release::url(wanted.url.as_deref(), &wanted.out)?;
     if fs::metadata("/proc/self")?.uid() != 0 {
-        bail!("files on a card must belong to root: run this with sudo, or with fakeroot if you use --base");
+        bail!(
+            "files on a card must be owned by root: run this with sudo, or with fakeroot if you use --base"
+        );
     }
     let programs = programs(&wanted.dist.join(wanted.arch.dist()))?;
     if makes_debian {
@@ -91,7 +93,7 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     }
     let tar = wanted.base.as_ref().unwrap_or(&kept);
 
-    steps.next("partitions of the card");
+    steps.next("card partitions");
     let version = env!("CARGO_PKG_VERSION");
     let tree = overlay::overlay(wanted.arch, &programs, version);
     let image = made.folder.path().join(&made.image);
@@ -109,7 +111,7 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     let faults = inspect::check(&image)?;
     if !faults.is_empty() {
         bail!(
-            "the image has faults; {}:\n  {}",
+            "the image failed its checks; {}:\n  {}",
             assemble::MADE_ANEW,
             faults.join("\n  ")
         );
@@ -178,7 +180,7 @@ fn firmware(tree: &Tree) -> [String; 3] {
 fn programs(folder: &Path) -> Result<Programs> {
     let read = |name: &str| {
         let path = folder.join(name);
-        fs::read(&path).with_context(|| format!("{} is missing: `make dist` builds it", path.display()))
+        fs::read(&path).with_context(|| format!("{} is missing: run `make dist` to build it", path.display()))
     };
     Ok(Programs {
         bramble: read("bramble")?,

@@ -72,7 +72,7 @@ impl Done {
             notes,
         } = self;
         let mut text = format!(
-            "{0}: for all cards of {1}\nportal: {2}   {3}\ncard to cut out: {4}\n",
+            "{0}: for all cards in {1}\nportal: {2}   {3}\nprintable card: {4}\n",
             out.display(),
             settings.name(),
             settings.address(),
@@ -90,11 +90,12 @@ impl Done {
             Some(made) => {
                 let name = in_quotes(&String::from_utf8_lossy(&made.ssid));
                 format!(
-                    "This image is for one card, in a Pi with Wi-Fi: it creates a network. For all other cards:\n  {another} --wifi {name}\n\
+                    "This image creates a Wi-Fi network, so use it on one card only, in a Pi with Wi-Fi. \
+                     For all other cards, run:\n  {another} --wifi {name}\n\
                      Use --no-wifi instead of --wifi for Pis with a network cable.\n"
                 )
             }
-            None => format!("Another image for the same bramble: {another}\n"),
+            None => format!("To create another image for the same bramble: {another}\n"),
         };
         text
     }
@@ -128,7 +129,7 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
             let (there, loses_comments) = read(&wanted.image, true)?;
             if loses_comments {
                 notes.push(
-                    "The settings in bramble.toml are kept, but the comments in it are lost.".to_owned(),
+                    "The settings in bramble.toml were kept, but its comments were removed.".to_owned(),
                 );
             }
             there
@@ -167,7 +168,7 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
     }
     if found.files.is_empty() {
         let cure = if or_anew { "; if it is one, use --anew" } else { "" };
-        bail!("{} is not an image of a bramble{cure}", path.display());
+        bail!("{} is not a Bramble image{cure}", path.display());
     }
     let or = match or_anew {
         true => ", or discard the settings with --anew",
@@ -186,7 +187,7 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
 fn put(path: &Path, text: &str) -> Result<()> {
     let opened = Image::open(path, true)?;
     let fat = opened.fat()?;
-    let full = "the settings cannot be written into the first partition";
+    let full = "cannot write the settings to the first partition";
     // Writing would begin by removing the only file that is left.
     fat.finish(api::settings::FILE_NAME).context(full)?;
     let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::FILE_NAME).is_err();

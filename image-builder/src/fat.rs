@@ -125,12 +125,12 @@ impl<'a> Fat<'a> {
         let mut tables = self.tables()?;
         if !tables.shape.is_table_active {
             return Err(damaged(
-                "its first table of clusters is not in use: write the card again",
+                "its first allocation table is not in use: flash the card again",
             ));
         }
         let root = tables.folder_bytes(tables.shape.root)?;
         if !folder::is_sound(&root) {
-            return Err(damaged("its root folder is invalid: write the card again"));
+            return Err(damaged("its root folder is invalid: flash the card again"));
         }
         tables.check_unshared(tables.shape.root, "its root folder")?;
         let found = tables.find(name)?;
@@ -260,7 +260,7 @@ impl Tables<'_> {
         let links = firsts.chain([self.shape.root]).chain(self.table.links());
         match links.filter(|cluster| chain.contains(cluster)).count() > chain.len() {
             true => Err(damaged(&format!(
-                "{name} shares clusters with another file: write the card again"
+                "{name} shares clusters with another file: flash the card again"
             ))),
             false => Ok(()),
         }
@@ -294,7 +294,7 @@ impl Tables<'_> {
         let size = entry.size as usize;
         let needed = u64::from(entry.size).div_ceil(self.shape.cluster);
         if chain.len() as u64 != needed {
-            return Err(damaged(&format!("{} is cut off", entry.name)));
+            return Err(damaged(&format!("{} is truncated", entry.name)));
         }
         let mut content = self.clusters(&chain)?;
         content.truncate(size);
@@ -307,7 +307,7 @@ impl Tables<'_> {
             self.window.seek(SeekFrom::Start(self.shape.place(*cluster)))?;
             let wanted = self.shape.cluster;
             if (&mut self.window).take(wanted).read_to_end(&mut bytes)? as u64 != wanted {
-                return Err(damaged("it ends early"));
+                return Err(damaged("it is truncated"));
             }
         }
         Ok(bytes)

@@ -45,7 +45,7 @@ pub fn inspect(path: &Path) -> Result<String> {
     let fat = image.fat()?;
     let files = fat
         .files()
-        .context("the first partition cannot be read: write the card again")?;
+        .context("the first partition cannot be read: flash the card again")?;
     let used: u64 = files.iter().map(|(_, size)| size).sum();
     text += &format!("boot files    {} in {} MiB\n", files.len(), used / layout::MIB);
     // As a Pi reads it, including Imager's files.
@@ -99,7 +99,7 @@ pub fn inspect(path: &Path) -> Result<String> {
         Some(if card.ssh_keys.is_empty() {
             "off"
         } else {
-            "on, by key"
+            "on, with keys"
         }),
     );
     for complaint in complaints {

@@ -17,10 +17,10 @@ use image_builder::{
     inspect,
 };
 
-/// Builds, customises and checks SD-card images
+/// Build, customise and check SD card images
 ///
-/// arm64 is for Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2; armhf for the 2 B v1.1. Both kinds work in one bramble. For the
-/// Pi 5, build with pi-gen (pi-gen/README.md).
+/// Use arm64 for the Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2, and armhf for the 2 B v1.1. Both can be
+/// used in the same bramble. For the Pi 5, build with pi-gen (pi-gen/README.md).
 #[derive(Parser)]
 #[command(name = "bramble-image", version)]
 struct Arguments {
@@ -41,7 +41,7 @@ enum Command {
         /// Output folder of `make dist`
         #[arg(long, value_name = "DIR", default_value = "target/dist")]
         dist: PathBuf,
-        /// Cache for Debian systems
+        /// Cache folder for Debian systems
         #[arg(long, value_name = "DIR", default_value = "target/image-cache")]
         cache: PathBuf,
         /// Tar file to use as the system, instead of Debian
@@ -50,14 +50,15 @@ enum Command {
         /// Rebuild the Debian system with newer packages
         #[arg(long)]
         fresh: bool,
-        /// Use Debian as released, without updates: for days on which a mirror's updates are broken
+        /// Use Debian as released, without updates; useful when a mirror's updates are broken
         #[arg(long)]
         without_updates: bool,
-        /// URL of the folder where the image will be published, for Raspberry Pi Imager [default: its path here]
+        /// URL of the folder where the image will be published, for Raspberry Pi Imager [default: the local
+        /// path]
         #[arg(long, value_name = "URL")]
         url: Option<String>,
     },
-    /// Write the settings of a class into an image, and draw a card to cut out
+    /// Write a bramble's settings to an image, and create a printable card with its address
     Customise(Box<Customise>),
     /// Show the contents of an image or a card
     Inspect {
@@ -75,62 +76,66 @@ enum Command {
 struct Customise {
     /// An unpacked image, or a card such as /dev/sdb
     image: PathBuf,
-    /// Path of the customised image; use the path of IMAGE to change it in place
+    /// Path of the customised image; use the same path as IMAGE to change it in place
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// Copy all settings of a customised image, including the join key; other options override them
+    /// Copy all settings from a customised image, including the join key; other options override them
     #[arg(long, value_name = "IMAGE", conflicts_with = "anew")]
     like: Option<PathBuf>,
-    /// Discard the settings on the image; without this, only the given options change
+    /// Discard the image's existing settings; by default, only the options you specify are changed
     #[arg(long)]
     anew: bool,
-    /// Replace the file that --out names
+    /// Overwrite the --out file if it exists
     #[arg(long)]
     force: bool,
-    /// Name of the bramble, and of its portal before .local [default: bramble]
+    /// Name of the bramble; the portal is at NAME.local [default: bramble]
     #[arg(long, value_name = "NAME")]
     bramble: Option<String>,
-    /// Another name for the portal
+    /// Use a different name for the portal
     #[arg(long, value_name = "NAME")]
     portal: Option<String>,
-    /// Join key of an existing bramble, instead of a new one; prefer BRAMBLE_JOIN_KEY, which other users cannot see
+    /// Use the join key of an existing bramble instead of generating one; prefer BRAMBLE_JOIN_KEY, which
+    /// other users cannot see
     #[arg(long, value_name = "KEY")]
     join_key: Option<String>,
-    /// Code with which the first visitor chooses the admin password, instead of a new one
+    /// Use this first-visit code instead of generating one; the first visitor enters it to set the admin
+    /// password
     #[arg(long, value_name = "CODE")]
     first_visit_code: Option<String>,
-    /// File with the admin password, or - for standard input; only its hash is written, and no code is needed
+    /// File with the admin password, or - for standard input; only its hash is stored, and no first-visit
+    /// code is needed
     #[arg(long, value_name = "FILE", conflicts_with = "first_visit_code")]
     admin_password_file: Option<PathBuf>,
-    /// Status light; may be given more than once (docs/operating/lights)
+    /// Status light; can be repeated (see docs/operating/lights)
     #[arg(long, value_name = "LIGHT")]
     light: Vec<String>,
-    /// Wi-Fi network to join, instead of those on the image
+    /// Wi-Fi network to join, replacing those on the image
     #[arg(long, value_name = "NAME", conflicts_with = "access_point")]
     wifi: Option<String>,
-    /// Password of the network to join; prefer BRAMBLE_WIFI_PASSWORD, which other users cannot see; none for an open network
+    /// Password of the network to join; prefer BRAMBLE_WIFI_PASSWORD, which other users cannot see; omit it
+    /// for an open network
     ///
-    /// Without it, a network of this name on the image keeps its password.
+    /// If the image already has a network with this name, omitting the password keeps the existing one.
     #[arg(long, value_name = "PASSWORD")]
     wifi_password: Option<String>,
-    /// Wi-Fi network to create, instead of joining one: the Pi becomes the access point
+    /// Wi-Fi network to create instead of joining one; the Pi becomes the access point
     #[arg(long, value_name = "NAME")]
     access_point: Option<String>,
     /// Password of the network to create; prefer BRAMBLE_ACCESS_POINT_PASSWORD, which other users cannot see
     ///
-    /// Without it, a network of this name on the image keeps its password.
+    /// If the image already has a network with this name, omitting the password keeps the existing one.
     #[arg(long, value_name = "PASSWORD")]
     access_point_password: Option<String>,
-    /// Use no Wi-Fi: for Pis with a network cable
+    /// Do not use Wi-Fi; for Pis with a network cable
     #[arg(long, conflicts_with_all = ["wifi", "access_point"])]
     no_wifi: bool,
-    /// Country for the rules of Wi-Fi, two letters such as GB
+    /// Two-letter country code for Wi-Fi regulations, such as GB
     #[arg(long)]
     country: Option<String>,
     /// Time zone, such as Europe/London
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// File with the public keys for ssh
+    /// File with public keys for SSH access
     #[arg(long, value_name = "FILE")]
     ssh_keys: Option<PathBuf>,
 }
@@ -184,7 +189,7 @@ fn run(command: Command) -> Result<ExitCode> {
 fn show(text: &str) -> Result<()> {
     match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(error).context("cannot write the answer")
+            Err(error).context("cannot write the output")
         }
         _ => Ok(()),
     }

@@ -113,7 +113,7 @@ fn begin(
     make: impl Fn(&Path) -> io::Result<File>,
     remove: impl Fn(&Path) -> io::Result<()>,
 ) -> Result<File> {
-    let words = || format!("cannot write beside {}", path.display());
+    let words = || format!("cannot write to the folder of {}", path.display());
     for _ in 0..TRIES {
         match make(at) {
             Ok(made) => {

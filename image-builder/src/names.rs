@@ -83,9 +83,7 @@ pub(crate) fn beside(path: &Path, end: &str) -> PathBuf {
 pub(crate) fn tools_can_take(path: &Path) -> Result<()> {
     let name = path.to_string_lossy();
     if name.contains('?') || name.contains("@@") {
-        bail!(
-            "{name} contains ? or @@, which the tools for file systems do not support: choose another name"
-        );
+        bail!("{name} contains ? or @@, which the file system tools do not support: choose another name");
     }
     Ok(())
 }

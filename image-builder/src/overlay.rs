@@ -94,14 +94,13 @@ pub fn settings() -> String {
 fn fstab() -> String {
     let part = |number: u8| format!("PARTUUID={LABEL_ID:08x}-{number:02}");
     format!(
-        "{} / ext4 ro,noatime 0 1\n\
-         # What a node promises is synced by the node itself; the rest may wait half a minute.\n\
-         # Both are waited for, as long as it takes on a slow card: without state there is no node, and without the first\n\
-         # partition the settings would be missing.\n\
-         # A file system that is found damaged is repaired when the Pi starts again. Until then functions go on, and the\n\
-         # node names the card. With remount-ro, Linux 6.6 to 6.14 would refuse to read it, too.\n\
-         # The first one is written for moments alone: where the plug was pulled, other computers would offer to mend it.\n\
-         {} /var ext4 noatime,commit=30,errors=continue,x-systemd.device-timeout=5min 0 2\n\
+        "{} / ext4 ro,noatime 0 1\n# The node syncs its important data itself; other writes can wait 30 \
+         seconds.\n# The timeouts allow for slow cards: the node cannot run without /var, and its settings \
+         are on the first\n# partition.\n\
+         # A damaged file system is repaired at the next boot. Until then, functions keep running and the \
+         node reports\n# the problem. With remount-ro, Linux 6.6 to 6.14 would also refuse reads.\n\
+         # The first partition is writable only briefly; otherwise computers would offer to repair it after \
+         a power cut.\n{} /var ext4 noatime,commit=30,errors=continue,x-systemd.device-timeout=5min 0 2\n\
          {} /boot/firmware vfat ro,noatime,sync,umask=0077,nofail,x-systemd.device-timeout=3min 0 2\n",
         part(2),
         part(3),

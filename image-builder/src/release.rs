@@ -61,7 +61,7 @@ pub fn url(base: Option<&str>, file: &Path) -> Result<String> {
         .iter()
         .any(|begin| base.starts_with(begin))
     {
-        bail!("--url {base} must begin with https://, http:// or file:///, and name the folder of the image");
+        bail!("--url {base} must start with https://, http:// or file:/// and point to the image's folder");
     }
     if base.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
         bail!("--url {base:?} contains a space, which is not allowed in a URL: write %20 instead");
@@ -125,7 +125,7 @@ pub fn manifest(facts: &Facts) -> Value {
         "imager": { "devices": tags.iter().map(device).collect::<Vec<_>>() },
         "os_list": [{
             "name": format!("Bramble {} ({})", facts.version, facts.arch.name()),
-            "description": format!("One serverless computer of many Pis. For {}", facts.arch.boards()),
+            "description": format!("Turns a handful of Pis into one serverless computer. For {}", facts.arch.boards()),
             "icon": facts.icon,
             "url": facts.url,
             "extract_size": facts.image.0,

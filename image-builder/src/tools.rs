@@ -145,7 +145,10 @@ pub fn pack(file: &Path, packed: &Path, mut done: impl FnMut(u64)) -> Result<()>
     drop(into);
     let status = xz.wait()?;
     if !status.success() {
-        bail!("xz failed ({status}): is there room for {}?", packed.display());
+        bail!(
+            "xz failed ({status}): check that there is enough space for {}",
+            packed.display()
+        );
     }
     Ok(())
 }

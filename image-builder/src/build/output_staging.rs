@@ -30,14 +30,15 @@ pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<
         );
     }
     if out.file_name().is_none() || out.is_dir() {
-        bail!("{} is a folder: name a file in it", out.display());
+        bail!("{} is a folder: specify a file in it", out.display());
     }
     let Ok(there) = fs::metadata(out) else {
         return Ok(());
     };
     if !there.is_file() {
         bail!(
-            "{} is not a file: build an image, such as bramble.img.xz, then write it with Raspberry Pi Imager",
+            "{} is not a regular file: build an image, such as bramble.img.xz, then flash it with Raspberry \
+             Pi Imager",
             out.display()
         );
     }

@@ -115,8 +115,8 @@ impl Changes {
         match (&self.join_key, &self.left_join_key, there) {
             (Some(asked), _, _) => Ok(asked.clone()),
             (None, Some(left), Some(there)) if *left != there => bail!(
-                "BRAMBLE_JOIN_KEY differs from the join key on the image, which cards in use may have. To keep that key: \
-                 unset BRAMBLE_JOIN_KEY. To replace it: --join-key \"$BRAMBLE_JOIN_KEY\""
+                "BRAMBLE_JOIN_KEY differs from the image's join key, which existing cards may be using. To \
+                 keep that key: unset BRAMBLE_JOIN_KEY. To replace it: --join-key \"$BRAMBLE_JOIN_KEY\""
             ),
             (None, Some(left), _) => Ok(left.clone()),
             (None, None, Some(there)) => Ok(there),
@@ -137,7 +137,8 @@ impl Changes {
             && settings.card.wifi.iter().all(|wifi| wifi.password.is_none())
         {
             notes.push(format!(
-                "{name} is joined as an open network: no password was given (BRAMBLE_WIFI_PASSWORD is not set)"
+                "{name} will be joined as an open network because no password was given \
+                 (BRAMBLE_WIFI_PASSWORD is not set)"
             ));
         }
         notes
@@ -153,7 +154,10 @@ impl Changes {
             .iter()
             .find(|(_, name)| name.as_deref() == Some("localhost"))
         {
-            bail!("{key} = \"localhost\" is the name that every computer has for itself: choose another one");
+            bail!(
+                "{key} = \"localhost\" is reserved, because every computer uses that name for itself: \
+                 choose another"
+            );
         }
         if self.time_zone.is_some()
             && let Some(zone) = &settings.card.time_zone
@@ -161,7 +165,8 @@ impl Changes {
             && !is_zone(&zones.join(zone))
         {
             bail!(
-                "time_zone = \"{zone}\" is unknown on this computer: `timedatectl list-timezones` lists all time zones"
+                "time_zone = \"{zone}\" is unknown on this computer: run `timedatectl list-timezones` to \
+                 list all time zones"
             );
         }
         Ok(())
@@ -197,9 +202,7 @@ fn keys(file: &[u8]) -> Result<Vec<String>> {
         bail!("{}", wrong.join("\n"));
     }
     if good.is_empty() {
-        bail!(
-            "there is no key in the file given with --ssh-keys: it must contain the line of a file ending in .pub"
-        );
+        bail!("the file given with --ssh-keys contains no key: it must contain the line from a .pub file");
     }
     Ok(good)
 }

@@ -46,7 +46,7 @@ impl WriteTarget {
                 may_be_called(out)?;
                 let folder = folder(out);
                 if !folder.is_dir() {
-                    bail!("there is no folder {}", folder.display());
+                    bail!("folder {} does not exist", folder.display());
                 }
                 return Ok(Self::Copy { force });
             }
@@ -60,21 +60,22 @@ impl WriteTarget {
         }
         if to.is_dir() {
             bail!(
-                "{} is a folder: name a file in it, such as class.img",
+                "{} is a folder: specify a file in it, such as class.img",
                 out.display()
             );
         }
         if !to.is_file() {
             bail!(
-                "{0} is not a file: write the image to the card first, then run: bramble-image customise {0} --out {0}",
+                "{0} is not a regular file: flash the image to the card first, then run: bramble-image \
+                 customise {0} --out {0}",
                 out.display()
             );
         }
         may_be_called(out)?;
         if !force {
             bail!(
-                "{} already exists. To change it: bramble-image customise {1} --out {1} …; --force replaces it, and cards made from \
-                 it may no longer match",
+                "{} already exists. To change it: bramble-image customise {1} --out {1} …; --force replaces \
+                 it, but cards flashed from it may then no longer match",
                 out.display(),
                 for_shell(out)
             );
@@ -150,7 +151,7 @@ impl WriteTarget {
 
 fn cards_are_written_in_place(card: &Path) -> String {
     format!(
-        "{0} is a card, which is customised in place: bramble-image customise {0} --out {0}",
+        "{0} is a card, which can only be customised in place: bramble-image customise {0} --out {0}",
         card.display()
     )
 }
@@ -167,14 +168,14 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
 fn may_be_called(out: &Path) -> Result<()> {
     if names::packed_by_its_name(out).is_some() {
         bail!(
-            "{} is a name for a compressed image, but the image is written uncompressed: use --out {}",
+            "{} is the name of a compressed image, but the image is written uncompressed: use --out {}",
             out.display(),
             out.with_extension("").display()
         );
     }
     if names::end(out) == "svg" {
         bail!(
-            "{} is the name of the card to cut out: use --out {}",
+            "{} is the name of the printable card: use --out {}",
             out.display(),
             out.with_extension("img").display()
         );
@@ -189,7 +190,7 @@ pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
     };
     if fs::metadata(image).is_ok_and(|image| is_same(&there, &image)) {
         bail!(
-            "the card to cut out would be written to {}, which is the image: choose another name",
+            "the printable card would overwrite the image {}: choose another name",
             card.display()
         );
     }
@@ -200,7 +201,7 @@ pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
     };
     if !there.is_file() || !force && !is_ours() {
         bail!(
-            "the card to cut out would be written to {}, where another file is: choose another name, or use --force",
+            "the printable card would overwrite another file, {}: choose another name, or use --force",
             card.display()
         );
     }

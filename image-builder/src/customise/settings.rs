@@ -130,7 +130,7 @@ impl Settings {
     /// Instructions for the first user to sign in.
     pub fn how_to_sign_in(&self) -> String {
         match (&self.node.admin_password_hash, &self.node.first_visit_code) {
-            (None, Some(code)) => format!("first visit: {code}"),
+            (None, Some(code)) => format!("first-visit code: {code}"),
             _ => "sign in as admin".to_owned(),
         }
     }
@@ -282,7 +282,7 @@ mod tests {
         for name in [node::FILE_NAME, apply::MISNAMED] {
             let long = "#".repeat(apply::MOST_BYTES + 1);
             let wrong = read(name, long.as_bytes()).unwrap_err();
-            assert!(wrong[0].contains("more than 64 KiB"), "{wrong:?}");
+            assert!(wrong[0].contains("larger than 64 KiB"), "{wrong:?}");
             let wrong = read(name, b"node_name = \"k\"\n# K\xe4se\n").unwrap_err();
             assert!(wrong[0].contains("not written as UTF-8"), "{wrong:?}");
         }

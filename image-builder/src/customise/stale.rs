@@ -30,7 +30,7 @@ pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
     for path in stale {
         match fs::remove_file(&path) {
             Ok(()) => notes.push(format!(
-                "{} is removed: it described the previous image.",
+                "Removed {}, which described the previous image.",
                 path.display()
             )),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

@@ -50,7 +50,7 @@ fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
         };
         if !names.insert(name.to_lowercase()) {
             bail!(
-                "{} differs from another name only in upper and lower case, which FAT does not distinguish",
+                "{} differs from another name only in case, which FAT does not distinguish",
                 entry.path().display()
             );
         }

@@ -47,11 +47,11 @@ impl Shape {
             return wrong("its signature is missing");
         }
         if ![512, 1024, 2048, 4096].contains(&sector_bytes) || !cluster_sectors.is_power_of_two() {
-            return wrong("the size of sectors or clusters is invalid");
+            return wrong("the sector or cluster size is invalid");
         }
         let (reserved, tables, table_sectors) = (short(14), u64::from(sector[16]), long(36));
         if reserved == 0 || tables == 0 || table_sectors == 0 || short(17) != 0 || short(22) != 0 {
-            return wrong("it has no table of clusters");
+            return wrong("it has no allocation table");
         }
         let (all, before) = (long(32), reserved + tables * table_sectors);
         if all * sector_bytes > length || all <= before {

@@ -183,7 +183,7 @@ fn nothing_is_written_if_the_first_sector_names_another_table() {
         window.seek(SeekFrom::Start(40)).unwrap();
         window.write_all(&[flags]).unwrap();
         let error = fat.write("bramble.toml", b"x").unwrap_err().to_string();
-        assert!(error.contains("table of clusters is not in use"), "{error}");
+        assert!(error.contains("allocation table is not in use"), "{error}");
         assert_eq!(fat.read("config.txt").unwrap(), b"gpu_mem=16\n");
     }
 }

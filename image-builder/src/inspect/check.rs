@@ -67,7 +67,8 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
                 && ext4::sum(path, image.parts[1]).ok() != Some(stamp.system)
             {
                 faults.push(
-                    "partition 2: it differs from the system that was built: write the card again, unless you changed it yourself"
+                    "partition 2: it differs from the system that was built: flash the card again, unless \
+                     you changed it yourself"
                         .to_owned(),
                 );
             }
@@ -107,7 +108,7 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
 fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
     let files = match fat.files() {
         Ok(files) => files,
-        Err(error) => return faults.push(format!("partition 1: {error}: write the card again")),
+        Err(error) => return faults.push(format!("partition 1: {error}: flash the card again")),
     };
     // Other systems may write a name in capitals, and FAT ignores case.
     let is_there = |wanted: &str| files.iter().any(|(name, _)| name.eq_ignore_ascii_case(wanted));
@@ -121,7 +122,7 @@ fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
     for tree in kernel.map(Arch::trees).unwrap_or_default() {
         if !is_there(tree) {
             faults.push(format!(
-                "{tree} is not on the first partition: a board of that name does not start"
+                "{tree} is not on the first partition, so that board will not boot"
             ));
         }
     }
@@ -129,7 +130,7 @@ fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
     for name in boot::loaded(&String::from_utf8_lossy(&config)) {
         if !is_there(name) {
             faults.push(format!(
-                "config.txt names {}, which is not on the first partition: no board starts without it",
+                "config.txt refers to {}, which is not on the first partition, so no board will boot",
                 printable(name)
             ));
         }
@@ -137,11 +138,11 @@ fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
     if let Ok(line) = fat.read("cmdline.txt") {
         let line = String::from_utf8_lossy(&line).into_owned();
         if line.trim_end().contains('\n') || !line.contains("root=") {
-            faults.push("cmdline.txt must be one line that contains root=".to_owned());
+            faults.push("cmdline.txt must be a single line that contains root=".to_owned());
         }
         if boot::root(&line).is_some_and(|named| named != root) {
             faults.push(format!(
-                "cmdline.txt names another partition than that of the system: it must contain root=PARTUUID={root}"
+                "cmdline.txt does not refer to the system partition: it must contain root=PARTUUID={root}"
             ));
         }
     }
@@ -152,8 +153,9 @@ fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
 /// fsck.vfat's report on the partition. It does not support partitions within files, so it is given a copy.
 fn fat_damage(file: &File, part: Part) -> Result<Option<String>> {
     let mut alone = tempfile::NamedTempFile::new().context("cannot write a file for fsck.vfat")?;
-    holes::copy(&mut Window::new(file, part), alone.as_file_mut())
-        .context("the first partition cannot be copied for fsck.vfat: is there room in the folder for temporary files?")?;
+    holes::copy(&mut Window::new(file, part), alone.as_file_mut()).context(
+        "cannot copy the first partition for fsck.vfat: check the free space in the temporary folder",
+    )?;
     let done = tools::command("fsck.vfat")
         .arg("-n")
         .arg(alone.path())
@@ -177,7 +179,7 @@ fn damage(said: &str, name: &str) -> Option<String> {
     lines.peek()?;
     let said: Vec<&str> = lines.take(MOST_LINES).collect();
     Some(format!(
-        "partition 1 is damaged, write the card again. fsck.vfat says:\n  {}",
+        "partition 1 is damaged; flash the card again. fsck.vfat reports:\n  {}",
         said.join("\n  ")
     ))
 }

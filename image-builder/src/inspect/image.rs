@@ -34,7 +34,7 @@ impl Image {
     /// When it cannot be opened, or is none of ours, or not the whole of it; when a card that is to be written is mounted.
     pub fn open(path: &Path, write: bool) -> Result<Self> {
         if path.is_dir() {
-            bail!("{} is a folder: name the image in it", path.display());
+            bail!("{} is a folder: specify the image in it", path.display());
         }
         let is_card = fs::metadata(path).is_ok_and(|there| there.file_type().is_block_device());
         let mut file = File::options()
@@ -57,7 +57,7 @@ impl Image {
         let parts = layout::read(&sector);
         if parts.len() < 2 || parts[0].kind != 0x0c {
             bail!(
-                "{} is not an image of a card: its first partition is not FAT",
+                "{} is not an SD card image: its first partition is not FAT",
                 path.display()
             );
         }
@@ -65,7 +65,8 @@ impl Image {
         let end = parts.iter().map(|part| part.end()).max().unwrap_or_default();
         if end > length {
             bail!(
-                "{} is cut off: it ends at {} MiB, and its partitions at {} MiB. Fetch, unpack or write it again",
+                "{} is truncated: it ends at {} MiB, but its partitions end at {} MiB. Download, unpack or \
+                 flash it again",
                 path.display(),
                 length / layout::MIB,
                 end / layout::MIB
@@ -81,7 +82,7 @@ impl Image {
     /// When its file system is damaged.
     pub fn fat(&self) -> Result<Fat<'_>> {
         Fat::open(&self.file, self.parts[0])
-            .context("the first partition cannot be read: write the card again")
+            .context("the first partition cannot be read: flash the card again")
     }
 }
 
@@ -100,7 +101,7 @@ fn flags(is_card: bool, write: bool) -> i32 {
 fn not_opened(path: &Path, error: io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::ResourceBusy => anyhow!(
-            "{0} is in use, and nothing was written to it: unmount it first: umount {0}*",
+            "{0} is in use, so nothing was written to it. Unmount it first: umount {0}*",
             path.display()
         ),
         _ => anyhow::Error::new(error).context(format!("cannot open {}", path.display())),

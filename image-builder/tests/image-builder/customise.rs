@@ -214,7 +214,7 @@ fn in_place_settings_that_find_no_room_leave_those_that_are_there() {
         fill(&folder, "mine.img", left);
         let said = refused(&customise(&folder, "mine.img --out mine.img --country GB"));
         assert!(
-            said.contains("cannot be written into the first partition"),
+            said.contains("cannot write the settings to the first partition"),
             "{said}"
         );
         assert_eq!(on(&folder, "mine.img"), mine);
@@ -279,7 +279,7 @@ fn a_card_whose_settings_have_an_editors_ending_keeps_its_join_key() {
     let long = "#".repeat(100_000);
     image_with(&folder.path().join("long.img"), &[("bramble.toml.txt", &long)]);
     let said = refused(&customise(&folder, "long.img --out long.img"));
-    assert!(said.contains("more than 64 KiB"), "{said}");
+    assert!(said.contains("larger than 64 KiB"), "{said}");
 }
 
 #[test]
@@ -356,7 +356,10 @@ fn sums_that_no_longer_fit_are_removed_and_said() {
         let said = done(&customise(&folder, "bramble.img --out bramble.img"));
         for name in manifests {
             assert!(!folder.path().join(name).exists(), "{name}");
-            assert!(said.contains(&format!("{name} is removed")), "{said}");
+            assert!(
+                said.contains(&format!("{name}, which described the previous image")),
+                "{said}"
+            );
         }
     }
 }
@@ -376,7 +379,7 @@ fn nonsense_is_refused_and_nothing_is_written() {
         ("--access-point-password correct-horse", "--access-point"),
         ("--access-point Class", "password"),
         ("--ssh-keys remarks.pub", "no key"),
-        ("--ssh-keys half.pub", "ending in .pub"),
+        ("--ssh-keys half.pub", ".pub file"),
         ("--portal localhost", "localhost"),
         ("--bramble LocalHost", "localhost"),
         ("--time-zone ../../etc/passwd", "Europe/London"),

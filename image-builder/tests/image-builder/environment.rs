@@ -63,8 +63,7 @@ fn a_join_key_left_in_the_environment_does_not_take_the_place_of_the_one_that_is
 #[test]
 fn a_network_without_a_password_is_said_to_be_open() {
     let folder = folder();
-    let open =
-        "School is joined as an open network: no password was given (BRAMBLE_WIFI_PASSWORD is not set)";
+    let open = "School will be joined as an open network because no password was given (BRAMBLE_WIFI_PASSWORD is not set)";
     let said = done(&customise(&folder, "bramble.img --out a.img --wifi School"));
     assert!(said.contains(open), "{said}");
     for words in [

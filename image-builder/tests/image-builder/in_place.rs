@@ -40,7 +40,7 @@ fn an_image_without_settings_gets_new_ones_only_when_told_so() {
     image_with(&folder.path().join("other.img"), &[("config.txt", "")]);
     let said = refused(&customise(&folder, "other.img --out other.img"));
     assert!(
-        said.contains("other.img is not an image of a bramble; if it is one, use --anew"),
+        said.contains("other.img is not a Bramble image; if it is one, use --anew"),
         "{said}"
     );
     done(&customise(&folder, "other.img --out other.img --anew"));

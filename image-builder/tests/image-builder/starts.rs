@@ -30,7 +30,7 @@ fn every_file_that_the_firmware_is_told_to_load_must_be_there() {
     for name in names.iter().filter(|name| !name.contains('/')) {
         assert_refused(
             &image,
-            &format!("config.txt names {name}, which is not on the first partition"),
+            &format!("config.txt refers to {name}, which is not on the first partition"),
         );
         write(&image, name, b"here");
     }

@@ -291,7 +291,7 @@ fn what_imager_left_is_shown_as_a_pi_reads_it() {
         "Wi-Fi         SchoolNet",
         "country       DE",
         "time zone     Europe/Berlin",
-        "ssh           on, by key",
+        "ssh           on, with keys",
     ] {
         assert!(
             after.lines().any(|shown| shown == line),
@@ -350,7 +350,7 @@ fn what_is_no_whole_image_is_named_for_what_it_is() {
     let length = fs::metadata(&image).unwrap().len();
     let file = File::options().write(true).open(&image).unwrap();
     file.set_len(length - 1024 * 1024).unwrap();
-    assert_refused(&image, "bramble.img is cut off: it ends at");
+    assert_refused(&image, "bramble.img is truncated: it ends at");
     assert_refused(bench.path(), "is a folder");
     let short = bench.path().join("short.img");
     fs::write(&short, "x").unwrap();
