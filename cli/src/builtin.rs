@@ -1,6 +1,7 @@
-//! Finds the two files that every built-in function is made of: with this program, or within it (`build.rs`).
+//! Locates the two files that every built-in function consists of, either next to this program or embedded in
+//! it (`build.rs`).
 //!
-//! Not here: what is made of them (`agent::images::builtin`).
+//! Images are built from them in `agent::images::builtin`.
 
 use std::{
     env, fs,
@@ -13,19 +14,22 @@ use std::{
 use anyhow::{Context, Result, bail};
 use api::store::Catalogue;
 
-/// A file's name, and what is in it.
+/// A file's name and contents.
 type File = (&'static str, &'static [u8]);
 
-/// The files within this program: both where it was installed by cargo, else none.
+/// The embedded files: both if this program was installed with cargo, otherwise none.
 const WITHIN: &[File] = include!(concat!(env!("OUT_DIR"), "/within.rs"));
 
-/// The folder of the files: as `BRAMBLE_BUILTIN_DIR` says, else with `program`, where a build or an installation put them, else
-/// the user's cache, where they are written from within this program.
+/// Returns the folder that contains the files: `BRAMBLE_BUILTIN_DIR` if set, otherwise the folder near
+/// `program` where a build or an installation put them, otherwise the user's cache, to which the embedded
+/// files are extracted.
 pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     if let Some(told) = env::var_os("BRAMBLE_BUILTIN_DIR") {
         return Ok(told.into());
     }
-    let beside = program.parent().context("this program is in no folder")?;
+    let beside = program
+        .parent()
+        .context("this program's path has no parent folder")?;
     let places = [
         beside.join("builtin"),
         beside.join("../builtin"),
@@ -36,7 +40,7 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     }
     if WITHIN.is_empty() {
         bail!(
-            "the built-in functions are missing: searched {}; `make builtin` builds them",
+            "the built-in functions were not found in {}; run `make builtin` to build them",
             places.map(|place| place.display().to_string()).join(", ")
         );
     }
@@ -51,7 +55,7 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// The descriptions of the functions whose files are in `dir`.
+/// Returns the descriptions of the built-in functions in `dir`.
 pub(crate) fn catalogue(dir: &Path) -> Result<Catalogue> {
     let program = dir.join("functions");
     let told = Command::new(&program)
@@ -59,10 +63,10 @@ pub(crate) fn catalogue(dir: &Path) -> Result<Catalogue> {
         .output()
         .with_context(|| format!("failed to run {}", program.display()))?;
     serde_json::from_slice(&told.stdout)
-        .with_context(|| format!("{} does not list its functions", program.display()))
+        .with_context(|| format!("{} did not return a valid list of functions", program.display()))
 }
 
-/// Writes those files that are not there, or not as they should be.
+/// Writes the files that are missing or out of date.
 fn unpack(files: &[File], folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     for (name, content) in files {
@@ -70,7 +74,7 @@ fn unpack(files: &[File], folder: &Path) -> io::Result<()> {
         if fs::read(&path).is_ok_and(|there| there == *content) {
             continue;
         }
-        // Not over a program that may run: beside it, then in its place.
+        // The program may be running, so write a temporary file and rename it.
         let mut new = tempfile::NamedTempFile::new_in(folder)?;
         new.write_all(content)?;
         new.as_file().set_permissions(fs::Permissions::from_mode(0o755))?;

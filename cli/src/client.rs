@@ -1,9 +1,10 @@
-//! A client of a bramble's HTTP API, for the commands of this program: HTTP/1.1, over TLS where the address says so,
-//! bodies streamed both ways.
+//! The HTTP client that this program's commands use: HTTP/1.1, with TLS for `https` URLs, streaming in both
+//! directions.
 //!
-//! It knows one address and whose credentials go there, and sends them nowhere else: redirects are answers.
+//! A client is bound to one URL and never sends its credentials anywhere else, so it does not follow
+//! redirects.
 //!
-//! Not here: which address and whose credentials ([`crate::commands`]), what status codes mean to people (there too).
+//! [`crate::commands`] chooses the URL and the credentials, and turns status codes into messages.
 
 mod tls;
 
@@ -24,49 +25,49 @@ use serde::{Serialize, de::DeserializeOwned};
 
 pub(crate) use tls::Trust;
 
-/// Longest answer that is read into memory.
+/// Maximum size of a response that is read into memory.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 
-/// Longest wait for an answer: an invocation may wait a minute for its replica.
+/// Response timeout. An invocation may wait a minute for its replica.
 const PATIENCE: Duration = Duration::from_secs(70);
 
-/// Longest wait for somebody to take a connection.
+/// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_secs(8);
 
-/// How this program calls itself.
+/// The `User-Agent` of this program.
 const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("bramble/", env!("CARGO_PKG_VERSION")));
 
 /// A request's body: whole, or streamed.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Why there is no answer.
+/// The reason a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
-    /// The address makes no sense.
-    #[error("{url} is not a valid address")]
+    /// The URL is invalid.
+    #[error("{url} is not a valid URL")]
     Address {
-        /// Which.
+        /// The URL.
         url: String,
         #[source]
         source: http::Error,
     },
-    /// No answer.
-    #[error("{base} cannot be reached")]
+    /// The connection failed.
+    #[error("cannot connect to {base}")]
     Unreachable {
         /// The address.
         base: String,
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// The connection broke after the request was sent.
-    #[error("{base} did not answer within {} s", .within.as_secs())]
+    /// The request timed out.
+    #[error("{base} did not respond within {} s", .within.as_secs())]
     Silent {
         /// The address.
         base: String,
-        /// How long it had.
+        /// The timeout.
         within: Duration,
     },
-    /// An answer that is no success, in the words of the bramble.
+    /// The bramble responded with an error.
     #[error("{words} ({status})")]
     Refused {
         /// The status.
@@ -74,8 +75,8 @@ pub(crate) enum ClientError {
         /// The reason given by the bramble.
         words: String,
     },
-    /// An answer of another kind than what was asked for.
-    #[error("{url} sent an unexpected answer")]
+    /// The response has an unexpected format.
+    #[error("{url} sent an unexpected response")]
     Strange {
         /// The request.
         url: String,
@@ -83,11 +84,11 @@ pub(crate) enum ClientError {
         source: serde_json::Error,
     },
     /// The system's certificates cannot be used.
-    #[error("found no trusted certificates; install the package ca-certificates")]
+    #[error("no trusted certificates were found; install the ca-certificates package")]
     NoRoots,
 }
 
-/// Speaks to one bramble.
+/// A client for one bramble.
 #[derive(Clone)]
 pub(crate) struct ApiClient {
     base: String,
@@ -96,7 +97,7 @@ pub(crate) struct ApiClient {
 }
 
 impl std::fmt::Debug for ApiClient {
-    /// Without the credentials.
+    /// Omits the credentials.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ApiClient")
             .field("base", &self.base)
@@ -113,7 +114,7 @@ pub(crate) struct Answer {
     pub(crate) headers: HeaderMap,
     /// The body.
     pub(crate) body: Bytes,
-    /// Name of the node whose replica answered, for invocations.
+    /// For invocations, the name of the node whose replica responded.
     pub(crate) node: Option<String>,
 }
 
@@ -123,10 +124,10 @@ impl Answer {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON.
+    /// Parses the body as JSON.
     ///
     /// # Errors
-    /// [`ClientError::Strange`] where it is something else.
+    /// [`ClientError::Strange`] if it has another format.
     pub(crate) fn json<T: DeserializeOwned>(&self, url: &str) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|source| ClientError::Strange {
             url: url.to_owned(),
@@ -134,17 +135,17 @@ impl Answer {
         })
     }
 
-    /// How many seconds old it is, if nobody leads who could give a newer one.
+    /// The age of the data in seconds, if it is stale because there is no leader.
     pub(crate) fn stale(&self) -> Option<u64> {
         self.headers.get(STALE)?.to_str().ok()?.parse().ok()
     }
 
-    /// The error as the bramble words it: the text of the answer, or the sentence in its JSON. Pages are for
-    /// browsers, and come from nodes of earlier versions and from whatever stands before a bramble.
+    /// Returns the error message: the response text, or the message in its JSON. HTML pages, which older
+    /// nodes and reverse proxies may send, are not shown.
     pub(crate) fn error_text(&self) -> String {
         let kind = self.headers.get(header::CONTENT_TYPE);
         if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html")) {
-            return "the answer is a web page: open it in a browser".to_owned();
+            return "the response is a web page; open it in a browser".to_owned();
         }
         if let Ok(error) = serde_json::from_slice::<api::v1::Error>(&self.body) {
             return error.error;
@@ -153,7 +154,7 @@ impl Answer {
     }
 }
 
-/// The name of the node that answered an invocation.
+/// Returns the name of the node that handled an invocation.
 pub(crate) fn answering_node(headers: &HeaderMap) -> Option<String> {
     headers
         .get("x-bramble-node")
@@ -161,7 +162,7 @@ pub(crate) fn answering_node(headers: &HeaderMap) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// A body that is there already.
+/// Creates a body from bytes in memory.
 pub(crate) fn whole(bytes: impl Into<Bytes>) -> RequestBody {
     Full::new(bytes.into())
         .map_err(|never| match never {})
@@ -169,19 +170,19 @@ pub(crate) fn whole(bytes: impl Into<Bytes>) -> RequestBody {
 }
 
 impl ApiClient {
-    /// For the bramble at `base` (`http://host:port`), as `user`.
+    /// Creates a client for the bramble at `base` (`http://host:port`), signed in as `user`.
     ///
     /// # Errors
-    /// [`ClientError::NoRoots`] where TLS is wanted and the system trusts nobody.
+    /// [`ClientError::NoRoots`] if TLS is needed and the system has no trusted certificates.
     pub(crate) fn new(base: &str, user: &str, password: &str) -> Result<Self, ClientError> {
         let token = STANDARD.encode(format!("{user}:{password}"));
         Self::with_token(base, Some(&token), Trust::System)
     }
 
-    /// For `base`, with the base64 of `user:password` or as nobody.
+    /// Creates a client for `base`. `token` is `user:password` in base64, or `None` for anonymous requests.
     ///
     /// # Errors
-    /// [`ClientError::NoRoots`] where TLS is wanted and the system trusts nobody.
+    /// [`ClientError::NoRoots`] if TLS is needed and the system has no trusted certificates.
     pub(crate) fn with_token(base: &str, token: Option<&str>, trust: Trust) -> Result<Self, ClientError> {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
@@ -209,15 +210,15 @@ impl ApiClient {
         &self.base
     }
 
-    /// Whether it shows credentials.
+    /// Whether the client sends credentials.
     pub(crate) fn has_credentials(&self) -> bool {
         self.authorization.is_some()
     }
 
-    /// Sends a request as it is, waits `patience` for the head of its answer, and leaves the body to the caller.
+    /// Sends a request unchanged and waits up to `patience` for the response head. The caller reads the body.
     ///
     /// # Errors
-    /// [`ClientError`] where nobody answers; every status is an answer.
+    /// [`ClientError`] if there is no response. An error status is not an error here.
     pub(crate) async fn open(
         &self,
         method: Method,
@@ -258,10 +259,10 @@ impl ApiClient {
         }
     }
 
-    /// Reads the rest of an answer.
+    /// Reads the rest of a response.
     ///
     /// # Errors
-    /// [`ClientError::Unreachable`] where it breaks off or is longer than 64 MiB.
+    /// [`ClientError::Unreachable`] if it is interrupted or larger than 64 MiB.
     pub(crate) async fn read(&self, response: Response<Incoming>) -> Result<Answer, ClientError> {
         let (parts, body) = response.into_parts();
         let body = Limited::new(body, MAX_ANSWER_BYTES).collect().await;
@@ -273,10 +274,10 @@ impl ApiClient {
         })
     }
 
-    /// Sends `body` to `path` and takes any answer for an answer.
+    /// Sends `body` to `path` and returns the response, whatever its status.
     ///
     /// # Errors
-    /// [`ClientError`] where nobody answers.
+    /// [`ClientError`] if there is no response.
     pub(crate) async fn send(
         &self,
         method: Method,
@@ -287,10 +288,10 @@ impl ApiClient {
             .await
     }
 
-    /// The same with headers and another patience for the whole exchange.
+    /// Like [`Self::send`], with headers and a timeout for the whole exchange.
     ///
     /// # Errors
-    /// [`ClientError`] where nobody answers.
+    /// [`ClientError`] if there is no response.
     pub(crate) async fn send_with(
         &self,
         method: Method,
@@ -311,10 +312,10 @@ impl ApiClient {
             })?
     }
 
-    /// Sends `value` as JSON; anything but success is an error with the bramble's own words.
+    /// Sends `value` as JSON.
     ///
     /// # Errors
-    /// [`ClientError`].
+    /// [`ClientError`], with the bramble's message if the status is not a success.
     pub(crate) async fn send_json(
         &self,
         method: Method,
@@ -331,10 +332,10 @@ impl ApiClient {
         success(answer)
     }
 
-    /// Reads `path`; anything but success is an error with the bramble's own words.
+    /// Fetches `path`.
     ///
     /// # Errors
-    /// [`ClientError`].
+    /// [`ClientError`], with the bramble's message if the status is not a success.
     pub(crate) async fn get_answer(&self, path: &str) -> Result<Answer, ClientError> {
         success(self.send(Method::GET, path, Bytes::new()).await?)
     }

@@ -1,10 +1,10 @@
-//! Starts the version of this program that is to run a node: the newest good one that updates brought, in place of the one that
-//! came with the card or the package.
+//! Starts the right version of this program for a node: the newest working update, or else the original from
+//! the card or the package.
 //!
-//! That one starts first each time, chooses before anything else is opened, and gives its process to the chosen one: systemd goes
-//! on with the same process. The version before needs no more than this to run again.
+//! The original always starts first, chooses a version before opening anything else, and replaces itself with
+//! that version, so systemd sees the same process. Rolling back therefore only requires a restart.
 //!
-//! Not here: the choice, and what is on the card (`agent::updates`).
+//! The choice and the stored versions are in `agent::updates`.
 
 use std::{
     env, io,
@@ -18,17 +18,17 @@ use anyhow::{Context, Result};
 use api::updates::Version;
 use serde::{Deserialize, Serialize};
 
-/// The variable in which the first program tells the chosen one what it is.
+/// The environment variable through which the original program passes [`Launched`] to the chosen one.
 const LAUNCHED: &str = "BRAMBLE_LAUNCHED";
 
 /// Name of the public key for updates, beside the program that came with the card or the package.
 const KEY: &str = "update.pub";
 
-/// What the chosen program is told. Later versions read it, too: fields are only added.
+/// The information passed to the chosen program. Later versions read it too, so fields may only be added.
 #[derive(Debug, Serialize, Deserialize)]
 struct Launched {
     version: Version,
-    /// The version that runs again, if this one is on trial.
+    /// The version to roll back to, if this one is on trial.
     before: Option<Version>,
     /// The program that came with the card or the package.
     first: PathBuf,
@@ -38,8 +38,8 @@ fn launched() -> Option<Launched> {
     serde_json::from_str(&env::var(LAUNCHED).ok()?).ok()
 }
 
-/// Returns what runs the node with the directory `state`, if that is this program; else becomes the chosen one. `key` is the
-/// public key for updates, if it is in another place than usual.
+/// Returns this program's description if it should run the node in `state`, and otherwise replaces the
+/// process with the chosen version. `key` overrides the path of the public key for updates.
 pub(crate) fn newest(state: &Path, key: Option<PathBuf>) -> Result<Program> {
     let key = |first: &Path| UpdateKey::read(&key.unwrap_or_else(|| first.with_file_name(KEY)));
     if let Some(launched) = launched() {

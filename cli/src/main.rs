@@ -1,7 +1,8 @@
-//! The `bramble` program: runs a node, shows a whole bramble in a demo, and operates a running one.
+//! The `bramble` program: runs a node, runs a demo, and operates a running bramble.
 //!
-//! [`mod@node`] runs one node (the `node` crate), in the version that [`launch`] starts, [`demo`] several virtual Pis on this computer, and [`commands`] are
-//! those of the operator, which reach a bramble through [`client`]. [`builtin`] finds the files of the built-in functions.
+//! [`mod@node`] runs one node (the `node` crate) in the version that [`launch`] starts. [`demo`] runs several
+//! virtual Pis on this computer. [`commands`] are the operator's commands, which reach a bramble through
+//! [`client`]. [`builtin`] locates the files of the built-in functions.
 
 mod builtin;
 mod client;
@@ -32,8 +33,8 @@ enum Command {
     Operate(commands::Command),
 }
 
-/// The argument that the process engine puts before the command line of a replica, to have this program confine itself and become
-/// the replica. Not for people, and not parsed as theirs.
+/// The argument that the process engine puts before a replica's command line, so that this program sandboxes
+/// itself and then runs the replica. It is internal and bypasses the argument parser.
 const SANDBOX: &str = "sandbox";
 
 fn main() -> ExitCode {
@@ -53,13 +54,13 @@ fn main() -> ExitCode {
     })
 }
 
-#[expect(clippy::print_stderr, reason = "the last words of a command belong there")]
+#[expect(clippy::print_stderr, reason = "errors belong on standard error")]
 fn say_error(error: &anyhow::Error) {
     eprintln!("bramble: {error:#}");
 }
 
-/// A command needs one thread, and none for its input: reading a terminal cannot be taken back, and must not hold up
-/// the end.
+/// Runs a command on a single thread. A blocked read from the terminal cannot be cancelled, so the runtime
+/// does not wait for it on exit.
 fn operate(command: commands::Command) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {

@@ -1,4 +1,4 @@
-//! `bramble node`: runs one node, which is what the SD card starts.
+//! `bramble node`: runs one node. The SD card starts this command at boot.
 
 use std::{env, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
 
@@ -18,30 +18,32 @@ use crate::{builtin, launch};
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The settings on a card are in bramble.toml; docs/reference/bramble.toml is an example with every setting."
+    after_help = "A card's settings are in bramble.toml. See docs/reference/bramble.toml for an example \
+         with every setting."
 )]
 pub(crate) struct NodeArgs {
-    /// The node's data: its identity and, while it runs a controller, the bramble's state
+    /// Folder for the node's data: its identity and, on a controller, the bramble's state
     #[arg(long, value_name = "DIR", default_value = "/var/lib/bramble")]
     state: PathBuf,
 
-    /// The card's settings [default: bramble.toml in /boot/firmware, /boot or /etc/bramble]
+    /// Settings file [default: bramble.toml in /boot/firmware, /boot or /etc/bramble]
     #[arg(long, value_name = "FILE")]
     settings: Option<PathBuf>,
 
-    /// Address for HTTP: invocations, API and portal; can be repeated [default: port 8080 on all addresses]
+    /// HTTP address for invocations, the API and the portal; can be repeated [default: port 8080 on all
+    /// addresses]
     #[arg(long, value_name = "ADDRESS:PORT")]
     http: Vec<SocketAddr>,
 
-    /// Port for HTTPS, on the addresses for HTTP; 0 for none [default: 443 if --http has port 80, else none]
+    /// HTTPS port on the HTTP addresses; 0 disables it [default: 443 if --http uses port 80, otherwise none]
     #[arg(long, value_name = "PORT", env = "BRAMBLE_HTTPS_PORT")]
     https_port: Option<u16>,
 
-    /// Address for Prometheus [default: port 8082 on all addresses, and none with --http]
+    /// Address for Prometheus metrics [default: port 8082 on all addresses, or none if --http is set]
     #[arg(long, value_name = "ADDRESS:PORT")]
     metrics: Option<SocketAddr>,
 
-    /// Address for other nodes [default: port 7443 on all addresses]
+    /// Address for traffic between nodes [default: port 7443 on all addresses]
     #[arg(long, value_name = "ADDRESS:PORT")]
     node_port: Option<SocketAddr>,
 
@@ -49,11 +51,11 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "ADDRESS[:PORT]", value_parser = Peer::parse)]
     peer: Vec<Peer>,
 
-    /// Do not use multicast to find other nodes and to announce this one
+    /// Do not use multicast to discover other nodes or announce this one
     #[arg(long)]
     no_multicast: bool,
 
-    /// Interface of the Wi-Fi network that this node provides; it always answers for the bramble's name there
+    /// Interface on which this node is a Wi-Fi access point; it always answers for the bramble's name there
     #[arg(long, value_name = "INTERFACE", env = "BRAMBLE_OWN_NETWORK")]
     own_network: Option<String>,
 
@@ -69,24 +71,24 @@ pub(crate) struct NodeArgs {
     #[arg(long, hide = true, value_name = "DIR", requires = "virtual_board")]
     demo: Option<PathBuf>,
 
-    /// This node's light, in place of those in bramble.toml; can be repeated: onboard, led:NAME, gpio:17, rgb:17,27,22,
-    /// blinkt, terminal or none
+    /// Status light to use instead of those in bramble.toml; can be repeated: onboard, led:NAME, gpio:17,
+    /// rgb:17,27,22, blinkt, terminal or none
     #[arg(long, value_name = "LIGHT")]
     light: Vec<LightConfig>,
 
-    /// File for the message on this Pi's screen
+    /// File to which the message for this node's screen is written
     #[arg(long, value_name = "FILE")]
     sign: Option<PathBuf>,
 
-    /// Root of the kernel's files on board and sensors
+    /// Root folder of the kernel's board and sensor files
     #[arg(long, value_name = "DIR", default_value = "/", hide = true)]
     root: PathBuf,
 
-    /// Public key that updates of this program are signed with [default: update.pub beside it]
+    /// Public key for verifying updates [default: update.pub next to this program]
     #[arg(long, value_name = "FILE", env = "BRAMBLE_UPDATE_KEY")]
     update_key: Option<PathBuf>,
 
-    /// Remove this node's containers, network and secrets instead of running it, before it is uninstalled
+    /// Remove this node's containers, network and secrets instead of running it; use before uninstalling
     #[arg(long)]
     clear: bool,
 
@@ -100,8 +102,8 @@ fn board(text: &str) -> Result<VirtualBoard, serde_json::Error> {
     serde_json::from_str(text)
 }
 
-/// Runs the node until it is asked to end. The exit code says what its machine has to do then, if anything. Another version of this
-/// program may take the place of this process, before or after.
+/// Runs the node until it is asked to stop. The exit code indicates whether the machine should then shut down
+/// or reboot. Another version of this program may replace this process, before or after the run.
 pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
     start_logging();
     if args.clear {
@@ -187,9 +189,9 @@ fn start_logging() {
         .init();
 }
 
-/// Cancels `stop` after a termination signal, or the end of standard input where that counts.
+/// Cancels `stop` on a termination signal or, with `until_stdin_ends`, at the end of standard input.
 async fn cancel_when_asked_to_end(until_stdin_ends: bool, stop: CancellationToken) {
-    let signal = |kind| tokio::signal::unix::signal(kind).expect("a process may listen to its signals");
+    let signal = |kind| tokio::signal::unix::signal(kind).expect("signal handlers can be installed");
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let stdin_ends = async {
         if !until_stdin_ends {

@@ -1,4 +1,4 @@
-//! Whom a client believes to be who they say they are.
+//! Verification of server certificates.
 
 use std::sync::Arc;
 
@@ -15,18 +15,19 @@ use super::ClientError;
 /// The trusted certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trust {
-    /// Whom this computer trusts.
+    /// The certificates that this computer trusts.
     System,
-    /// Everybody: the user said so.
+    /// Any certificate, at the user's request.
     Everybody,
 }
 
-/// Settings for TLS. The system's certificates take megabytes and a moment: they are read where `needed` only.
+/// Returns the TLS settings. Loading the system's certificates takes time and megabytes, so it happens only
+/// if `needed`.
 pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientError> {
     let provider = Arc::new(ring::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .expect("ring speaks the versions that are safe");
+        .expect("ring supports the default protocol versions");
     if trust == Trust::Everybody {
         return Ok(builder
             .dangerous()
@@ -40,7 +41,7 @@ pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientE
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
-/// Takes any certificate; signatures are still checked, so that what is encrypted is for whom showed it.
+/// Accepts any certificate. Signatures are still checked, so the peer must hold the certificate's key.
 #[derive(Debug)]
 struct NoQuestions(Arc<CryptoProvider>);
 

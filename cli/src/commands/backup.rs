@@ -29,19 +29,20 @@ const SETTINGS: &str = "/api/v1/backup/settings";
 /// Arguments of `backup`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble backup class-4b.bramble      asks for a passphrase, which opens the file again
-  bramble backup .                     the same, in a file that is named after the bramble and the day
-  bramble backup --usb on              from now on, also to any USB stick that is plugged into a Pi
+  bramble backup class-4b.bramble      prompts for a passphrase to encrypt the file
+  bramble backup .                     names the file after the bramble and today's date
+  bramble backup --usb on              backs up to any USB stick that is plugged into a node
   bramble backup . --passphrase-file ~/.backup-passphrase
 
-The file has functions with their source code, secrets, users, lessons, settings, what functions keep, and queued calls. Images that
-you pushed are only named in it. Without the passphrase, nobody can open it, and nobody can help.")]
+A backup contains functions and their source code, secrets, users, lessons, settings, key-value data
+and queued calls. Pushed images are listed by name but not included. If you lose the passphrase, the
+backup cannot be restored.")]
 pub(crate) struct BackupArgs {
-    /// The file to write, or the folder for it
+    /// File to write, or a folder to write it to
     #[arg(required_unless_present = "usb")]
     file: Option<PathBuf>,
 
-    /// Switch backups to USB sticks on or off
+    /// Turn backups to USB sticks on or off
     #[arg(long, value_name = "on|off", conflicts_with = "file")]
     usb: Option<Switch>,
 
@@ -57,12 +58,13 @@ pub(crate) struct BackupArgs {
 #[command(after_help = "Example:
   bramble restore class-4b-2026-11-21.bramble
 
-Restoring adds what is missing. What has the same name stays as it is, passwords included.")]
+Restoring only adds missing items. Existing items with the same name, including passwords, are left
+unchanged.")]
 pub(crate) struct RestoreArgs {
-    /// The backup
+    /// Backup file to restore
     file: PathBuf,
 
-    /// Do not ask before something is added to a bramble that is in use
+    /// Do not ask for confirmation before restoring to a bramble that is in use
     #[arg(short, long)]
     yes: bool,
 
@@ -80,7 +82,7 @@ enum Switch {
     Off,
 }
 
-/// Where a passphrase comes from. Never from the command line, which others on this computer can see.
+/// The source of a passphrase. It is never an argument, because other users of this computer can see those.
 #[derive(Args, Debug)]
 struct PassphraseArgs {
     /// Read the passphrase from a file
@@ -93,7 +95,7 @@ struct PassphraseArgs {
 }
 
 impl PassphraseArgs {
-    /// The passphrase; a new one is asked for twice.
+    /// Reads the passphrase. At a prompt, a new one must be typed twice.
     fn read(&self, is_new: bool, api: &Api, out: &Out) -> Result<String, Failure> {
         if gateway::is_exposed(api.base()) {
             out.note(format!(
@@ -111,26 +113,29 @@ impl PassphraseArgs {
         }
         if !io::stdin().is_terminal() {
             return Err(Failure::usage(
-                "cannot ask for the passphrase without a terminal: use --passphrase-file or --passphrase-stdin",
+                "cannot prompt for the passphrase without a terminal: use --passphrase-file or \
+                 --passphrase-stdin",
             ));
         }
-        let passphrase = passwords::ask("Passphrase of the backup")?;
-        match !is_new || passwords::ask("Repeat it")? == passphrase {
+        let passphrase = passwords::ask("Backup passphrase")?;
+        match !is_new || passwords::ask("Repeat the passphrase")? == passphrase {
             true => Ok(passphrase),
-            false => Err(Failure::usage("the two passphrases differ: nothing was done")),
+            false => Err(Failure::usage(
+                "the passphrases do not match; nothing was changed",
+            )),
         }
     }
 }
 
 fn unreadable(file: &Path, error: &io::Error) -> Failure {
-    let words = format!("{} cannot be read: {error}", file.display());
+    let words = format!("cannot read {}: {error}", file.display());
     match error.kind() {
         io::ErrorKind::NotFound => Failure::not_found(words),
         _ => Failure::failed(words),
     }
 }
 
-/// Saves a backup, or changes whether USB sticks get them.
+/// Saves a backup, or turns backups to USB sticks on or off.
 pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let Some(path) = args.file else {
@@ -142,13 +147,16 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         let change = ChangeBackups { usb, passphrase };
         api.send_json(Method::PUT, SETTINGS, &change).await?;
         return out.line(match usb {
-            true => "Any USB stick that is plugged into a Pi gets a backup, once a day if something has changed. Leave it in until the \
-                     activity list in the portal says that it can be taken out.",
-            false => "USB sticks get no backups any more.",
+            true => {
+                "USB backups are on. A backup is saved to any USB stick that is plugged into a node, \
+                 once a day if anything has changed. Leave the stick in until the portal's activity list \
+                 shows that it is safe to remove."
+            }
+            false => "USB backups are off.",
         });
     };
     let passphrase = args.passphrase.read(true, &api, out)?;
-    let body = serde_json::to_vec(&NewBackup { passphrase }).expect("a text is JSON");
+    let body = serde_json::to_vec(&NewBackup { passphrase }).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
     let answer = api
@@ -168,7 +176,7 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The name that the bramble gives the file.
+/// Returns the file name that the bramble suggests.
 fn name(headers: &HeaderMap) -> Option<&str> {
     let disposition = headers.get(header::CONTENT_DISPOSITION)?.to_str().ok()?;
     let (_, name) = disposition.split_once("filename=\"")?;
@@ -176,17 +184,18 @@ fn name(headers: &HeaderMap) -> Option<&str> {
     (!name.is_empty() && !name.starts_with('.') && !name.contains('/')).then_some(name)
 }
 
-/// Writes the file as a whole; returns its length.
+/// Writes the file atomically and returns its length.
 async fn save(answer: Response<Incoming>, path: &Path, out: &Out) -> Result<u64, Failure> {
-    let unwritable =
-        |error: io::Error| Failure::failed(format!("{} cannot be written: {error}", path.display()));
+    let unwritable = |error: io::Error| Failure::failed(format!("cannot write {}: {error}", path.display()));
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritable)?;
     let (mut body, mut length) = (answer.into_body(), 0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
             out.progress_is_over();
-            Failure::failed(format!("the backup broke off, and nothing was saved: {error}"))
+            Failure::failed(format!(
+                "the backup was interrupted and nothing was saved: {error}"
+            ))
         })?;
         let piece = frame.into_data().unwrap_or_default();
         file.write_all(&piece).map_err(unwritable)?;
@@ -199,25 +208,25 @@ async fn save(answer: Response<Incoming>, path: &Path, out: &Out) -> Result<u64,
     Ok(length)
 }
 
-/// What somebody should know beside their new backup.
+/// Returns the notes to show after a backup.
 fn about(settings: &BackupSettings) -> Vec<String> {
     let images = match settings.images.is_empty() {
         true => None,
         false => Some(format!(
-            "It only names these images, so keep what they were made of: {}.",
+            "The backup does not include these images, so keep their source files: {}.",
             settings.images.join(", ")
         )),
     };
     let sticks = match (&settings.last, settings.usb) {
         (Some(LastBackup { at, node }), true) => {
-            Some(format!("The last one on a USB stick is of {at}, in {node}."))
+            Some(format!("The last USB backup was saved at {at} on {node}."))
         }
         _ => None,
     };
     images.into_iter().chain(sticks).collect()
 }
 
-/// Adds what a backup holds and the bramble lacks.
+/// Restores the items in a backup that the bramble does not have.
 pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure> {
     let length = fs::metadata(&args.file)
         .map_err(|error| unreadable(&args.file, &error))?
@@ -225,7 +234,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure>
     let api = args.target.connect(None).await?;
     let passphrase = args.passphrase.read(false, &api, out)?;
     let passphrase = utf8_percent_encode(&passphrase, NON_ALPHANUMERIC).to_string();
-    let mut passphrase = HeaderValue::from_str(&passphrase).expect("it has plain characters now");
+    let mut passphrase =
+        HeaderValue::from_str(&passphrase).expect("percent-encoded text is a valid header value");
     passphrase.set_sensitive(true);
     let mut confirmed = args.yes;
     loop {
@@ -252,22 +262,22 @@ pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure>
             continue;
         }
         let restored = serde_json::from_slice(&api.content(answer).await?)
-            .map_err(|error| Failure::failed(format!("the bramble sent an unexpected answer: {error}")))?;
+            .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
         return told(&restored).into_iter().try_for_each(|line| out.line(line));
     }
 }
 
-/// Has somebody agree at a terminal.
+/// Asks for confirmation at the terminal.
 fn confirm(out: &Out) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::failed(
-            "nothing was changed: repeat the command with --yes to go on",
+            "nothing was changed: run the command again with --yes to continue",
         ));
     }
-    out.note("Type yes to go on:");
+    out.note("Type yes to continue:");
     let mut line = String::new();
     let read = io::stdin().read_line(&mut line);
-    read.map_err(|error| Failure::failed(format!("the answer cannot be read: {error}")))?;
+    read.map_err(|error| Failure::failed(format!("cannot read your answer: {error}")))?;
     match line.trim().eq_ignore_ascii_case("yes") {
         true => Ok(()),
         false => Err(Failure::failed("nothing was changed")),
@@ -284,18 +294,19 @@ fn told(restored: &Restored) -> Vec<String> {
         ..
     } = restored;
     let mut lines = vec![match added.is_empty() {
-        true => format!("Everything in the backup of {bramble} ({made}) was there already."),
+        true => format!("Nothing to restore: everything in the backup of {bramble} ({made}) already exists."),
         false => format!("Restored from {bramble} ({made}): {}.", added.join(", ")),
     }];
     if !kept.is_empty() {
         lines.push(format!(
-            "This was there, and stays as it is: {}.",
+            "Already present and left unchanged: {}.",
             kept.join(", ")
         ));
     }
     if !images.is_empty() {
         lines.push(format!(
-            "Functions need these images, which no backup holds: {}. If no registry has them, `bramble image push` sends them again.",
+            "Functions need these images, which backups do not include: {}. If they are not in a registry, \
+             upload them again with `bramble image push`.",
             images.join(", ")
         ));
     }
@@ -361,6 +372,6 @@ mod tests {
         );
         assert!(lines[1].ends_with("the user admin.") && lines[2].contains("team/till:1"));
         restored.added.clear();
-        assert!(told(&restored)[0].contains("was there already"));
+        assert!(told(&restored)[0].contains("already exists"));
     }
 }

@@ -1,4 +1,4 @@
-//! `bramble calls`: calls that run later, and those that were given up.
+//! `bramble calls`: queued calls and dead letters.
 
 use api::v1::{CallState, DeletedCalls, QueuedCall, QueuedRequest};
 use clap::{ArgGroup, Args, Subcommand};
@@ -15,16 +15,16 @@ use super::{
 /// Subcommands of `calls`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CallsCommand {
-    /// List the queued calls
+    /// List queued calls
     #[command(
         alias = "ls",
         after_help = "Examples:\n  bramble calls list\n  bramble calls list figlet --failed"
     )]
     List(ListArgs),
-    /// Show a queued call with its request
+    /// Show the request of a queued call
     #[command(after_help = "Example:\n  bramble calls show 12")]
     Show(CallArgs),
-    /// Retry a call that was given up
+    /// Retry a dead letter (a queued call that failed permanently)
     #[command(after_help = "Example:\n  bramble calls retry 12")]
     Retry(CallArgs),
     /// Delete queued calls
@@ -39,13 +39,13 @@ pub(crate) enum CallsCommand {
 /// Arguments of `calls list`.
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
-    /// Only calls of this function
+    /// Show only calls to this function
     function: Option<String>,
 
     #[command(flatten)]
     listing: Listing,
 
-    /// Only calls that were given up
+    /// Show only dead letters (calls that failed permanently)
     #[arg(long)]
     failed: bool,
 }
@@ -54,23 +54,23 @@ pub(crate) struct ListArgs {
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("calls").required(true).multiple(true)))]
 pub(crate) struct DeleteArgs {
-    /// Numbers of the calls
+    /// Numbers of the calls to delete
     #[arg(group = "calls", conflicts_with_all = ["function", "namespace", "failed", "all"])]
     numbers: Vec<u64>,
 
-    /// All calls of this function
+    /// Delete all calls to this function
     #[arg(long, group = "calls")]
     function: Option<String>,
 
-    /// All calls in this namespace
+    /// Delete all calls in this namespace
     #[arg(short, long, group = "calls")]
     namespace: Option<String>,
 
-    /// Only calls that were given up
+    /// Delete only dead letters (calls that failed permanently)
     #[arg(long, group = "calls")]
     failed: bool,
 
-    /// All calls of the functions that you may change
+    /// Delete all calls to functions that you are allowed to change
     #[arg(long, group = "calls")]
     all: bool,
 
@@ -78,7 +78,7 @@ pub(crate) struct DeleteArgs {
     target: Target,
 }
 
-/// Which call is meant.
+/// Selects a call.
 #[derive(Args, Debug)]
 pub(crate) struct CallArgs {
     /// Number of the call
@@ -90,7 +90,7 @@ pub(crate) struct CallArgs {
 
 const PATH: &str = "/api/v1/calls";
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: CallsCommand, out: &Out) -> Result<(), Failure> {
     match command {
         CallsCommand::List(args) => list(args, out).await,
@@ -99,7 +99,7 @@ pub(crate) async fn run(command: CallsCommand, out: &Out) -> Result<(), Failure>
             let api = args.target.connect(None).await?;
             let path = format!("{PATH}/{}/retry", args.number);
             api.send_json(Method::POST, &path, &()).await?;
-            out.line(format!("Call {} is tried again.", args.number))
+            out.line(format!("Call {} will be retried.", args.number))
         }
         CallsCommand::Delete(args) => delete(args, out).await,
     }
@@ -154,7 +154,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         return Ok(());
     };
     if calls.is_empty() {
-        out.note("No call is queued: `bramble invoke --async` queues one.");
+        out.note("There are no queued calls. Use `bramble invoke --async` to queue one.");
         return Ok(());
     }
     let mut table = Table::new([
@@ -168,7 +168,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         let (state, tone) = match call.state {
             CallState::Waiting => ("waiting", Tone::Plain),
             CallState::Running => ("running", Tone::Good),
-            CallState::Failed => ("given up", Tone::Bad),
+            CallState::Failed => ("dead letter", Tone::Bad),
         };
         table.row([
             call.number.to_string().into(),
@@ -189,7 +189,7 @@ async fn show(args: CallArgs, out: &Out) -> Result<(), Failure> {
         out.line(format!("{name}: {value}"))?;
     }
     if request.redacted {
-        out.note("The rest of the request is visible only to users who may change the function.");
+        out.note("Only users who can change the function can see the rest of the request.");
     }
     match (&request.body, &request.body_base64) {
         (Some(text), _) if text.is_empty() => Ok(()),

@@ -22,7 +22,7 @@ use super::{
   bramble scale figlet 0           the next call starts a replica
   bramble scale figlet 4 --wait")]
 pub(crate) struct ScaleArgs {
-    /// The function: NAME or NAME.NAMESPACE
+    /// Function to scale: NAME or NAME.NAMESPACE
     name: String,
 
     /// Number of replicas
@@ -35,7 +35,7 @@ pub(crate) struct ScaleArgs {
     #[arg(short, long)]
     namespace: Option<String>,
 
-    /// Wait until the replicas are ready, or show why they are not
+    /// Wait until the replicas are ready, and show the reason if they fail to start
     #[arg(long)]
     wait: bool,
 
@@ -50,14 +50,14 @@ pub(crate) struct ScaleArgs {
   bramble remove figlet env
   bramble remove -f stack.yaml")]
 pub(crate) struct RemoveArgs {
-    /// The functions: NAME or NAME.NAMESPACE
+    /// Functions to remove: NAME or NAME.NAMESPACE
     #[arg(value_name = "NAME", required_unless_present = "yaml")]
     names: Vec<String>,
 
     #[command(flatten)]
     target: Target,
 
-    /// Remove the functions of this stack file
+    /// Remove the functions in this stack file
     #[arg(
         short = 'f',
         long = "yaml",
@@ -80,7 +80,7 @@ pub(crate) struct RemoveArgs {
     namespace: Option<String>,
 }
 
-/// Asks for so many replicas.
+/// Sets the number of replicas.
 pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
     let name = connect::function(&args.name, args.namespace.as_deref())?;
     let api = args.target.connect(None).await?;
@@ -99,10 +99,10 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
         Err(failure) => return Err(api.with_nearest(failure, &name).await),
     };
     out.line(match args.replicas {
-        // A label holds it at another number.
+        // A label limits the function to a different number.
         _ if !said.is_empty() => said,
         0 => format!(
-            "{} is scaled to zero: the next call starts a replica.",
+            "{} is scaled to zero. The next call will start a replica.",
             connect::of(&name)
         ),
         1 => format!("{} is scaled to 1 replica.", connect::of(&name)),
@@ -115,7 +115,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes functions; each one that is not there is said, and the others are removed all the same.
+/// Removes functions. A missing one is reported, and the others are still removed.
 pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let mut names = Vec::new();
     let mut gateway = None;

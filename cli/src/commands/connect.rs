@@ -1,6 +1,6 @@
-//! From what was said about the gateway to somebody who answers there, signed in where somebody is.
+//! Chooses the gateway and connects to it, with the saved login if there is one.
 //!
-//! A saved login goes to the gateway that it was saved for and nowhere else; downloads carry none.
+//! A saved login is sent only to the gateway that it was saved for. Downloads carry no credentials.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -25,22 +25,23 @@ use super::{
 };
 use crate::client::{Answer, ApiClient, ClientError, RequestBody, Trust};
 
-/// How long this computer's network may take to say where `bramble.local` is.
+/// Timeout for resolving `bramble.local`.
 const LOOK_UP_LIMIT: Duration = Duration::from_secs(1);
 
-/// How often a download may be sent on to another address.
+/// Maximum number of redirects in a download.
 const MAX_REDIRECTS: usize = 5;
 
 /// How long a download may take.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(30);
 
-/// Whether it was said that answers are old.
+/// Whether the warning about stale data was already shown.
 static SAID: AtomicBool = AtomicBool::new(false);
 
-/// Which gateway is meant.
+/// Selects a gateway.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Target {
-    /// URL of any node of the bramble [default: OPENFAAS_URL, the last login, bramble.local, this computer]
+    /// URL of any node in the bramble [default: OPENFAAS_URL, then the last login, bramble.local, this
+    /// computer]
     #[arg(help_heading = "Gateway", short, long, value_name = "URL")]
     pub(crate) gateway: Option<String>,
 
@@ -50,7 +51,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Whose certificates are taken.
+    /// Returns the certificates to trust.
     pub(crate) fn trust(&self) -> Trust {
         if self.tls_no_verify {
             Trust::Everybody
@@ -59,7 +60,8 @@ impl Target {
         }
     }
 
-    /// The gateway that is meant, where `stack` is what a stack file says and `login` where somebody signed in last.
+    /// Returns the gateway's URL. `stack` is the URL in the stack file, and `login` is that of the last
+    /// login.
     pub(crate) async fn url(&self, stack: Option<&str>, login: Option<&str>) -> Result<String, Failure> {
         let said = GatewaySources {
             flag: self.gateway.clone(),
@@ -73,24 +75,24 @@ impl Target {
         }
     }
 
-    /// Speaks to the gateway, as who signed in there.
+    /// Connects to the gateway with its saved login.
     ///
     /// # Errors
-    /// [`Failure`] where the address or the file of logins makes no sense.
+    /// [`Failure`] if the URL or the login file is invalid.
     pub(crate) async fn connect(&self, stack: Option<&str>) -> Result<Api, Failure> {
         self.connect_with(&LoginFile::of_user().read()?, stack).await
     }
 
-    /// As [`Self::connect`], with the logins that were read before.
+    /// Like [`Self::connect`], with logins that were already read.
     pub(crate) async fn connect_with(&self, logins: &Logins, stack: Option<&str>) -> Result<Api, Failure> {
         let url = self.url(stack, logins.newest()).await?;
         self.connect_to(&url, logins.token(&url))
     }
 
-    /// Speaks to `url`, with the base64 of `user:password` or as nobody.
+    /// Connects to `url`. `token` is `user:password` in base64, or `None` for anonymous requests.
     ///
     /// # Errors
-    /// [`Failure`] where TLS is wanted and nobody trusted.
+    /// [`Failure`] if TLS is needed and the system has no trusted certificates.
     pub(crate) fn connect_to(&self, url: &str, token: Option<&str>) -> Result<Api, Failure> {
         let client = ApiClient::with_token(url, token, self.trust())
             .map_err(|error| Failure::of_client(error, url, token.is_some()))?;
@@ -104,13 +106,13 @@ pub(crate) struct Listing {
     #[command(flatten)]
     pub(crate) target: Target,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 impl Listing {
-    /// What there is at `path`; `None` if it was printed as JSON.
+    /// Fetches `path`. Returns `None` if the response was printed as JSON.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, out: &Out) -> Result<Option<T>, Failure> {
         let api = self.target.connect(None).await?;
         if self.json {
@@ -121,14 +123,14 @@ impl Listing {
     }
 }
 
-/// A bramble on this network if its name is known here, else a gateway on this computer.
+/// Returns `bramble.local` if that name resolves, otherwise a gateway on this computer.
 async fn default_gateway() -> &'static str {
     let found = tokio::time::timeout(LOOK_UP_LIMIT, tokio::net::lookup_host(("bramble.local", 80))).await;
     let known = found.is_ok_and(|found| found.is_ok_and(|mut addresses| addresses.next().is_some()));
     if known { gateway::BY_NAME } else { gateway::LOCAL }
 }
 
-/// A bramble that answers commands.
+/// A connection to a bramble's API.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     client: ApiClient,
@@ -140,7 +142,7 @@ impl Api {
         self.client.base()
     }
 
-    /// The failure for an error of the client.
+    /// Converts a client error.
     pub(crate) fn failure(&self, error: ClientError) -> Failure {
         Failure::of_client(error, self.base(), self.client.has_credentials())
     }
@@ -152,7 +154,7 @@ impl Api {
         answer.json(&url).map_err(|error| self.failure(error))
     }
 
-    /// Reads an answer as it is. Says once if it is an old one.
+    /// Fetches `path` without parsing the response. Warns once if the data is stale.
     pub(crate) async fn get_answer(&self, path: &str) -> Result<Answer, Failure> {
         let answer = self.client.get_answer(path).await;
         let answer = answer.map_err(|error| self.failure(error))?;
@@ -160,7 +162,7 @@ impl Api {
             && !SAID.swap(true, Relaxed)
         {
             let age = human::duration(Duration::from_secs(seconds));
-            let known = format!("This is what was known {age} ago.");
+            let known = format!("This information is {age} old.");
             let words = match self.why_nobody_leads().await {
                 Some(why) => format!("{why} {known}"),
                 None => known,
@@ -170,7 +172,7 @@ impl Api {
         Ok(answer)
     }
 
-    /// Why nothing can be changed at present, in the bramble's own words; `None` if somebody leads.
+    /// Returns the bramble's explanation of why it has no leader, or `None` if it has one.
     async fn why_nobody_leads(&self) -> Option<String> {
         match self.client.get_answer("/api/v1/leader").await {
             Err(ClientError::Refused { words, .. }) => Some(words),
@@ -189,7 +191,7 @@ impl Api {
         answer.map_err(|error| self.failure(error))
     }
 
-    /// Sends a request as it is and leaves the body of the answer to the caller; every status is an answer.
+    /// Sends a request unchanged and returns the response, whatever its status. The caller reads the body.
     pub(crate) async fn open(
         &self,
         method: Method,
@@ -201,7 +203,7 @@ impl Api {
         opened.map_err(|error| self.failure(error))
     }
 
-    /// The failure for an unsuccessful response; `Ok` for a successful one.
+    /// Converts an unsuccessful response to a failure.
     pub(crate) async fn refusal(&self, response: Response<Incoming>) -> Failure {
         match self.client.read(response).await {
             Ok(answer) => self.failure(ClientError::Refused {
@@ -212,7 +214,7 @@ impl Api {
         }
     }
 
-    /// The content of a successful response; the failure for any other.
+    /// Returns the body of a successful response, and a failure for any other.
     pub(crate) async fn content(&self, response: Response<Incoming>) -> Result<Bytes, Failure> {
         if !response.status().is_success() {
             return Err(self.refusal(response).await);
@@ -223,7 +225,7 @@ impl Api {
             .to_bytes())
     }
 
-    /// Adds the name that was probably meant to a failure because there is no function `name`.
+    /// Suggests a similar name if the failure is that the function `name` does not exist.
     pub(crate) async fn with_nearest(&self, failure: Failure, name: &FunctionName) -> Failure {
         if failure.exit != super::failure::Exit::NotFound {
             return failure;
@@ -231,18 +233,18 @@ impl Api {
         let path = format!("/system/functions?namespace={}", name.namespace());
         let there = self.get::<Vec<api::openfaas::FunctionStatus>>(&path).await;
         let names: Vec<String> = there.unwrap_or_default().into_iter().map(|f| f.name).collect();
-        let base = format!("There is no function {} at {}.", of(name), self.base());
+        let base = format!("Function {} was not found at {}.", of(name), self.base());
         Failure::not_found(match suggest::nearest(name.name(), &names) {
             Some(near) => format!("{base} Did you mean {near}?"),
-            None => format!("{base} `bramble functions` lists all functions."),
+            None => format!("{base} Run `bramble functions` to list all functions."),
         })
     }
 }
 
-/// Which function is meant, and on which gateway.
+/// Selects a function and a gateway.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Named {
-    /// The function: NAME or NAME.NAMESPACE
+    /// Name of the function: NAME or NAME.NAMESPACE
     pub(crate) name: String,
 
     #[command(flatten)]
@@ -254,19 +256,19 @@ pub(crate) struct Named {
 }
 
 impl Named {
-    /// The function's full name.
+    /// Returns the function's full name.
     ///
     /// # Errors
-    /// A sentence where it is no name.
+    /// A usage error if the name is invalid.
     pub(crate) fn parse(&self) -> Result<FunctionName, Failure> {
         function(&self.name, self.namespace.as_deref())
     }
 }
 
-/// The function that is meant by `NAME` or `NAME.NAMESPACE`, and `--namespace`.
+/// Parses `NAME` or `NAME.NAMESPACE`, together with `--namespace`.
 ///
 /// # Errors
-/// A sentence where it is no name.
+/// A usage error if the name is invalid.
 pub(crate) fn function(name: &str, namespace: Option<&str>) -> Result<FunctionName, Failure> {
     let parsed = match namespace {
         Some(namespace) => FunctionName::new(name, namespace),
@@ -275,12 +277,12 @@ pub(crate) fn function(name: &str, namespace: Option<&str>) -> Result<FunctionNa
     parsed.map_err(|error| Failure::usage(format!("invalid function name: {error}")))
 }
 
-/// A function's name as people write it: with its namespace only where that is another than usual.
+/// Formats a function's name, omitting the default namespace.
 pub(crate) fn of(name: &FunctionName) -> String {
     shown(name.name(), name.namespace())
 }
 
-/// The same from two texts.
+/// Like [`of`], for a separate name and namespace.
 pub(crate) fn shown(name: &str, namespace: &str) -> String {
     if namespace.is_empty() || namespace == DEFAULT_NAMESPACE {
         name.to_owned()
@@ -314,17 +316,17 @@ pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
             Some(next) if answer.status.is_redirection() && next.starts_with("http") => next.to_owned(),
             Some(next) if answer.status.is_redirection() && next.starts_with('/') => format!("{base}{next}"),
             _ if answer.status == http::StatusCode::NOT_FOUND => {
-                return Err(Failure::not_found(format!("there is nothing at {url}")));
+                return Err(Failure::not_found(format!("{url} was not found")));
             }
-            _ => return Err(Failure::failed(format!("{url} answered {}", answer.status))),
+            _ => return Err(Failure::failed(format!("{url} returned {}", answer.status))),
         };
     }
     Err(Failure::failed(format!(
-        "too many redirects, the last one to {url}"
+        "too many redirects; the last one was to {url}"
     )))
 }
 
-/// An address and the path at it.
+/// Splits a URL into its origin and its path.
 fn split(url: &str) -> Result<(&str, &str), Failure> {
     let begin = url.find("://").map_or(0, |at| at + 3);
     let url = url.split('#').next().unwrap_or(url);
@@ -332,7 +334,7 @@ fn split(url: &str) -> Result<(&str, &str), Failure> {
         Some(slash) => Ok(url.split_at(begin + slash)),
         None if begin > 0 => Ok((url, "/")),
         None => Err(Failure::usage(format!(
-            "{url} is not a valid address: it must begin with http:// or https://"
+            "{url} is not a valid URL: it must start with http:// or https://"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! `bramble deploy`: functions of a stack file, or one image.
+//! `bramble deploy`: deploys the functions in a stack file, or a single image.
 
 use std::time::Duration;
 
@@ -21,10 +21,10 @@ use super::{
 /// Arguments of `deploy`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble deploy                                    every function of ./stack.yaml
-  bramble deploy -f stack.yaml --filter '*gif*'     some of them
+  bramble deploy                                    all functions in ./stack.yaml
+  bramble deploy -f stack.yaml --filter '*gif*'     only the matching functions
   bramble deploy -f https://example.com/stack.yaml
-  TAG=2.0 bramble deploy -f stack.yaml              ${TAG} in the file becomes 2.0
+  TAG=2.0 bramble deploy -f stack.yaml              replaces ${TAG} in the file with 2.0
   bramble deploy --image bramble/figlet:latest --name figlet --wait
   bramble deploy --image ghcr.io/me/hello:1 --name hello -e greeting=hi --memory-limit 64Mi")]
 pub(crate) struct DeployArgs {
@@ -34,11 +34,11 @@ pub(crate) struct DeployArgs {
     #[command(flatten)]
     from: StackFlags,
 
-    /// The image of a single function
+    /// Image to deploy as a single function
     #[arg(long, requires = "name")]
     image: Option<String>,
 
-    /// The name of a single function
+    /// Name of the function to deploy with --image
     #[arg(long, requires = "image")]
     name: Option<String>,
 
@@ -49,7 +49,7 @@ pub(crate) struct DeployArgs {
     how: HowFlags,
 }
 
-/// Which functions of which stack file.
+/// Selects a stack file and functions in it.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct StackFlags {
     /// Path or URL of the stack file [default: stack.yaml or stack.yml in this folder]
@@ -80,15 +80,15 @@ pub(crate) struct StackFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Deployment")]
 pub(crate) struct HowFlags {
-    /// Update a function that already exists
+    /// Update the function if it already exists
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     update: bool,
 
-    /// Remove a function that already exists, and deploy it again
+    /// If the function already exists, remove it before deploying
     #[arg(long, value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     replace: bool,
 
-    /// Wait until the functions are ready, or show why they are not
+    /// Wait until the functions are ready, and show the reason if they fail to start
     #[arg(long)]
     wait: bool,
 
@@ -98,7 +98,7 @@ pub(crate) struct HowFlags {
 }
 
 impl HowFlags {
-    /// An update that is waited for, at most `timeout` seconds.
+    /// Updates the function and waits up to `timeout` seconds for it.
     pub(crate) fn waiting(timeout: u32) -> Self {
         Self {
             update: true,
@@ -109,7 +109,7 @@ impl HowFlags {
     }
 }
 
-/// Deploys what was named.
+/// Deploys a stack file or an image.
 pub(crate) async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     if args.image.is_none() {
         return deploy_stack(args, out).await;
@@ -129,7 +129,8 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     let stack = source::read(args.from.yaml.as_deref(), args.from.envsubst, out).await?;
     let stack = stack.ok_or_else(|| {
         Failure::usage(
-            "nothing to deploy. There is no stack.yaml here: use -f to name a stack file, or --image and --name",
+            "nothing to deploy: this folder has no stack.yaml. Specify a stack file with -f, or use --image \
+             and --name",
         )
     })?;
     let gateway = stack.gateway().map(str::to_owned);
@@ -153,11 +154,14 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     }
     match failed.is_empty() {
         true => Ok(()),
-        false => Err(Failure::failed(format!("not deployed: {}", failed.join(", ")))),
+        false => Err(Failure::failed(format!(
+            "failed to deploy: {}",
+            failed.join(", ")
+        ))),
     }
 }
 
-/// The deployment of a function of a stack file, with the files that it names.
+/// Builds the deployment for a function in a stack file, reading the files that it refers to.
 pub(crate) fn of_stack(
     name: &str,
     mut function: StackFunction,
@@ -171,7 +175,8 @@ pub(crate) fn of_stack(
     deployment::build(name, function, files, flags)
 }
 
-/// Deploys one function, as other clients do: an update first, and where there is nothing to update, anew.
+/// Deploys one function. Like other clients, it tries an update first and creates the function if that finds
+/// none.
 pub(crate) async fn send(
     api: &Api,
     deployment: &FunctionDeployment,

@@ -1,6 +1,6 @@
-//! Combines a function of a stack file with the flags into the deployment that is sent. Pure.
+//! Combines a function from a stack file with the flags into the deployment that is sent. Pure.
 //!
-//! Flags add to the file and count more where both say something; constraints of the file stand alone.
+//! Flags add to the file and take precedence, except that constraints in the file replace those from flags.
 
 use std::collections::BTreeMap;
 
@@ -16,31 +16,31 @@ use super::{
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Function")]
 pub(crate) struct SpecFlags {
-    /// Set an environment variable; may be given more than once
+    /// Set an environment variable; can be repeated
     #[arg(short, long = "env", value_name = "NAME=VALUE")]
     pub(crate) env: Vec<String>,
 
-    /// Set a label; may be given more than once
+    /// Set a label; can be repeated
     #[arg(short, long = "label", value_name = "NAME=VALUE")]
     pub(crate) label: Vec<String>,
 
-    /// Set an annotation; may be given more than once
+    /// Set an annotation; can be repeated
     #[arg(long = "annotation", value_name = "NAME=VALUE")]
     pub(crate) annotation: Vec<String>,
 
-    /// Give the function a secret; may be given more than once
+    /// Give the function access to a secret; can be repeated
     #[arg(long = "secret", value_name = "NAME")]
     pub(crate) secret: Vec<String>,
 
-    /// Run only on matching nodes, for example `arch=arm64`; may be given more than once
+    /// Run only on matching nodes, for example `arch=arm64`; can be repeated
     #[arg(long = "constraint", value_name = "KEY=VALUE")]
     pub(crate) constraint: Vec<String>,
 
-    /// Command that the watchdog in the image runs
+    /// Command for the image's watchdog to run
     #[arg(long, value_name = "COMMAND")]
     pub(crate) fprocess: Option<String>,
 
-    /// Make the file system read-only, except /tmp
+    /// Make the file system read-only, except for /tmp
     #[arg(long, alias = "readonly", alias = "read-only-root-filesystem")]
     pub(crate) read_only: bool,
 
@@ -48,7 +48,7 @@ pub(crate) struct SpecFlags {
     #[arg(short, long, value_name = "NAMESPACE")]
     pub(crate) namespace: Option<String>,
 
-    /// Memory limit of each replica, for example 64Mi
+    /// Memory limit per replica, for example 64Mi
     #[arg(long, value_name = "AMOUNT")]
     pub(crate) memory_limit: Option<String>,
 
@@ -56,7 +56,7 @@ pub(crate) struct SpecFlags {
     #[arg(long, value_name = "AMOUNT")]
     pub(crate) memory_request: Option<String>,
 
-    /// CPU limit of each replica, for example 500m or 1
+    /// CPU limit per replica, for example 500m or 1
     #[arg(long, value_name = "AMOUNT")]
     pub(crate) cpu_limit: Option<String>,
 
@@ -65,10 +65,11 @@ pub(crate) struct SpecFlags {
     pub(crate) cpu_request: Option<String>,
 }
 
-/// The deployment of `name`: what the stack file says of it, then what files of environment say, then the flags.
+/// Builds the deployment of `name` from the stack file, the environment files and the flags, in increasing
+/// order of precedence.
 ///
 /// # Errors
-/// A sentence that names the function or the flag.
+/// A usage error that names the function or the flag.
 pub(crate) fn build(
     name: &str,
     mut function: StackFunction,
@@ -81,7 +82,7 @@ pub(crate) fn build(
         .is_none_or(|image| image.trim().is_empty())
     {
         return Err(Failure::usage(format!(
-            "{name} has no image: give it one in the stack file, or with --image"
+            "{name} has no image: specify one in the stack file or with --image"
         )));
     }
     function.environment.get_or_insert_default().extend(from_files);
@@ -125,7 +126,9 @@ pub(crate) fn build(
 pub(crate) fn pairs(flag: &str, given: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let pair = |text: &String| match text.trim_start().split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(Failure::usage(format!("{flag} {text}: write it as NAME=VALUE"))),
+        _ => Err(Failure::usage(format!(
+            "{flag} {text}: use the format NAME=VALUE"
+        ))),
     };
     given.iter().map(pair).collect()
 }
@@ -233,7 +236,7 @@ mod tests {
         );
     }
 
-    /// What the bramble makes of the only function of a stack file.
+    /// Returns the spec that the bramble derives from the only function in a stack file.
     fn deployed(stack: &str) -> Result<FunctionSpec, SpecError> {
         let mut functions = Stack::parse(stack, None).unwrap().functions();
         let (name, function) = functions.pop_first().unwrap();

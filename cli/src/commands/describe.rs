@@ -1,4 +1,4 @@
-//! `bramble describe` and `bramble why`: one function, whole or in sentences.
+//! `bramble describe` and `bramble why`: a function's details, and an explanation of its state.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::{
     table::{self, Cell, Column, Table, Tone},
 };
 
-/// Events that are shown.
+/// Number of events to show.
 const EVENTS: usize = 8;
 
-/// Width of the names of fields.
+/// Width of the field labels.
 const LABEL: usize = 13;
 
 /// Arguments of `describe`.
@@ -29,7 +29,7 @@ pub(crate) struct DescribeArgs {
     #[command(flatten)]
     function: Named,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
 }
@@ -42,12 +42,12 @@ pub(crate) struct WhyArgs {
     #[command(flatten)]
     function: Named,
 
-    /// Print the sentences as a JSON list
+    /// Print the explanation as a JSON list of sentences
     #[arg(long)]
     json: bool,
 }
 
-/// Reads a function, naming the nearest where there is none of this name.
+/// Fetches a function, and suggests a similar name if it does not exist.
 pub(crate) async fn read(api: &Api, name: &api::FunctionName) -> Result<v1::Function, Failure> {
     match api.get(&path(name)).await {
         Ok(function) => Ok(function),
@@ -60,7 +60,7 @@ fn path(name: &api::FunctionName) -> String {
     format!("/api/v1/functions/{}/{}", name.namespace(), name.name())
 }
 
-/// Why a function is as it is.
+/// Prints the explanation of a function's state.
 pub(crate) async fn why(args: WhyArgs, out: &Out) -> Result<(), Failure> {
     let name = args.function.parse()?;
     let api = args.function.target.connect(None).await?;
@@ -73,7 +73,7 @@ pub(crate) async fn why(args: WhyArgs, out: &Out) -> Result<(), Failure> {
         .try_for_each(|sentence| out.line(table::plain(sentence)))
 }
 
-/// Why a function is as it is.
+/// Returns the explanation of a function's state.
 pub(crate) fn sentences(function: &v1::Function) -> &[String] {
     if function.why.is_empty() {
         &function.sentences
@@ -82,7 +82,7 @@ pub(crate) fn sentences(function: &v1::Function) -> &[String] {
     }
 }
 
-/// A function with all that is known of it.
+/// Prints all details of a function.
 pub(crate) async fn describe(args: DescribeArgs, out: &Out) -> Result<(), Failure> {
     let name = args.function.parse()?;
     let api = args.function.target.connect(None).await?;
@@ -120,7 +120,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     field("Command", status.env_process.as_deref().unwrap_or_default())?;
     field(
         "Replicas",
-        &format!("{} ready, {} wanted", status.available_replicas, status.replicas),
+        &format!("{} ready, {} desired", status.available_replicas, status.replicas),
     )?;
     field(
         "Invocations",
@@ -129,7 +129,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     if let Some(usage) = &status.usage {
         #[expect(
             clippy::cast_possible_truncation,
-            reason = "whole bytes, sent as the contract wants it"
+            reason = "the API sends a whole number of bytes as a float"
         )]
         let memory = human::bytes(usage.total_memory_bytes as u64);
         field("Uses", &format!("{:.0} milli-CPU, {memory} of memory", usage.cpu))?;
@@ -158,7 +158,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     field(
         "Root",
         if status.read_only_root_filesystem {
-            "read-only except /tmp"
+            "read-only except for /tmp"
         } else {
             ""
         },
@@ -233,11 +233,11 @@ fn placements(placements: &[v1::Placement]) -> Table {
 fn invocations(count: f64, by_code: &BTreeMap<u16, u64>) -> String {
     let codes: Vec<String> = by_code
         .iter()
-        .map(|(code, count)| format!("{count} answered {code}"))
+        .map(|(code, count)| format!("{count} with status {code}"))
         .collect();
     match codes.is_empty() {
         true => human::count(count),
-        false => format!("{} (lately {})", human::count(count), codes.join(", ")),
+        false => format!("{} (recent: {})", human::count(count), codes.join(", ")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! How a command fails: an exit code for scripts, words with the cure for people.
+//! Command failures: an exit code for scripts, and a message with the fix for users.
 
 use std::io;
 
@@ -9,22 +9,22 @@ use crate::client::ClientError;
 /// Exit codes, as `--help` and the documentation list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// Refused, or it failed.
+    /// The command was refused or failed.
     Failed,
-    /// The command makes no sense as it was written; the same number as the parser's.
+    /// The command line is invalid. The argument parser uses the same code.
     Usage,
-    /// No answer.
+    /// The gateway did not respond.
     Unreachable,
     /// Not signed in.
     NotSignedIn,
-    /// There is no such thing.
+    /// The item does not exist.
     NotFound,
-    /// The reader of the output has ended: what a shell reports of programs that a closed pipe ends.
+    /// The reader of the output has exited. Shells report this code for programs killed by `SIGPIPE`.
     BrokenPipe,
 }
 
 impl Exit {
-    /// As the system takes it.
+    /// Returns the numeric exit code.
     pub(crate) const fn code(self) -> u8 {
         match self {
             Self::Failed => 1,
@@ -37,32 +37,32 @@ impl Exit {
     }
 }
 
-/// Why a command did not do what it was asked to.
+/// The reason a command failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// For scripts.
+    /// The exit code.
     pub(crate) exit: Exit,
-    /// For people; nothing where there is nothing to say.
+    /// The error message, or an empty string if there is nothing to print.
     pub(crate) words: String,
 }
 
 impl Failure {
-    /// Refused, or it failed.
+    /// The command was refused or failed.
     pub(crate) fn failed(words: impl Into<String>) -> Self {
         Self::new(Exit::Failed, words)
     }
 
-    /// The command makes no sense as it was written.
+    /// The command line is invalid.
     pub(crate) fn usage(words: impl Into<String>) -> Self {
         Self::new(Exit::Usage, words)
     }
 
-    /// There is no such thing.
+    /// The item does not exist.
     pub(crate) fn not_found(words: impl Into<String>) -> Self {
         Self::new(Exit::NotFound, words)
     }
 
-    /// With a code of its own.
+    /// Creates a failure with the given exit code.
     pub(crate) fn new(exit: Exit, words: impl Into<String>) -> Self {
         Self {
             exit,
@@ -70,7 +70,7 @@ impl Failure {
         }
     }
 
-    /// An error of `base`, where `signed_in` says whether credentials were shown.
+    /// Converts an error in a request to `base`. `signed_in` is whether credentials were sent.
     pub(crate) fn of_client(error: ClientError, base: &str, signed_in: bool) -> Self {
         match error {
             ClientError::Refused { status, words } => Self::of_status(status, &words, base, signed_in),
@@ -87,9 +87,11 @@ impl Failure {
                     format!("{error} ({reason}). {}", cure(&reason)),
                 )
             }
-            ClientError::Silent { .. } => Self::new(Exit::Unreachable, format!("{error}. Is it very busy?")),
+            ClientError::Silent { .. } => {
+                Self::new(Exit::Unreachable, format!("{error}. It may be overloaded."))
+            }
             ClientError::Strange { .. } => Self::failed(format!(
-                "{error}. Is it a bramble, and does its version match that of this program?"
+                "{error}. Check that it is a bramble and runs the same version as this program."
             )),
             ClientError::NoRoots => Self::failed(error.to_string()),
         }
@@ -110,7 +112,7 @@ impl Failure {
                 format!("Not signed in to {base}: run `bramble login -g {base}`."),
             ),
             StatusCode::FORBIDDEN => Self::failed(format!(
-                "You may not do that: {words}. `bramble login` signs you in as somebody else."
+                "Permission denied: {words}. Run `bramble login` to sign in as a different user."
             )),
             StatusCode::NOT_FOUND => Self::not_found(words),
             _ => Self::failed(words),
@@ -121,21 +123,22 @@ impl Failure {
 /// The remedy for a connection that failed for `reason`.
 fn cure(reason: &str) -> &'static str {
     if reason.contains("certificate") || reason.contains("UnknownIssuer") {
-        "This computer does not trust its certificate: use `--tls-no-verify` to accept it anyway."
+        "This computer does not trust the server's certificate. Use `--tls-no-verify` to accept it anyway."
     } else if reason.contains("lookup address") {
-        "Is the name right? You can also use an IP address, for example http://192.168.1.20:8080."
+        "Check the host name, or use an IP address such as http://192.168.1.20:8080."
     } else {
-        "Is the Pi on, and is this its address? Choose another with `--gateway` or OPENFAAS_URL."
+        "Check that the node is switched on and that the address is correct. To use another address, set \
+         `--gateway` or OPENFAAS_URL."
     }
 }
 
 impl From<io::Error> for Failure {
-    /// An error of writing to the terminal or a pipe.
+    /// Converts an error in writing to the terminal or a pipe.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(Exit::BrokenPipe, "");
         }
-        Self::failed(format!("the output cannot be written: {error}"))
+        Self::failed(format!("cannot write the output: {error}"))
     }
 }
 
@@ -174,7 +177,7 @@ mod tests {
                 "this needs the role admin, and yours is viewer: ask an admin",
                 true,
                 Exit::Failed,
-                "ask an admin. `bramble login`",
+                "ask an admin. Run `bramble login`",
             ),
             (
                 404,

@@ -1,30 +1,30 @@
-//! Which gateway a command speaks to. Pure: what was said goes in, an address comes out.
+//! Chooses the gateway URL from the flag, the stack file, the environment and the last login. Pure.
 
 use std::net::IpAddr;
 
 use http::Uri;
 
-/// The default address of a gateway on this computer. In a stack file it stands for "none chosen", because tools write it
-/// there themselves.
+/// The default URL of a gateway on this computer. In a stack file it is treated as unset, because tools write
+/// it there by default.
 pub(crate) const LOCAL: &str = "http://127.0.0.1:8080";
 
-/// The default address of a bramble in a home or a class.
+/// The default URL of a bramble on a home or school network.
 pub(crate) const BY_NAME: &str = "http://bramble.local";
 
-/// The address as it is kept and compared: lower-case, with a scheme, without a slash at its end.
+/// Normalises a URL for storage and comparison: lower case, with a scheme, without a trailing slash.
 ///
 /// # Errors
-/// A sentence where it is none.
+/// A message if the URL is invalid.
 pub(crate) fn normalize(text: &str) -> Result<String, String> {
     let text = text.trim().to_lowercase();
     let (scheme, rest) = text.split_once("://").unwrap_or(("http", &text));
     let rest = rest.trim_end_matches('/');
     if rest.is_empty() {
-        return Err("the gateway's address is empty: use one like http://bramble.local".to_owned());
+        return Err("the gateway address is empty: use an address such as http://bramble.local".to_owned());
     }
     if scheme != "http" && scheme != "https" {
         return Err(format!(
-            "{text} is not a valid gateway address: it must begin with http:// or https://"
+            "{text} is not a valid gateway address: it must start with http:// or https://"
         ));
     }
     let url = format!("{scheme}://{rest}");
@@ -36,13 +36,14 @@ pub(crate) fn normalize(text: &str) -> Result<String, String> {
     });
     if !valid {
         return Err(format!(
-            "{text} is not a valid gateway address: use one like http://bramble.local or 192.168.1.20:8080"
+            "{text} is not a valid gateway address: use an address such as http://bramble.local or \
+             192.168.1.20:8080"
         ));
     }
     Ok(url)
 }
 
-/// The places that may name the gateway, the strongest first.
+/// The sources of the gateway URL, in order of precedence.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatewaySources {
     /// `--gateway`.
@@ -51,14 +52,14 @@ pub(crate) struct GatewaySources {
     pub(crate) stack: Option<String>,
     /// `OPENFAAS_URL`.
     pub(crate) environment: Option<String>,
-    /// The gateway where somebody signed in last.
+    /// The gateway of the last login.
     pub(crate) login: Option<String>,
 }
 
-/// The gateway that was chosen, if any.
+/// Returns the chosen gateway, if any.
 ///
 /// # Errors
-/// A sentence where the choice is no address.
+/// A message if its URL is invalid.
 pub(crate) fn choose(said: &GatewaySources) -> Result<Option<String>, String> {
     let filled = |text: &&String| !text.trim().is_empty();
     if let Some(flag) = said.flag.as_ref() {
@@ -74,8 +75,8 @@ pub(crate) fn choose(said: &GatewaySources) -> Result<Option<String>, String> {
     rest.or(said.login.as_ref()).map(|url| normalize(url)).transpose()
 }
 
-/// Whether passwords for `url` cross networks of others in the clear: plain HTTP to neither this computer nor a
-/// network at home.
+/// Whether a password sent to `url` would cross a public network unencrypted: plain HTTP to a host that is
+/// neither local nor on a private network.
 pub(crate) fn is_exposed(url: &str) -> bool {
     if url.starts_with("https:") {
         return false;
@@ -85,7 +86,7 @@ pub(crate) fn is_exposed(url: &str) -> bool {
     match host.parse::<IpAddr>() {
         Ok(IpAddr::V4(v4)) => !(v4.is_loopback() || v4.is_private() || v4.is_link_local()),
         Ok(IpAddr::V6(v6)) => !(v6.is_loopback() || v6.is_unique_local() || v6.is_unicast_link_local()),
-        // A name without dots is looked up at home, if anywhere.
+        // A name without dots can only resolve on the local network.
         Err(_) => host.contains('.') && !host.ends_with(".local"),
     }
 }

@@ -17,33 +17,35 @@ use super::{connect::Target, failure::Failure, human, out::Out};
 #[command(after_help = "Examples:
   bramble gateway                                   show the current settings
   bramble gateway --timeout 5m
-  bramble gateway --public-port 8090                for functions with the label bramble.public: \"true\", and nothing else
+  bramble gateway --public-port 8090                serve only functions labelled bramble.public: \"true\" there
   bramble gateway --trusted-proxies 192.168.1.20 --base-path /bramble
   bramble gateway --public-port none
 
-docs/operating/outside.md describes how to reach a bramble from outside.")]
+See docs/operating/outside.md for how to reach a bramble from the Internet.")]
 pub(crate) struct GatewayArgs {
     #[command(flatten)]
     target: Target,
 
-    /// How long calls wait for a ready replica, and then for the beginning of its answer, such as 5m; `none` is 60s
+    /// How long a call waits for a ready replica, and then for its response to start, such as 5m; `none`
+    /// resets it to 60s
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     timeout: Option<Setting<u32>>,
 
-    /// Addresses and networks of the reverse proxies whose X-Forwarded headers count, with commas between, or `none`
+    /// Comma-separated addresses and networks of reverse proxies whose X-Forwarded headers are trusted, or
+    /// `none`
     #[arg(long, value_name = "ADDRESSES", value_parser = networks)]
     trusted_proxies: Option<Networks>,
 
-    /// Port of all nodes for public functions alone, or `none`
+    /// Port on every node that serves only public functions, or `none`
     #[arg(long, value_name = "PORT")]
     public_port: Option<Setting<u16>>,
 
-    /// Path below which a proxy serves the bramble, such as /bramble, or `none`
+    /// Path prefix under which a reverse proxy serves the bramble, such as /bramble, or `none`
     #[arg(long, value_name = "PATH")]
     base_path: Option<Setting<String>>,
 }
 
-/// The value of a setting; none, where somebody wrote `none`.
+/// The value of a setting, or `None` if the user typed `none`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Setting<T>(Option<T>);
 
@@ -68,7 +70,7 @@ fn seconds(text: &str) -> Result<Setting<u32>, String> {
     let seconds = duration::parse(text).and_then(|limit| u32::try_from(limit.as_secs()).ok());
     match seconds.filter(|seconds| *seconds > 0) {
         Some(seconds) => Ok(Setting(Some(seconds))),
-        None => Err("use a duration of a second or more, such as 90s or 5m, or `none`".to_owned()),
+        None => Err("use a duration of at least one second, such as 90s or 5m, or `none`".to_owned()),
     }
 }
 
@@ -81,7 +83,7 @@ fn networks(text: &str) -> Result<Networks, String> {
 }
 
 impl GatewayArgs {
-    /// The settings after what was typed.
+    /// Returns the settings with the flags applied.
     fn change(&self, settings: &GatewaySettings) -> GatewaySettings {
         let mut settings = settings.clone();
         if let Some(Setting(timeout)) = &self.timeout {
@@ -116,22 +118,21 @@ fn told(settings: &GatewaySettings) -> [String; 4] {
     let proxies: Vec<_> = settings.trusted_proxies.iter().map(Network::to_string).collect();
     [
         format!(
-            "Calls wait {} for a replica, and as long for its answer, or longer if its function's exec_timeout says so.",
+            "Calls wait {} for a replica and the same time for its response, or longer if the function's \
+             exec_timeout is higher.",
             human::duration(limit)
         ),
         match settings.public_port {
-            Some(port) => format!(
-                "Port {port} of all nodes serves functions with the label {PUBLIC}, and nothing else."
-            ),
-            None => "There is no port for public functions alone.".to_owned(),
+            Some(port) => format!("Port {port} on every node serves only functions with the label {PUBLIC}."),
+            None => "No separate port is set for public functions.".to_owned(),
         },
         match proxies.is_empty() {
-            true => "No reverse proxy is trusted.".to_owned(),
+            true => "No reverse proxies are trusted.".to_owned(),
             false => format!("Trusted reverse proxies: {}.", proxies.join(", ")),
         },
         match &settings.base_path {
-            Some(path) => format!("A proxy serves the bramble below {path}."),
-            None => "No proxy serves the bramble below a path.".to_owned(),
+            Some(path) => format!("The base path for reverse proxies is {path}."),
+            None => "No base path is set.".to_owned(),
         },
     ]
 }

@@ -1,11 +1,11 @@
-//! Sizes, times and counts as people say them. Pure.
+//! Human-readable sizes, times and counts. Pure.
 
 use std::time::Duration;
 
 use api::Timestamp;
 pub(crate) use api::words::{bytes, duration};
 
-/// How long ago `time` (RFC 3339) was; the text itself where it is no time.
+/// Formats how long ago `time` (RFC 3339) was. An invalid time is returned unchanged.
 pub(crate) fn ago(time: &str, now: Timestamp) -> String {
     let Some(then) = Timestamp::from_rfc3339(time) else {
         return time.to_owned();
@@ -29,7 +29,7 @@ pub(crate) fn milliseconds(time: Duration) -> String {
     }
 }
 
-/// A count that is kept as a float: `1200`.
+/// Formats a count that is stored as a float: `1200`.
 pub(crate) fn count(number: f64) -> String {
     format!("{number:.0}")
 }
@@ -43,7 +43,7 @@ pub(crate) fn rate(per_second: f64) -> String {
     }
 }
 
-/// This moment by this computer's clock.
+/// Returns the current time on this computer.
 pub(crate) fn now() -> Timestamp {
     let since = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)

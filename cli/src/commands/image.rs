@@ -1,4 +1,4 @@
-//! `bramble image`: what the bramble holds, and how an image gets there from this computer, without a registry.
+//! `bramble image`: lists and removes the bramble's images, and uploads images without a registry.
 
 mod archive;
 
@@ -31,26 +31,26 @@ use archive::Archive;
 /// The API's path for images.
 const PATH: &str = "/api/v1/images";
 
-/// Bytes that are read of a file at once.
+/// Size of each chunk read from a file.
 const PIECE: usize = 64 << 10;
 
-/// Pieces that wait to be sent.
+/// Maximum number of chunks waiting to be sent.
 const PIECES: usize = 8;
 
 /// Subcommands of `image`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImageCommand {
-    /// List the images, the nodes that hold them and the functions that use them
+    /// List images, the nodes that store them and the functions that use them
     #[command(alias = "ls", after_help = "Example:\n  bramble image list")]
     List(ListArgs),
-    /// Send an image to the bramble, from a file or from this computer's Docker
+    /// Upload an image to the bramble from a file or from Docker on this computer
     #[command(after_help = "Examples:
-  bramble image push hello:1             (an image in this computer's Docker)
-  bramble image push hello.tar           (an archive of `docker save hello:1`, also as .tar.gz)
-  bramble image push hello-oci.tar       (an OCI archive of buildx or buildah)
+  bramble image push hello:1             an image in Docker on this computer
+  bramble image push hello.tar           an archive from `docker save hello:1`, or its .tar.gz
+  bramble image push hello-oci.tar       an OCI archive from buildx or buildah
 
-One node stores the image; the others fetch it from there when they need it. Images for different
-platforms can have the same name.")]
+One node stores the image, and the others fetch it when they need it. Images for different
+platforms can share a name.")]
     Push(PushArgs),
     /// Remove an image from all nodes
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble image remove hello:1")]
@@ -71,14 +71,14 @@ pub(crate) struct ListArgs {
 /// Arguments of `image push`.
 #[derive(Args, Debug)]
 pub(crate) struct PushArgs {
-    /// A file, or the name of an image in this computer's Docker
+    /// Image archive, or the name of an image in Docker on this computer
     #[arg(value_name = "FILE|NAME")]
     image: String,
 
     #[command(flatten)]
     target: Target,
 
-    /// Name of the image, if an OCI archive does not contain it
+    /// Name for the image, if the OCI archive does not specify one
     #[arg(long)]
     name: Option<String>,
 }
@@ -86,14 +86,14 @@ pub(crate) struct PushArgs {
 /// Arguments of `image remove`.
 #[derive(Args, Debug)]
 pub(crate) struct RemoveArgs {
-    /// Name of the image, as in `bramble image list`
+    /// Name of the image, as shown by `bramble image list`
     name: String,
 
     #[command(flatten)]
     target: Target,
 }
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: ImageCommand, out: &Out) -> Result<(), Failure> {
     match command {
         ImageCommand::List(args) => list(args, out).await,
@@ -111,7 +111,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         .filter(|image| args.all || !image.built_in)
         .collect();
     if shown.is_empty() {
-        out.note("There are only built-in images: `bramble image push` adds others.");
+        out.note("There are only built-in images. Use `bramble image push` to add your own.");
         return Ok(());
     }
     let mut table = Table::new([
@@ -162,7 +162,7 @@ async fn push(args: PushArgs, out: &Out) -> Result<(), Failure> {
         .iter()
         .any(|end| args.image.ends_with(end));
     if looks_like_a_file || args.image.starts_with(['/', '.']) {
-        return Err(Failure::not_found(format!("there is no file {}", args.image)));
+        return Err(Failure::not_found(format!("file {} does not exist", args.image)));
     }
     if let Some(name) = &args.name {
         return Err(Failure::usage(format!(
@@ -173,25 +173,27 @@ async fn push(args: PushArgs, out: &Out) -> Result<(), Failure> {
     push_from_docker(&api, &args.image, out).await
 }
 
-/// Sends an image of this computer's Docker.
+/// Uploads an image from the local Docker.
 async fn push_from_docker(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
     let reference: Reference = name.parse().map_err(|_| {
         Failure::not_found(format!(
-            "there is no file {name}, and it is not a valid image name"
+            "{name} is neither an existing file nor a valid image name"
         ))
     })?;
     let no_docker = |error: bollard::errors::Error| {
         Failure::failed(format!(
-            "there is no file {name}, and Docker does not answer on this computer ({error})"
+            "file {name} does not exist, and Docker is not responding on this computer ({error})"
         ))
     };
     let docker = Docker::connect_with_defaults().map_err(no_docker)?;
     let docker = docker.negotiate_version().await.map_err(no_docker)?;
     let name = reference.to_string();
     let found = docker.inspect_image(&name).await.map_err(|error| match error {
-        bollard::errors::Error::DockerResponseServerError { status_code: 404, .. } => Failure::not_found(
-            format!("this computer's Docker has no image {name}: `docker images` lists its images"),
-        ),
+        bollard::errors::Error::DockerResponseServerError { status_code: 404, .. } => {
+            Failure::not_found(format!(
+                "Docker on this computer has no image named {name}; run `docker images` to list its images"
+            ))
+        }
         other => no_docker(other),
     })?;
     let size = found.size.and_then(|size| u64::try_from(size).ok());
@@ -226,7 +228,8 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
             }
             if names.is_empty() {
                 return Err(Failure::failed(format!(
-                    "{shown} does not name its image; save the image by name: docker save NAME:TAG -o FILE"
+                    "{shown} does not contain an image name; save the image by name: docker save NAME:TAG \
+                     -o FILE"
                 )));
             }
             let length = path
@@ -238,7 +241,9 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
         Archive::Oci(oci) => {
             let name = name.map(str::to_owned).or_else(|| oci.name.clone());
             let name = name.ok_or_else(|| {
-                Failure::usage(format!("{shown} does not name its image: add --name NAME:TAG"))
+                Failure::usage(format!(
+                    "{shown} does not contain an image name: add --name NAME:TAG"
+                ))
             })?;
             let reference: Reference = name
                 .parse()
@@ -253,7 +258,7 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
             if images.is_empty() {
                 let made_for: Vec<_> = oci.images.iter().map(|image| image.platform.as_str()).collect();
                 return Err(Failure::failed(format!(
-                    "no node of this bramble can run {shown}, which is built for {}",
+                    "no node in this bramble can run {shown}, which is built for {}",
                     made_for.join(", ")
                 )));
             }
@@ -268,7 +273,8 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
     }
 }
 
-/// The bytes of a file as it is, or, where an end is given, unpacked up to there and with other bytes after it.
+/// Streams a file unchanged. With `rest`, streams it decompressed up to that offset, followed by the given
+/// bytes.
 pub(super) fn file(
     path: PathBuf,
     rest: Option<(u64, Vec<u8>)>,
@@ -312,7 +318,8 @@ fn received(
     })
 }
 
-/// Sends an archive; `length` is what the bramble is told, `size` about how much it is.
+/// Uploads an archive. `length` is the exact `Content-Length`, and `size` is an estimate for the progress
+/// line.
 async fn send(
     api: &Api,
     archive: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
@@ -322,11 +329,11 @@ async fn send(
 ) -> Result<(), Failure> {
     let answer = upload(api, PATH, archive, length, size, out).await?;
     let pushed: v1::PushedImages = serde_json::from_slice(&answer)
-        .map_err(|error| Failure::failed(format!("the bramble sent an unexpected answer: {error}")))?;
+        .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
     out.line(format!("Sent to {}: {}.", pushed.node, pushed.images.join(", ")))
 }
 
-/// Sends a file to `path` of the API, and tells how far it is; returns the answer.
+/// Uploads a file to the API at `path`, showing progress, and returns the response body.
 pub(super) async fn upload(
     api: &Api,
     path: &str,
@@ -359,7 +366,7 @@ pub(super) async fn upload(
                     Some(size) if sent < size => {
                         format!("sending: {} of {}", human::bytes(sent), human::bytes(size))
                     }
-                    _ => "sent; the node reads it".to_owned(),
+                    _ => "sent; the node is processing it".to_owned(),
                 });
             }
         }
@@ -368,7 +375,7 @@ pub(super) async fn upload(
     api.content(answer?).await
 }
 
-/// Whether a file is packed by gzip; its position is at the beginning again.
+/// Whether a file is compressed with gzip. Rewinds the file.
 fn is_gzip(file: &mut File) -> io::Result<bool> {
     let mut magic = [0; 2];
     let read = file.read(&mut magic)?;

@@ -1,6 +1,7 @@
-//! `bramble invoke`: a request to a function, its answer as it is.
+//! `bramble invoke`: sends a request to a function and prints the response unchanged.
 //!
-//! Bodies stream both ways. No credentials are sent: the password of the bramble is no function's business.
+//! Bodies are streamed in both directions. No credentials are sent, because functions must not see the user's
+//! password.
 
 use std::{io::IsTerminal, path::PathBuf, time::Instant};
 
@@ -27,10 +28,10 @@ use super::{
 };
 use crate::client::{RequestBody, answering_node, whole};
 
-/// A body up to this size is read whole, so that the function is told how long it is.
+/// A body up to this size is buffered, so that the function receives a `Content-Length`.
 const SMALL_BYTES: u64 = 64 << 10;
 
-/// Says that the gateway itself answers, and not the function.
+/// Marks a response that comes from the gateway rather than from the function.
 const INTERNAL: &str = "x-openfaas-internal";
 
 /// Arguments of `invoke`.
@@ -42,7 +43,8 @@ const INTERNAL: &str = "x-openfaas-internal";
   bramble invoke env -m GET -H 'X-Class: 7b'
   bramble invoke hook --body '{}' --sign X-Hub-Signature-256 --key secret
 
-The answer goes to standard output as it is. An answer other than 2xx makes the exit code 1.")]
+The response body is written to standard output unchanged. The exit code is 1 if the status is not
+2xx.")]
 pub(crate) struct InvokeArgs {
     #[command(flatten)]
     function: Named,
@@ -59,15 +61,15 @@ pub(crate) struct InvokeArgs {
     #[arg(short, long, default_value = "POST")]
     method: String,
 
-    /// Path below the function's URL
+    /// Path to append to the function's URL
     #[arg(long, value_name = "PATH")]
     path: Option<String>,
 
-    /// Add a header; may be given more than once
+    /// Add a header; can be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     header: Vec<String>,
 
-    /// Add a query parameter; may be given more than once
+    /// Add a query parameter; can be repeated
     #[arg(long = "query", value_name = "NAME=VALUE")]
     query: Vec<String>,
 
@@ -75,19 +77,19 @@ pub(crate) struct InvokeArgs {
     #[arg(long, default_value = "text/plain")]
     content_type: String,
 
-    /// Sign the body with --key, and send the signature in this header
+    /// Sign the body with --key and send the signature in this header
     #[arg(long, value_name = "HEADER", requires = "key")]
     sign: Option<String>,
 
-    /// The key to sign with (HMAC-SHA256)
+    /// Signing key (HMAC-SHA256)
     #[arg(long, requires = "sign")]
     key: Option<String>,
 
-    /// Queue the request and return at once; the function runs later
+    /// Queue the call and return immediately; the function runs later
     #[arg(long = "async", short = 'a')]
     later: bool,
 
-    /// Show the status, the Pi that answered, and the time it took
+    /// Show the status, the node that responded and the time taken
     #[arg(short, long)]
     verbose: bool,
 }
@@ -97,7 +99,7 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     let name = args.function.parse()?;
     let method = Method::from_bytes(args.method.to_uppercase().as_bytes()).map_err(|_| {
         Failure::usage(format!(
-            "{} is not an HTTP method such as GET or POST",
+            "{} is not a valid HTTP method: use one such as GET or POST",
             args.method
         ))
     })?;
@@ -121,7 +123,10 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
         let frame = frame.map_err(|error| {
             Failure::new(
                 Exit::Unreachable,
-                format!("the answer of {} was interrupted: {error}", args.function.name),
+                format!(
+                    "the response from {} was interrupted: {error}",
+                    args.function.name
+                ),
             )
         })?;
         if let Ok(data) = frame.into_data() {
@@ -131,7 +136,7 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     }
     out.end_open_line(last)?;
     if args.later && status.is_success() {
-        out.note("Queued. `bramble calls list` shows it until it is done.");
+        out.note("Queued. The call appears in `bramble calls list` until it has finished.");
     }
     if args.verbose {
         let node = node.map_or_else(String::new, |node| format!(" from {node}"));
@@ -143,21 +148,21 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     match status.is_success() {
         true => Ok(()),
         false => Err(Failure::failed(format!(
-            "{} answered {status}",
+            "{} returned {status}",
             connect::of(&name)
         ))),
     }
 }
 
-/// Why nothing took the request.
+/// Returns the failure for a 404 from the gateway.
 async fn not_there(args: &InvokeArgs, name: &FunctionName, url: &str) -> Failure {
     if args.later {
         return Failure::failed(format!(
-            "{url} does not support asynchronous invocations: leave out --async to wait for the answer."
+            "{url} does not support asynchronous invocations: omit --async to wait for the response."
         ));
     }
     let failure = Failure::not_found("");
-    // The names that are there are told only to who is signed in.
+    // Only signed-in users can list the existing names.
     let signed_in: Result<Api, Failure> = args.function.target.connect(None).await;
     match signed_in {
         Ok(api) => api.with_nearest(failure, name).await,
@@ -165,7 +170,7 @@ async fn not_there(args: &InvokeArgs, name: &FunctionName, url: &str) -> Failure
     }
 }
 
-/// Characters that people type and addresses may not hold; encoded ones stay as they are.
+/// Characters that users may type but URLs cannot contain. Existing escapes are left unchanged.
 const ODD: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -186,7 +191,7 @@ fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
         let below = utf8_percent_encode(below.trim_start_matches('/'), ODD);
         path = format!("{path}/{below}");
     }
-    // Text that was copied from an address is encoded already.
+    // Text copied from a URL is already encoded.
     let encoded = |text: &str| -> String {
         let bytes: Vec<u8> = percent_decode_str(text).collect();
         form_urlencoded::byte_serialize(&bytes).collect()
@@ -202,7 +207,7 @@ fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
 
 fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
     let mut headers = HeaderMap::new();
-    let wrong = |text: &str| Failure::usage(format!("-H '{text}': write it as 'Name: value'"));
+    let wrong = |text: &str| Failure::usage(format!("-H '{text}': use the format 'Name: value'"));
     let kind = HeaderValue::from_str(&args.content_type).map_err(|_| {
         Failure::usage(format!(
             "--content-type {}: not a valid content type",
@@ -210,7 +215,8 @@ fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
         ))
     })?;
     for text in &args.header {
-        // The other tool takes an equals sign too. Neither can be in a name, and both can be in a value.
+        // faas-cli also accepts an equals sign. Neither separator can occur in a name, but both can in a
+        // value.
         let (name, value) = text.split_once([':', '=']).ok_or_else(|| wrong(text))?;
         let name: HeaderName = name.trim().parse().map_err(|_| wrong(text))?;
         let value = HeaderValue::from_str(value.trim()).map_err(|_| wrong(text))?;
@@ -235,9 +241,9 @@ async fn body(
             let opened = tokio::fs::File::open(file).await;
             Box::new(opened.map_err(|error| match error.kind() {
                 std::io::ErrorKind::NotFound => {
-                    Failure::not_found(format!("there is no file {}", file.display()))
+                    Failure::not_found(format!("file {} does not exist", file.display()))
                 }
-                _ => Failure::failed(format!("{} cannot be read: {error}", file.display())),
+                _ => Failure::failed(format!("cannot read {}: {error}", file.display())),
             })?)
         }
         None => {
@@ -245,12 +251,12 @@ async fn body(
                 if [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS].contains(method) {
                     return Ok(whole(Bytes::new()));
                 }
-                out.note("Reading from standard input: end with Ctrl-D, or give --body.");
+                out.note("Reading the body from standard input. Press Ctrl-D to finish, or use --body.");
             }
             Box::new(tokio::io::stdin())
         }
     };
-    let unreadable = |error| Failure::failed(format!("the body cannot be read: {error}"));
+    let unreadable = |error| Failure::failed(format!("cannot read the body: {error}"));
     let mut begin = Vec::new();
     if args.sign.is_some() {
         input.read_to_end(&mut begin).await.map_err(unreadable)?;
@@ -272,7 +278,7 @@ async fn body(
     Ok(StreamBody::new(all).boxed_unsync())
 }
 
-/// Adds `sha256=` and the signature of the body in hexadecimal, as the other tool does.
+/// Adds a header with `sha256=` and the body's signature in hexadecimal, as faas-cli does.
 fn sign(args: &InvokeArgs, body: &[u8], headers: &mut HeaderMap) -> Result<(), Failure> {
     let (Some(name), Some(key)) = (&args.sign, &args.key) else {
         return Ok(());
@@ -280,7 +286,8 @@ fn sign(args: &InvokeArgs, body: &[u8], headers: &mut HeaderMap) -> Result<(), F
     let name: HeaderName = name
         .parse()
         .map_err(|_| Failure::usage(format!("--sign {name}: not a valid header name")))?;
-    let value = HeaderValue::from_str(&signature(key, body)).expect("hexadecimal is text");
+    let value =
+        HeaderValue::from_str(&signature(key, body)).expect("hexadecimal digits are a valid header value");
     headers.insert(name, value);
     Ok(())
 }

@@ -18,19 +18,19 @@ use super::{
     out::Out,
 };
 
-/// A player forgets what was not confirmed for longer.
+/// How often the signal is set again, because a player drops one that is not refreshed.
 const CONFIRM: Duration = Duration::from_millis(500);
 
 /// Arguments of `identify`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble identify pi-3b-plus-7f2a              its light blinks for a minute
+  bramble identify pi-3b-plus-7f2a              blink its status light for a minute
   bramble identify pi-3b-plus-7f2a --for 600
   bramble identify pi-3b-plus-7f2a --stop
 
-Nodes that wait for admission can be identified too: `bramble nodes waiting` lists them.")]
+You can also identify nodes that are waiting for admission. `bramble nodes waiting` lists them.")]
 pub(crate) struct IdentifyArgs {
-    /// Name of the node, or id of a waiting node
+    /// Name of the node, or ID of a waiting node
     node: String,
 
     #[command(flatten)]
@@ -53,16 +53,16 @@ pub(crate) struct IdentifyArgs {
   bramble lights --quiet 22:00-07:00
   bramble lights --quiet none
   bramble lights --demo                         preview all signals in this terminal
-  bramble lights --demo --light blinkt          preview them on a light of this Pi")]
+  bramble lights --demo --light blinkt          preview them on this node's light")]
 pub(crate) struct LightsArgs {
     #[command(flatten)]
     target: Target,
 
-    /// Brightness of all lights in percent; 0 turns them off
+    /// Brightness of all status lights in percent; 0 turns them off
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100))]
     brightness: Option<u8>,
 
-    /// Daily quiet hours, during which all lights are off, such as 22:00-07:00; `none` removes them
+    /// Daily quiet hours during which all status lights are off, such as 22:00-07:00, or `none`
     #[arg(long, value_name = "HOURS", value_parser = quiet)]
     quiet: Option<Quiet>,
 
@@ -92,16 +92,16 @@ fn quiet(text: &str) -> Result<Quiet, String> {
     }
 }
 
-/// A time that somebody can watch.
+/// Parses the duration of each signal.
 fn each(text: &str) -> Result<Duration, String> {
     let seconds: Option<f64> = text.parse().ok();
     seconds
         .filter(|seconds| (0.1..=3600.0).contains(seconds))
         .map(Duration::from_secs_f64)
-        .ok_or_else(|| "not a number of seconds between 0.1 and 3600".to_owned())
+        .ok_or_else(|| "use a number of seconds between 0.1 and 3600".to_owned())
 }
 
-/// Has a node's light show which board it is.
+/// Blinks a node's status light so that the user can find the board.
 pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let seconds = if args.stop { 0 } else { args.seconds };
@@ -111,7 +111,7 @@ pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failur
     };
     match api.send_json(Method::POST, &path, &body).await {
         Err(failure) if failure.exit == Exit::NotFound => {
-            // Perhaps it waits to be let in. Where it does not, what was said first is true.
+            // The node may be waiting for admission. If it is not, the first error stands.
             let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
             let called = |node: &WaitingNode| node.name == args.node || node.id.to_string() == args.node;
             if !all.iter().any(called) {
@@ -123,12 +123,12 @@ pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failur
         asked => _ = asked?,
     }
     out.line(match seconds {
-        0 => format!("The light of {} shows its status again.", args.node),
-        _ => format!("The light of {} blinks for {seconds} s.", args.node),
+        0 => format!("The light on {} is showing its status again.", args.node),
+        _ => format!("The light on {} will blink for {seconds} s.", args.node),
     })
 }
 
-/// Says or changes how lights shine, or plays what they can say.
+/// Shows or changes the light settings, or previews the signals.
 pub(crate) async fn lights(args: LightsArgs, out: &Out) -> Result<(), Failure> {
     if args.demo {
         return play(args.light, args.each, out).await;
@@ -143,8 +143,11 @@ pub(crate) async fn lights(args: LightsArgs, out: &Out) -> Result<(), Failure> {
         change(&api, &wanted).await?;
     }
     out.line(match wanted.quiet {
-        Some(hours) => format!("Lights shine at {} %. Quiet hours: {hours}.", wanted.brightness),
-        None => format!("Lights shine at {} %.", wanted.brightness),
+        Some(hours) => format!(
+            "Light brightness is {} %. Quiet hours: {hours}.",
+            wanted.brightness
+        ),
+        None => format!("Light brightness is {} %.", wanted.brightness),
     })
 }
 
@@ -153,13 +156,13 @@ async fn change(api: &Api, settings: &LightSettings) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Plays what the table of the documents shows, at everyday brightness.
+/// Plays every documented signal at the default brightness.
 async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failure> {
     let lamp = match lamp::open(&light, Path::new("/")) {
         Ok(Some(lamp)) => lamp,
         Ok(None) => {
             return Err(Failure::usage(
-                "the light `none` shows nothing: choose another one with --light",
+                "the light `none` cannot show signals: choose another with --light",
             ));
         }
         Err(error) => return Err(Failure::failed(api::text::with_causes(&error))),
@@ -186,8 +189,8 @@ async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failu
     Ok(())
 }
 
-/// A light that does not work is said where errors go.
-#[expect(clippy::print_stderr, reason = "complaints of a command belong there")]
+/// Reports a failed light on standard error.
+#[expect(clippy::print_stderr, reason = "errors belong on standard error")]
 fn complain_of(error: &dyn std::error::Error) {
     eprintln!("bramble: {}", api::text::with_causes(error));
 }

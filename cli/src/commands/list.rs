@@ -1,4 +1,4 @@
-//! `bramble nodes` and `bramble functions`: what there is, in a table.
+//! `bramble nodes` and `bramble functions`: tables of nodes and functions.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +23,11 @@ use super::{
   bramble nodes
   bramble nodes --json | jq -r '.[] | select(.phase == \"down\").name'
   bramble nodes -q
-  bramble nodes show pi-4b-7f2a                 details of one node
-  bramble nodes waiting                         nodes that wait for admission
+  bramble nodes show pi-4b-7f2a                 show one node in detail
+  bramble nodes waiting                         list nodes waiting for admission
   bramble nodes admit pi-4b-7f2a
   bramble nodes rename pi-4b-7f2a window
-  bramble nodes cordon window                   no new replicas on this node")]
+  bramble nodes cordon window                   place no new replicas on this node")]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct NodesArgs {
     #[command(subcommand)]
@@ -36,7 +36,7 @@ pub(crate) struct NodesArgs {
     #[command(flatten)]
     target: Target,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
 
@@ -55,11 +55,11 @@ pub(crate) struct FunctionsArgs {
     #[command(flatten)]
     target: Target,
 
-    /// Only this namespace
+    /// Show only functions in this namespace
     #[arg(short, long)]
     namespace: Option<String>,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long, conflicts_with = "namespace")]
     json: bool,
 
@@ -68,7 +68,7 @@ pub(crate) struct FunctionsArgs {
     quiet: bool,
 }
 
-/// Every node, and how it is.
+/// Lists the nodes and their state.
 pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
     if let Some(command) = args.command {
         return super::nodes::run(command, out).await;
@@ -96,7 +96,8 @@ pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
         .filter_map(|node| Some((&node.name, node.replaces.as_ref()?)))
     {
         out.line(format!(
-            "{node} seems to be {old} with a new card: run `bramble nodes replace {node}` to let it continue as {old}."
+            "{node} appears to be {old} with a new card. Run `bramble nodes replace {node}` to make it take \
+             over as {old}."
         ))?;
     }
     Ok(())
@@ -117,20 +118,20 @@ fn warnings(nodes: &[Node]) -> Vec<String> {
     of_warning.into_iter().map(line).collect()
 }
 
-/// The nodes without which nothing could be changed.
+/// Returns a note on the nodes that are needed for quorum.
 fn keep_on(nodes: &[Node]) -> Option<String> {
     let needed = nodes.iter().filter(|node| node.keep_on);
     let names: Vec<&str> = needed.map(|node| node.name.as_str()).collect();
     let them = if names.len() > 1 { "any of them" } else { "it" };
     (!names.is_empty()).then(|| {
         format!(
-            "Keep on: {}. Without {them}, functions go on, but nothing can be changed.",
+            "Keep on: {}. Without {them}, functions keep running, but no changes can be made.",
             names.join(", ")
         )
     })
 }
 
-/// Of which nodes nobody knows whether their power supply is strong enough.
+/// Returns a note on the nodes whose power supply cannot be measured.
 fn unmeasured(nodes: &[Node]) -> Option<String> {
     let is_open = |node: &&Node| node.sensors.as_ref().is_some_and(Sensors::leave_power_open);
     let names: Vec<&str> = nodes
@@ -141,7 +142,8 @@ fn unmeasured(nodes: &[Node]) -> Option<String> {
     (!names.is_empty()).then(|| format!("Power supply not measured: {}.", names.join(", ")))
 }
 
-/// Its role in the bramble, and the preference of a user. A controller without a vote decides nothing, and is not called one.
+/// Returns a node's role and its controller preference. A controller without a vote is not shown as a
+/// controller.
 fn role(node: &Node) -> String {
     let is = match (node.leader, node.controller && node.votes != Some(false)) {
         (true, _) => "leader",
@@ -210,7 +212,7 @@ fn node_table(nodes: &[Node]) -> Table {
     table
 }
 
-/// Every function, and how it stands.
+/// Lists the functions and their status.
 pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if args.json {
@@ -225,7 +227,7 @@ pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Fail
         return functions.iter().try_for_each(|function| out.line(name(function)));
     }
     if functions.is_empty() {
-        out.note("There are no functions yet: `bramble store list` shows some to deploy.");
+        out.note("There are no functions yet. Run `bramble store list` to find one to deploy.");
         return Ok(());
     }
     out.table(&function_table(&functions))
@@ -259,7 +261,7 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
     table
 }
 
-/// How a function stands, in words and a colour.
+/// Returns the label and colour for a function's status.
 fn status(status: FunctionPhase) -> (&'static str, Tone) {
     match status {
         FunctionPhase::Ready => ("ready", Tone::Good),

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::client::ApiClient;
 
-/// How long the gateway may take to say whether it knows a password.
+/// Timeout for checking a password.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Arguments of `login`.
@@ -28,12 +28,13 @@ const LIMIT: Duration = Duration::from_secs(10);
   bramble login -g http://pi-4b-7f2a.local:8080 -u admin
   bramble login --password-stdin <password.txt
 
-A token (`bramble token create`) takes the place of a password. The login is saved in ~/.openfaas/config.yml (or the folder that OPENFAAS_CONFIG names), where faas-cli finds it too.")]
+You can use a token (`bramble token create`) instead of a password. The login is saved in
+~/.openfaas/config.yml, or in the folder set by OPENFAAS_CONFIG, and is shared with faas-cli.")]
 pub(crate) struct LoginArgs {
     #[command(flatten)]
     target: Target,
 
-    /// Name of the user [default: admin, or whoever a token belongs to]
+    /// User name [default: admin, or the owner of the token]
     #[arg(short, long)]
     username: Option<String>,
 
@@ -41,7 +42,7 @@ pub(crate) struct LoginArgs {
     #[arg(long, conflicts_with = "password")]
     password_stdin: bool,
 
-    /// The password; other users of this computer can see it, so prefer the prompt or --password-stdin
+    /// Password; visible to other users of this computer, so prefer the prompt or --password-stdin
     #[arg(short, long)]
     password: Option<String>,
 }
@@ -55,7 +56,7 @@ pub(crate) struct LogoutArgs {
     target: Target,
 }
 
-/// Asks for a password, tries it, and saves it if the gateway knows it.
+/// Prompts for a password, and saves it if the gateway accepts it.
 pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
     let named = args.username.as_deref().unwrap_or("admin");
     if named.is_empty() || named.contains(':') {
@@ -89,12 +90,12 @@ pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
     ))
 }
 
-/// The user that a token belongs to.
+/// Returns the owner of a token.
 async fn owner(args: &LoginArgs, url: &str, token: &str) -> Result<String, Failure> {
     let failure = |error| Failure::of_client(error, url, true);
     let client = ApiClient::with_token(url, None, args.target.trust()).map_err(failure)?;
     let mut bearer = HeaderValue::from_str(&format!("Bearer {token}"))
-        .map_err(|_| Failure::usage("the token has letters that no token has"))?;
+        .map_err(|_| Failure::usage("the token contains invalid characters"))?;
     bearer.set_sensitive(true);
     let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
     let answer = client
@@ -104,12 +105,12 @@ async fn owner(args: &LoginArgs, url: &str, token: &str) -> Result<String, Failu
     let session = serde_json::from_slice::<v1::Session>(&answer.body).ok();
     let session = session.filter(|_| answer.status == StatusCode::OK);
     session.map(|session| session.user).ok_or_else(|| {
-        let words = format!("{url} does not accept this token: {}.", answer.error_text());
+        let words = format!("{url} rejected the token: {}.", answer.error_text());
         Failure::new(Exit::NotSignedIn, words)
     })
 }
 
-/// Whether the gateway takes the password.
+/// Checks that the gateway accepts the password.
 async fn check(args: &LoginArgs, url: &str, token: &str) -> Result<(), Failure> {
     let failure = |error| Failure::of_client(error, url, true);
     let client = ApiClient::with_token(url, Some(token), args.target.trust()).map_err(failure)?;
@@ -122,17 +123,18 @@ async fn check(args: &LoginArgs, url: &str, token: &str) -> Result<(), Failure> 
         StatusCode::OK => Ok(()),
         StatusCode::UNAUTHORIZED => Err(Failure::new(
             Exit::NotSignedIn,
-            format!("{url} does not accept this user name and password."),
+            format!("Incorrect user name or password for {url}."),
         )),
         StatusCode::NOT_FOUND => Err(Failure::failed(format!(
-            "{url} answers, but it is not a bramble. Is the port right? Nodes use 8080, and on Pis also 80."
+            "{url} responded, but it is not a bramble. Check the port: nodes listen on 8080, and Pis also \
+             on 80."
         ))),
         StatusCode::SERVICE_UNAVAILABLE => Err(Failure::failed(format!(
             "{url} is not ready yet: {} Try again in a moment.",
             answer.error_text()
         ))),
         status => Err(Failure::failed(format!(
-            "{url} answered {status}: {}",
+            "{url} returned {status}: {}",
             answer.error_text()
         ))),
     }
@@ -141,8 +143,8 @@ async fn check(args: &LoginArgs, url: &str, token: &str) -> Result<(), Failure> 
 fn password(args: &LoginArgs, user: &str, url: &str, out: &Out) -> Result<String, Failure> {
     if let Some(password) = &args.password {
         out.note(
-            "Warning: a password on the command line can be read by others on this computer. Leave it out to be asked \
-             for it, or use --password-stdin.",
+            "Warning: other users of this computer can see a password on the command line. Omit it to be \
+             prompted, or use --password-stdin.",
         );
         return Ok(password.clone());
     }
@@ -152,11 +154,11 @@ fn password(args: &LoginArgs, user: &str, url: &str, out: &Out) -> Result<String
     }
 }
 
-/// Forgets a saved login.
+/// Removes a saved login.
 pub(crate) async fn logout(args: LogoutArgs, out: &Out) -> Result<(), Failure> {
     let file = LoginFile::of_user();
     let mut logins = file.read()?;
-    // Without a named gateway, it is the one that commands speak to.
+    // The default is the gateway that other commands use.
     let url = args.target.url(None, logins.newest()).await?;
     if !logins.remove(&url) {
         return out.line(format!("Not signed in to {url}."));

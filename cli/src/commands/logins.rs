@@ -7,8 +7,8 @@
 //!   token: YWRtaW46cGFzc3dvcmQ=
 //! ```
 //!
-//! Here: reading, changing and writing it ([`Logins`], pure), and where it is ([`LoginFile`]). Entries of other kinds
-//! than `basic` are kept and never used.
+//! [`Logins`] parses, changes and formats the file (pure), and [`LoginFile`] locates, reads and writes it.
+//! Entries of kinds other than `basic` are preserved but never used.
 
 use std::{
     ffi::OsString,
@@ -48,7 +48,7 @@ struct Login {
     options: Option<Vec<LoginOption>>,
 }
 
-/// A setting of a login of another kind.
+/// An option of a non-basic login.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 struct LoginOption {
     #[serde(default)]
@@ -58,10 +58,10 @@ struct LoginOption {
 }
 
 impl Logins {
-    /// Reads the file's text.
+    /// Parses the file.
     ///
     /// # Errors
-    /// Its problem, with the line.
+    /// A message with the line number.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.trim().is_empty() {
             return Ok(Self::default());
@@ -95,12 +95,12 @@ impl Logins {
         basic.map(|login| login.gateway.as_str())
     }
 
-    /// Keeps the login of `user`, as [`Self::put`] does.
+    /// Saves the login of `user`, like [`Self::put`].
     pub(crate) fn put_password(&mut self, gateway: &str, user: &str, password: &str) {
         self.put(gateway, &STANDARD.encode(format!("{user}:{password}")));
     }
 
-    /// Keeps a login, in the place of an older one for the same gateway, as the newest.
+    /// Saves a login as the newest, replacing any older one for the same gateway.
     pub(crate) fn put(&mut self, gateway: &str, token: &str) {
         self.remove(gateway);
         self.auths.get_or_insert_default().push(Login {
@@ -111,7 +111,7 @@ impl Logins {
         });
     }
 
-    /// Forgets the login for `gateway`; whether there was one.
+    /// Removes the login for `gateway` and returns whether there was one.
     pub(crate) fn remove(&mut self, gateway: &str) -> bool {
         let Some(auths) = &mut self.auths else {
             return false;
@@ -176,7 +176,7 @@ impl LoginFile {
         &self.0
     }
 
-    /// Reads it; without a file nobody is signed in.
+    /// Reads the file. A missing file means that there are no logins.
     ///
     /// # Errors
     /// [`Failure`] that names the file.
@@ -187,17 +187,17 @@ impl LoginFile {
                 Failure::failed(format!("{path} is not valid: {why}. Fix or remove the file."))
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Logins::default()),
-            Err(error) => Err(Failure::failed(format!("{path} cannot be read: {error}"))),
+            Err(error) => Err(Failure::failed(format!("cannot read {path}: {error}"))),
         }
     }
 
-    /// Writes it whole or not at all, for this user's eyes only.
+    /// Writes the file atomically, readable only by this user.
     ///
     /// # Errors
     /// [`Failure`] that names the file.
     pub(crate) fn write(&self, logins: &Logins) -> Result<(), Failure> {
         self.replace(&logins.to_text())
-            .map_err(|error| Failure::failed(format!("{} cannot be written: {error}", self.0.display())))
+            .map_err(|error| Failure::failed(format!("cannot write {}: {error}", self.0.display())))
     }
 
     fn replace(&self, text: &str) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! `bramble logs`: what a function's replicas write.
+//! `bramble logs`: prints the output of a function's replicas.
 
 use std::collections::HashMap;
 
@@ -19,13 +19,13 @@ use super::{
 };
 use crate::client::whole;
 
-/// Colours of replicas, by turns.
+/// Colours assigned to replicas in rotation.
 const COLOURS: [&str; 6] = ["36", "33", "35", "32", "34", "31"];
 
 /// Arguments of `logs`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble logs figlet                          all lines, then new ones until Ctrl-C
+  bramble logs figlet                          show all lines, then follow until Ctrl-C
   bramble logs figlet --lines 0                only new lines
   bramble logs figlet --tail=false --lines 20  only the last 20 lines
   bramble logs figlet --since 10m -o json | jq -r .text")]
@@ -37,19 +37,19 @@ pub(crate) struct LogsArgs {
     #[arg(short, long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     tail: bool,
 
-    /// Number of earlier lines to show for each replica; 0 for none, -1 for all
+    /// Number of earlier lines to show per replica; 0 for none, -1 for all
     #[arg(long, value_name = "NUMBER", default_value_t = -1, allow_negative_numbers = true)]
     lines: i64,
 
-    /// Only lines newer than a duration such as 30s, 5m or 1h
+    /// Show only lines newer than a duration such as 30s, 5m or 1h
     #[arg(long, value_name = "TIME", conflicts_with = "since_time")]
     since: Option<String>,
 
-    /// Only lines since a time such as 2026-11-21T10:20:30Z
+    /// Show only lines written after a time such as 2026-11-21T10:20:30Z
     #[arg(long, value_name = "RFC3339")]
     since_time: Option<String>,
 
-    /// Only lines of this replica
+    /// Show only lines from this replica
     #[arg(long, value_name = "REPLICA")]
     instance: Option<String>,
 
@@ -63,9 +63,9 @@ pub(crate) struct LogsArgs {
 enum Format {
     /// Time, function, replica and text
     Plain,
-    /// The same as name="value" pairs
+    /// The same fields as name="value" pairs
     Keyvalue,
-    /// JSON, as the API sends it
+    /// JSON, as returned by the API
     Json,
 }
 
@@ -84,7 +84,7 @@ struct Message {
     text: String,
 }
 
-/// Prints what the replicas write.
+/// Prints the logs of a function.
 pub(crate) async fn logs(args: LogsArgs, out: &Out) -> Result<(), Failure> {
     let name = args.function.parse()?;
     let path = query(&args, &name, human::now())?;
@@ -97,7 +97,7 @@ pub(crate) async fn logs(args: LogsArgs, out: &Out) -> Result<(), Failure> {
     let broken = |error: std::io::Error| {
         Failure::new(
             Exit::Unreachable,
-            format!("the logs were interrupted: {error}. Run the command again to continue."),
+            format!("the log stream was interrupted: {error}. Run the command again to continue."),
         )
     };
     let data = response
@@ -134,7 +134,7 @@ fn query(args: &LogsArgs, name: &api::FunctionName, now: Timestamp) -> Result<St
     let since = match (&args.since, &args.since_time) {
         (Some(text), _) => {
             let before = api::text::duration::parse(text).ok_or_else(|| {
-                Failure::usage(format!("--since {text}: write a time such as 30s, 5m or 1h"))
+                Failure::usage(format!("--since {text}: use a duration such as 30s, 5m or 1h"))
             })?;
             let before = u64::try_from(before.as_millis()).unwrap_or(u64::MAX);
             Some(Timestamp::from_millis(now.millis().saturating_sub(before)).to_rfc3339())
@@ -143,11 +143,11 @@ fn query(args: &LogsArgs, name: &api::FunctionName, now: Timestamp) -> Result<St
             Some(_) => Some(time.clone()),
             None => {
                 return Err(Failure::usage(format!(
-                    "--since-time {time}: write a time such as 2026-11-21T10:20:30Z"
+                    "--since-time {time}: use a time such as 2026-11-21T10:20:30Z"
                 )));
             }
         },
-        // Without a number and a time, the API answers with the last minutes only.
+        // Without a line count or a time, the API returns only the last few minutes.
         (None, None) if args.lines < 0 => Some(Timestamp::from_millis(0).to_rfc3339()),
         (None, None) => None,
     };
@@ -225,10 +225,7 @@ mod tests {
             assert_eq!(path(words).unwrap(), format!("{base}{expected}"), "{words:?}");
         }
         for words in [["env", "--since", "soon"], ["env", "--since-time", "now"]] {
-            assert!(
-                path(&words).unwrap_err().words.contains("write a time"),
-                "{words:?}"
-            );
+            assert!(path(&words).unwrap_err().words.contains(": use a "), "{words:?}");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! `bramble nodes rename`, `controller`, `cordon`, `uncordon` and `controllers`: what can be said of nodes that are in.
+//! `bramble nodes rename`, `controller`, `cordon`, `uncordon` and `controllers`: settings of member nodes.
 //!
-//! Not here: who comes in and who is put out ([`super::nodes`]).
+//! Admission and removal are in [`super::nodes`].
 
 use api::v1::{Controllers, NewControllerPreference, NewName, Node};
 use clap::{Args, ValueEnum};
@@ -16,7 +16,7 @@ pub(crate) struct RenameArgs {
     /// Name of the node
     node: String,
 
-    /// New name: lower case letters, digits and hyphens, at most 63 characters
+    /// New name: up to 63 lower-case letters, digits and hyphens
     name: String,
 
     #[command(flatten)]
@@ -26,14 +26,14 @@ pub(crate) struct RenameArgs {
 /// Arguments of `nodes controller`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes controller pi-4b-7f2a always       it has a good card and a good power supply
-  bramble nodes controller pi-zero-w-03c1 never    it is often moved
+  bramble nodes controller pi-4b-7f2a always       for a node with a reliable card and power supply
+  bramble nodes controller pi-zero-w-03c1 never    for a node that is often moved
   bramble nodes controller pi-4b-7f2a as-fits")]
 pub(crate) struct ControllerArgs {
     /// Name of the node
     node: String,
 
-    /// Whether it should be a controller
+    /// Whether the node should be a controller
     #[arg(value_name = "WHEN")]
     when: When,
 
@@ -55,7 +55,7 @@ enum When {
 /// Arguments of `nodes cordon` and `nodes uncordon`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes cordon pi-4b-7f2a      running replicas stay; no new ones are added
+  bramble nodes cordon pi-4b-7f2a      existing replicas keep running; no new ones are placed
   bramble nodes uncordon pi-4b-7f2a")]
 pub(crate) struct CordonArgs {
     /// Name of the node
@@ -68,11 +68,11 @@ pub(crate) struct CordonArgs {
 /// Arguments of `nodes controllers`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes controllers            show the wanted number and the current controllers
-  bramble nodes controllers 3          survives the loss of any one of them
-  bramble nodes controllers auto       1 for one or two nodes, 3 from three, 5 from nine")]
+  bramble nodes controllers            show the setting and the current controllers
+  bramble nodes controllers 3          tolerate the loss of any one controller
+  bramble nodes controllers auto       1 for up to two nodes, 3 for up to eight, otherwise 5")]
 pub(crate) struct ControllersArgs {
-    /// Number of controllers: 1, 3, 5, or `auto` to match the number of nodes
+    /// Number of controllers: 1, 3, 5, or `auto` to choose by the number of nodes
     #[arg(value_name = "COUNT", value_parser = count)]
     count: Option<Count>,
 
@@ -89,11 +89,14 @@ fn count(text: &str) -> Result<Count, String> {
         "1" => Ok(Count(Some(1))),
         "3" => Ok(Count(Some(3))),
         "5" => Ok(Count(Some(5))),
-        _ => Err("use 1, 3, 5 or auto: an even number survives no more failures than one less".to_owned()),
+        _ => Err(
+            "use 1, 3, 5 or auto: an even number tolerates no more failures than the odd number below it"
+                .to_owned(),
+        ),
     }
 }
 
-/// Gives a node another name.
+/// Renames a node.
 pub(crate) async fn rename(args: RenameArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let path = format!("/api/v1/nodes/{}/name", args.node);
@@ -104,7 +107,7 @@ pub(crate) async fn rename(args: RenameArgs, out: &Out) -> Result<(), Failure> {
     out.line(format!("{} is now called {}.", args.node, args.name))
 }
 
-/// Says whether a node should be a controller.
+/// Sets a node's controller preference.
 pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let path = format!("/api/v1/nodes/{}/controller", args.node);
@@ -112,15 +115,15 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
     let (preference, words) = match args.when {
         When::Always => (
             "pinned",
-            format!("{node} should be a controller: it becomes one as soon as it can."),
+            format!("{node} will become a controller as soon as possible."),
         ),
         When::Never => (
             "excluded",
-            format!("{node} should not be a controller: if it is one, another node takes its place."),
+            format!("{node} will not be a controller. If it is one now, another node will take over."),
         ),
         When::AsFits => (
             "none",
-            format!("The bramble decides whether {node} is a controller."),
+            format!("The bramble will decide whether {node} is a controller."),
         ),
     };
     let preference = preference.to_owned();
@@ -129,19 +132,22 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
     out.line(words)
 }
 
-/// Lets a node take nothing new, or lifts that.
+/// Cordons or uncordons a node.
 pub(crate) async fn cordon(args: CordonArgs, cordoned: bool, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let what = if cordoned { "cordon" } else { "uncordon" };
     let path = format!("/api/v1/nodes/{}/{what}", args.node);
     api.send_json(Method::POST, &path, &serde_json::json!({})).await?;
     out.line(match cordoned {
-        true => format!("{} takes no new replicas. Those that run there stay.", args.node),
-        false => format!("{} takes replicas again.", args.node),
+        true => format!(
+            "{} is cordoned and accepts no new replicas. Existing replicas keep running.",
+            args.node
+        ),
+        false => format!("{} accepts new replicas again.", args.node),
     })
 }
 
-/// Says how many controllers there should be, or shows it.
+/// Shows or sets the number of controllers.
 pub(crate) async fn controllers(args: ControllersArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if let Some(Count(count)) = args.count {
@@ -157,13 +163,13 @@ pub(crate) async fn controllers(args: ControllersArgs, out: &Out) -> Result<(), 
         .map(|node| node.name)
         .collect();
     out.line(wanted(count))?;
-    out.line(format!("Controllers now: {}.", names.join(", ")))
+    out.line(format!("Current controllers: {}.", names.join(", ")))
 }
 
 fn wanted(count: Option<u8>) -> String {
     match count {
-        Some(1) => "There should be 1 controller.".to_owned(),
-        Some(count) => format!("There should be {count} controllers."),
-        None => "The number of controllers follows the number of nodes.".to_owned(),
+        Some(1) => "The bramble is set to use 1 controller.".to_owned(),
+        Some(count) => format!("The bramble is set to use {count} controllers."),
+        None => "The number of controllers depends on the number of nodes.".to_owned(),
     }
 }

@@ -1,16 +1,16 @@
-//! The operator's commands: what people type at a bramble, from a Pi or a laptop. They speak HTTP to any node.
+//! The operator's commands, run from a Pi or a laptop. They use the HTTP API of any node.
 //!
 //! ```text
-//!   gateway, logins, connect   who is spoken to, and as whom
-//!   stack/, deployment         from a stack file and flags to what is sent
-//!   out, table, human          how answers look
-//!   failure                    how a command fails: words with the cure, exit codes
-//!   all else                   the commands themselves
+//!   gateway, logins, connect   choosing the gateway and the credentials
+//!   stack/, deployment         turning a stack file and flags into a deployment
+//!   out, table, human          formatting output
+//!   failure                    error messages and exit codes
+//!   everything else            the commands themselves
 //! ```
 //!
-//! Decisions and formats are pure and tested here; the commands around it only ask and print.
+//! Decisions and formatting are pure and tested here. The commands only send requests and print results.
 //!
-//! Not here: the HTTP client ([`crate::client`]), running nodes ([`crate::node`], [`crate::demo`]).
+//! The HTTP client is in [`crate::client`]. [`crate::node`] and [`crate::demo`] run nodes.
 
 mod backup;
 mod calls;
@@ -62,10 +62,10 @@ use out::Out;
 
 /// The meaning of exit codes, for `--help`.
 pub(crate) const EXIT_CODES: &str = "Exit codes:
-  0 success   1 refused or failed   2 invalid usage   3 no answer   4 not signed in   5 not found
+  0 success   1 refused or failed   2 invalid usage   3 no response   4 not signed in   5 not found
 
-Tables go to standard output; progress, warnings and errors to standard error. Colours are used on terminals, unless
-NO_COLOR is set. `bramble COMMAND --help` shows examples.";
+Tables go to standard output. Progress, warnings and errors go to standard error. Terminal output is
+coloured unless NO_COLOR is set. Run `bramble COMMAND --help` for examples.";
 
 /// The commands.
 #[derive(Debug, Subcommand)]
@@ -76,92 +76,93 @@ pub(crate) enum Command {
     Logout(login::LogoutArgs),
     /// Change your password
     Password(users::PasswordArgs),
-    /// Manage the tokens with which programs sign in
+    /// Manage the tokens that programs use to sign in
     #[command(subcommand)]
     Token(tokens::TokenCommand),
-    /// Manage the users and what they may do
+    /// Manage users and their roles
     #[command(subcommand)]
     User(users::UserCommand),
-    /// List the nodes and their state; admit, remove and manage nodes
+    /// List, admit, remove and manage nodes
     Nodes(list::NodesArgs),
-    /// Shut nodes down, once other nodes have taken over their work
+    /// Shut down nodes after moving their work to other nodes
     #[command(after_help = "Examples:
   bramble shutdown pi-4b-7f2a
-  bramble shutdown --all             before the power strip is switched off
+  bramble shutdown --all             run this before switching off the power strip
 
-A node starts again when its power was away. `bramble nodes uncordon NODE` takes the order back until the node goes off.")]
+To start a node again, unplug it and plug it back in. Until the node has switched off, you can
+cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Shutdown(power::PowerArgs),
-    /// Reboot nodes, once other nodes have taken over their work
+    /// Reboot nodes after moving their work to other nodes
     #[command(after_help = "Examples:
   bramble reboot pi-4b-7f2a
   bramble reboot --all")]
     Reboot(power::PowerArgs),
-    /// Go on from the copy on one Pi, after too many others were lost for good
+    /// Recover the bramble from one node after a permanent loss of quorum
     Recover(recover::RecoverArgs),
     /// Blink a node's status light to find the board
     Identify(lights::IdentifyArgs),
-    /// Configure the status lights, or preview their signals
+    /// Configure the status lights or preview their signals
     Lights(lights::LightsArgs),
-    /// List the functions and their status
+    /// List functions and their status
     #[command(aliases = ["list", "ls"])]
     Functions(list::FunctionsArgs),
     /// Show the details of a function
     Describe(describe::DescribeArgs),
     /// Explain the current state of a function
     Why(describe::WhyArgs),
-    /// Write the files of a new function, from a template
+    /// Create a function from a template
     New(new::NewArgs),
-    /// Build and deploy the functions of a folder
+    /// Build and deploy the functions in a folder
     Up(Box<up::UpArgs>),
-    /// Deploy the functions of a stack file, or a single image
+    /// Deploy the functions in a stack file, or a single image
     Deploy(Box<deploy::DeployArgs>),
     /// Invoke a function
     Invoke(Box<invoke::InvokeArgs>),
-    /// Manage calls that run later, and those that were given up
+    /// Manage queued calls and dead letters
     #[command(subcommand)]
     Calls(calls::CallsCommand),
     /// Show the logs of a function
     Logs(logs::LogsArgs),
     /// Set the number of replicas of a function
     Scale(change::ScaleArgs),
-    /// Show or set after how long idle functions sleep
+    /// Show or set the idle time after which functions sleep
     Sleep(sleep::SleepArgs),
-    /// Show or set the name that the portal shows
+    /// Show or set the name displayed in the portal
     Name(settings::NameArgs),
-    /// Show or set the time zone of schedules and quiet hours
+    /// Show or set the time zone for schedules and quiet hours
     TimeZone(settings::TimeZoneArgs),
-    /// Show or change certificates, and whether only HTTPS is served
+    /// Show or change HTTPS settings and certificates
     Https(settings::HttpsArgs),
-    /// Show or change time limits, and how the bramble is reached from outside
+    /// Show or change gateway timeouts and external access
     Gateway(gateway_settings::GatewayArgs),
     /// Remove functions
     #[command(aliases = ["rm", "delete"])]
     Remove(change::RemoveArgs),
-    /// Browse a function store, and deploy from it
+    /// Browse a function store and deploy from it
     #[command(subcommand)]
     Store(store::StoreCommand),
-    /// Manage the secrets of functions
+    /// Manage secrets for functions
     #[command(subcommand)]
     Secret(secret::SecretCommand),
-    /// Manage namespaces and their limits
+    /// Manage namespaces and their quotas
     #[command(subcommand, visible_alias = "ns")]
     Namespace(namespace::NamespaceCommand),
-    /// Manage the images on the bramble
+    /// Manage the images stored on the bramble
     #[command(subcommand)]
     Image(image::ImageCommand),
-    /// Save everything that people made in the bramble in one sealed file, or on USB sticks
+    /// Back up the bramble to an encrypted file or to USB sticks
     Backup(backup::BackupArgs),
     /// Restore a backup
     Restore(backup::RestoreArgs),
-    /// Show the version of each node, or bring a new one to all
+    /// Show the version of each node, or update all nodes
     Update(update::UpdateArgs),
-    /// Show the versions of this program and of the gateway
+    /// Show the versions of this program and the gateway
     Version(version::VersionArgs),
-    /// Print the completion script for a shell
+    /// Print a shell completion script
     Completions(version::CompletionsArgs),
 }
 
-/// Does what was typed; says what went wrong, and answers the exit code. `parser` is the whole program's, for
+/// Runs a command, prints any error and returns the exit code. `parser` is the whole program's, for
 /// completions.
 pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
     let out = Out::of_process();

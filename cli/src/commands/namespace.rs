@@ -1,4 +1,4 @@
-//! `bramble namespace`: parts of a bramble that have functions, secrets and limits of their own.
+//! `bramble namespace`: groups of functions with their own secrets and quotas.
 
 use std::{fmt::Display, str::FromStr};
 
@@ -26,10 +26,10 @@ use super::{
 /// Subcommands of `namespace`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NamespaceCommand {
-    /// List the namespaces, their limits, and what their functions take
+    /// List namespaces with their quotas and usage
     #[command(alias = "ls", after_help = "Example:\n  bramble namespace list")]
     List(ListArgs),
-    /// Show how much of the queue, the key-value store and other common resources each namespace uses
+    /// Show each namespace's use of the queue, the key-value store and other shared resources
     #[command(after_help = "Example:\n  bramble namespace shares lab")]
     Shares(SharesArgs),
     /// Create a namespace
@@ -38,13 +38,13 @@ pub(crate) enum NamespaceCommand {
   bramble namespace create lab --functions 10 --memory 1Gi
   bramble store deploy figlet -n lab")]
     Create(ChangeArgs),
-    /// Change the limits of a namespace, or what its functions reach
+    /// Change a namespace's quota, shares or network access
     #[command(after_help = "Examples:
   bramble namespace update lab --replicas 20 --cpu none
   bramble namespace update lab --share queued_calls=5000 --share key_value=4Mi
   bramble namespace update lab --egress internet,192.168.1.20")]
     Update(ChangeArgs),
-    /// Remove a namespace with its functions and secrets
+    /// Remove a namespace, including its functions and secrets
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble namespace remove lab")]
     Remove(RemoveArgs),
 }
@@ -85,40 +85,41 @@ pub(crate) struct RemoveArgs {
     target: Target,
 }
 
-/// What is said about the functions of a namespace together; `none` ends a limit.
+/// The limits for all functions in a namespace combined. `none` removes a limit.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Limits")]
 struct Limits {
-    /// Most functions, or `none`
+    /// Maximum number of functions, or `none`
     #[arg(long, value_name = "NUMBER", value_parser = limit::<u32>)]
     functions: Option<Limit<u32>>,
 
-    /// Most replicas of all functions together, or `none`
+    /// Maximum total number of replicas, or `none`
     #[arg(long, value_name = "NUMBER", value_parser = limit::<u32>)]
     replicas: Option<Limit<u32>>,
 
-    /// Most memory that these request, for example 1Gi, or `none`
+    /// Maximum total memory that replicas can request, for example 1Gi, or `none`
     #[arg(long, value_name = "AMOUNT", value_parser = limit::<Written<Memory>>)]
     memory: Option<Limit<Written<Memory>>>,
 
-    /// Most CPU that these request, for example 500m or 2, or `none`
+    /// Maximum total CPU that replicas can request, for example 500m or 2, or `none`
     #[arg(long, value_name = "AMOUNT", value_parser = limit::<Written<Cpu>>)]
     cpu: Option<Limit<Written<Cpu>>>,
 
-    /// Its share of a common resource, or `default`; `bramble namespace shares` lists them
+    /// The namespace's share of a resource, or `default`; `bramble namespace shares` lists the resources
     #[arg(long = "share", value_name = "RESOURCE=AMOUNT", value_parser = shares::parse)]
     shares: Vec<(Resource, Option<Amount>)>,
 
-    /// What functions reach besides the gateway: `none`, or `internet`, `lan`, addresses and networks with commas between
+    /// Destinations that functions can reach besides the gateway: `none`, or a comma-separated list of
+    /// `internet`, `lan`, addresses and networks
     #[arg(long, value_name = "WHERE")]
     egress: Option<Egress>,
 
-    /// The most that a function may ask for by the annotation bramble.egress
+    /// Destinations that a function is allowed to request with the bramble.egress annotation
     #[arg(long, value_name = "WHERE")]
     egress_allowed: Option<Egress>,
 }
 
-/// A limit, or that there is none.
+/// A limit, or `None` for unlimited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Limit<T>(Option<T>);
 
@@ -140,7 +141,7 @@ fn name(text: &str) -> Result<String, IdError> {
 }
 
 impl Limits {
-    /// The change of a namespace that has the limits `before`.
+    /// Returns the change for a namespace whose current quota is `before`.
     fn change(self, before: Quota) -> ChangeNamespace {
         fn after<T>(limit: Option<Limit<T>>, before: Option<T>) -> Option<T> {
             limit.map_or(before, |Limit(limit)| limit)
@@ -159,7 +160,7 @@ impl Limits {
     }
 }
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: NamespaceCommand, out: &Out) -> Result<(), Failure> {
     match command {
         NamespaceCommand::List(args) => list(args, out).await,
@@ -252,7 +253,7 @@ async fn update(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
     let ChangeArgs { name, target, limits } = args;
     if limits == Limits::default() {
         return Err(Failure::usage(
-            "nothing to change: add a limit, such as --memory 1Gi",
+            "nothing to change: specify a limit, such as --memory 1Gi",
         ));
     }
     let api = target.connect(None).await?;
@@ -273,7 +274,7 @@ async fn remove(RemoveArgs { name, target }: RemoveArgs, out: &Out) -> Result<()
     };
     let path = format!("/system/namespace/{name}");
     match api.send_json(Method::DELETE, &path, &namespace.marked()).await {
-        Ok(_) => out.line(format!("Removed: {name}, with its functions and secrets.")),
+        Ok(_) => out.line(format!("Removed: {name}, including its functions and secrets.")),
         Err(failure) => Err(with_nearest(failure, &api, &name).await),
     }
 }
@@ -283,10 +284,10 @@ async fn with_nearest(failure: Failure, api: &Api, name: &str) -> Failure {
         return failure;
     }
     let names = names(api).await.unwrap_or_default();
-    let base = format!("There is no namespace {name} at {}.", api.base());
+    let base = format!("Namespace {name} was not found at {}.", api.base());
     Failure::not_found(match suggest::nearest(name, &names) {
         Some(near) => format!("{base} Did you mean {near}?"),
-        None => format!("{base} `bramble namespace list` lists all namespaces."),
+        None => format!("{base} Run `bramble namespace list` to list all namespaces."),
     })
 }
 

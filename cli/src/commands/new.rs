@@ -1,4 +1,4 @@
-//! `bramble new`: the beginning of a function, from the templates in this program.
+//! `bramble new`: creates a function from one of the embedded templates.
 
 use std::{fs, io, path::Path};
 
@@ -23,15 +23,15 @@ use super::{
   bramble up                                deploys it
   bramble new --list")]
 pub(crate) struct NewArgs {
-    /// Name of the function, and of the folder for its files
+    /// Name of the function and its folder
     #[arg(required_unless_present = "list")]
     name: Option<String>,
 
-    /// The template to begin with
+    /// Template to use
     #[arg(long, value_name = "TEMPLATE", required_unless_present = "list", value_parser = names())]
     lang: Option<String>,
 
-    /// List the templates
+    /// List the available templates
     #[arg(long)]
     list: bool,
 }
@@ -50,7 +50,7 @@ pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
     let folder = Path::new(name);
     if folder.exists() {
         return Err(Failure::failed(format!(
-            "{name} is there already: choose another name"
+            "{name} already exists: choose another name"
         )));
     }
     let stack_file = source::usual().unwrap_or("stack.yaml");
@@ -76,7 +76,7 @@ pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
         "Written: {}. Added to {stack_file}: {name}.",
         files.join(", ")
     ))?;
-    out.line("`bramble up` deploys it.")
+    out.line("Run `bramble up` to deploy it.")
 }
 
 fn list(out: &Out) -> Result<(), Failure> {
@@ -95,10 +95,10 @@ fn list(out: &Out) -> Result<(), Failure> {
     out.table(&table)
 }
 
-/// The text of a stack file with one more function, at its end; a new one where there is none.
+/// Appends a function to the text of a stack file, or to a new stack file if `written` is `None`.
 ///
 /// # Errors
-/// Why it cannot be added, with the cure.
+/// The reason that it cannot be added, and the fix.
 fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
     let functions = |text: &str| Stack::parse(text, None).map(Stack::functions);
     let function = format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
@@ -109,13 +109,14 @@ fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String
         ));
     };
     if functions(written)?.contains_key(name) {
-        return Err(format!("it has a function {name} already: choose another name"));
+        return Err(format!("function {name} already exists: choose another name"));
     }
     let longer = format!("{}\n{function}", written.trim_end());
     match functions(&longer) {
         Ok(functions) if functions.contains_key(name) => Ok(longer),
         _ => Err(format!(
-            "its last part is not the list of functions: add these lines there\n{function}"
+            "the list of functions is not at the end of the file, so add these lines to it yourself:\n\
+             {function}"
         )),
     }
 }
@@ -142,7 +143,7 @@ mod tests {
     fn a_stack_file_that_cannot_grow_stays_and_the_lines_are_told() {
         let stack = "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n";
         let taken = with_function(Some(stack), "a", "node").unwrap_err();
-        assert!(taken.contains("a function a already"), "{taken}");
+        assert!(taken.contains("function a already exists"), "{taken}");
         let other_end = format!("{stack}configuration:\n  templates: []\n");
         let told = with_function(Some(&other_end), "b", "node").unwrap_err();
         assert!(

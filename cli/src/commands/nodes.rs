@@ -1,4 +1,4 @@
-//! `bramble nodes …`: who waits to be let in, and who is part of the bramble.
+//! `bramble nodes …`: admits, shows and removes nodes.
 
 use api::{
     Devices,
@@ -19,22 +19,23 @@ use super::{
 /// Subcommands of `nodes`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodesCommand {
-    /// Show the details of a node, such as its board and its sensors
+    /// Show the details of a node, such as its board and sensors
     Show(ShowArgs),
-    /// List the nodes that wait for admission
+    /// List nodes that are waiting for admission
     #[command(after_help = "Example:\n  bramble nodes waiting")]
     Waiting(WaitingArgs),
-    /// Admit a waiting node, even one that was removed before
+    /// Admit a waiting node, even if it was previously removed
     Admit(AdmitArgs),
-    /// Refuse a waiting node permanently
+    /// Permanently refuse a waiting node
     #[command(after_help = "Example:\n  bramble nodes refuse pi-4b-7f2a")]
     Refuse(OneArgs),
-    /// Give a node with a newly flashed card its former name and settings
+    /// Give a node with a newly flashed card its previous name and settings
     #[command(
-        after_help = "Example:\n  bramble nodes replace pi-4b-1c3d              it has joined already, by its join key"
+        after_help = "Example:\n  bramble nodes replace pi-4b-1c3d              for a node that has already \
+             joined with the join key"
     )]
     Replace(OneArgs),
-    /// Show or set the devices of a node that functions may use: pins, buses, cameras
+    /// Show or set which of a node's devices (pins, buses, cameras) functions can use
     Devices(DevicesArgs),
     /// Remove a node from the bramble until it is admitted again
     #[command(after_help = "Example:\n  bramble nodes remove pi-4b-7f2a")]
@@ -47,10 +48,12 @@ pub(crate) enum NodesCommand {
     Controllers(ControllersArgs),
     /// Stop placing new replicas on a node
     Cordon(CordonArgs),
-    /// Allow new replicas on a node again, and take back that it is drained, shut down or rebooted
+    /// Allow new replicas on a node again, and cancel any drain, shutdown or reboot
     Uncordon(CordonArgs),
-    /// Move the replicas of a node to other nodes, and place no new ones there
-    #[command(after_help = "Example:\n  bramble nodes drain pi-4b-7f2a\n\n`bramble nodes uncordon` ends it.")]
+    /// Move a node's replicas to other nodes and stop placing new ones on it
+    #[command(
+        after_help = "Example:\n  bramble nodes drain pi-4b-7f2a\n\nRun `bramble nodes uncordon` to undo this."
+    )]
     Drain(OneArgs),
 }
 
@@ -63,7 +66,7 @@ pub(crate) struct ShowArgs {
     #[command(flatten)]
     one: OneArgs,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
 }
@@ -74,15 +77,15 @@ pub(crate) struct WaitingArgs {
     #[command(flatten)]
     target: Target,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
 }
 
-/// Which node is meant.
+/// Selects a node.
 #[derive(Args, Debug)]
 pub(crate) struct OneArgs {
-    /// Name of the node, or id of a waiting node
+    /// Name of the node, or ID of a waiting node
     node: String,
 
     #[command(flatten)]
@@ -92,14 +95,14 @@ pub(crate) struct OneArgs {
 /// Arguments of `nodes admit`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes waiting                  compare the characters with those on the screens of the Pis
+  bramble nodes waiting                  compare the SHOWS column with each node's screen
   bramble nodes admit pi-4b-7f2a
-  bramble nodes admit pi-4b-7f2a --replace      its card was flashed again: it keeps its name and settings")]
+  bramble nodes admit pi-4b-7f2a --replace      after reflashing its card; keeps its name and settings")]
 pub(crate) struct AdmitArgs {
     #[command(flatten)]
     one: OneArgs,
 
-    /// Replace the silent node of the same board
+    /// Replace the offline node that ran on the same board
     #[arg(long)]
     replace: bool,
 }
@@ -107,9 +110,9 @@ pub(crate) struct AdmitArgs {
 /// Arguments of `nodes devices`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes devices pi-4b-7f2a                     show the offered and the allowed devices
+  bramble nodes devices pi-4b-7f2a                     show the available and allowed devices
   bramble nodes devices pi-4b-7f2a --allow gpio
-  bramble nodes devices pi-4b-7f2a --allow gpio,i2c    allow these, and no others
+  bramble nodes devices pi-4b-7f2a --allow gpio,i2c    allow only these devices
   bramble nodes devices pi-4b-7f2a --none              allow no devices
 
 A function requests devices with an annotation: bramble deploy … --annotation bramble.devices=gpio")]
@@ -117,24 +120,24 @@ pub(crate) struct DevicesArgs {
     #[command(flatten)]
     one: OneArgs,
 
-    /// Let functions use these devices and no others: gpio, i2c, spi, camera, serial
+    /// Allow functions to use only these devices: gpio, i2c, spi, camera, serial
     #[arg(long, value_name = "DEVICES", value_parser = some_devices)]
     allow: Option<Devices>,
 
-    /// Let functions use no devices
+    /// Do not allow functions to use any devices
     #[arg(long, conflicts_with = "allow")]
     none: bool,
 }
 
 fn some_devices(text: &str) -> Result<Devices, String> {
     match text.parse::<Devices>() {
-        Ok(devices) if devices.is_empty() => Err("name at least one device, or use --none".to_owned()),
+        Ok(devices) if devices.is_empty() => Err("specify at least one device, or use --none".to_owned()),
         Ok(devices) => Ok(devices),
         Err(unknown) => Err(unknown.to_string()),
     }
 }
 
-/// Does it.
+/// Runs the subcommand.
 pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure> {
     match command {
         NodesCommand::Show(args) => show(args, out).await,
@@ -148,7 +151,10 @@ pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure>
         NodesCommand::Replace(args) => {
             let api = args.target.connect(None).await?;
             post(&api, &format!("/api/v1/nodes/{}/replace", args.node)).await?;
-            out.line(format!("{} continues as the node that it replaces.", args.node))
+            out.line(format!(
+                "{} has taken over the name and settings of the node it replaces.",
+                args.node
+            ))
         }
         NodesCommand::Devices(args) => devices(args, out).await,
         NodesCommand::Remove(args) => {
@@ -157,7 +163,7 @@ pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure>
             api.send_json(Method::DELETE, &path, &serde_json::json!({}))
                 .await?;
             out.line(format!(
-                "Removed: {}. Its replicas stop, and it stays out until it is admitted again.",
+                "Removed: {}. Its replicas will stop, and it cannot rejoin until it is admitted again.",
                 args.node
             ))
         }
@@ -170,7 +176,8 @@ pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure>
             let api = args.target.connect(None).await?;
             post(&api, &format!("/api/v1/nodes/{}/drain", args.node)).await?;
             out.line(format!(
-                "{} takes no new replicas, and its own move to other nodes, as far as these have room.",
+                "{} is draining. It accepts no new replicas, and its replicas will move to other nodes that \
+                 have room.",
                 args.node
             ))
         }
@@ -183,7 +190,7 @@ async fn post(api: &Api, path: &str) -> Result<(), Failure> {
 }
 
 impl OneArgs {
-    /// The node that waits, and the bramble at whose door.
+    /// Connects to the bramble and finds the waiting node.
     async fn waiting(&self) -> Result<(Api, WaitingNode), Failure> {
         let api = self.target.connect(None).await?;
         let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
@@ -192,17 +199,17 @@ impl OneArgs {
     }
 }
 
-/// The one that is called so.
+/// Picks the waiting node with this name or id.
 pub(super) fn pick(all: Vec<WaitingNode>, name: &str) -> Result<WaitingNode, Failure> {
     let meant = |node: &WaitingNode| node.name == name || node.id.to_string() == name;
     let mut meant: Vec<_> = all.into_iter().filter(meant).collect();
     match (meant.pop(), meant.is_empty()) {
         (Some(node), true) => Ok(node),
         (Some(_), false) => Err(Failure::usage(format!(
-            "several waiting nodes are called {name}: choose one by its id, which `bramble nodes waiting --json` shows"
+            "several waiting nodes are named {name}: specify the ID shown by `bramble nodes waiting --json`"
         ))),
         (None, _) => Err(Failure::not_found(format!(
-            "there is no waiting node {name}: `bramble nodes waiting` lists them"
+            "no node named {name} is waiting; run `bramble nodes waiting` to list waiting nodes"
         ))),
     }
 }
@@ -264,8 +271,8 @@ fn table(all: &[WaitingNode]) -> Table {
 /// The facts to check before a node is admitted.
 fn note(node: &WaitingNode) -> String {
     match &node.replaces {
-        Some(old) => format!("seems to be {old} with a new card"),
-        None if node.removed => "was removed before".to_owned(),
+        Some(old) => format!("appears to be {old} with a new card"),
+        None if node.removed => "previously removed".to_owned(),
         None => String::new(),
     }
 }
@@ -275,7 +282,7 @@ async fn admit(args: AdmitArgs, out: &Out) -> Result<(), Failure> {
     let how = if args.replace { "replace" } else { "admit" };
     post(&api, &format!("/api/v1/waiting/{}/{how}", node.id)).await?;
     out.line(match node.replaces.filter(|_| args.replace) {
-        Some(old) => format!("Admitted: {} continues as {old}.", node.name),
+        Some(old) => format!("Admitted: {} takes over as {old}.", node.name),
         None => format!("Admitted: {}.", node.name),
     })
 }
@@ -294,10 +301,10 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
     let nodes: Vec<Node> = api.get("/api/v1/nodes").await?;
     let Some(node) = nodes.into_iter().find(|node| node.name == *name) else {
         return Err(Failure::not_found(format!(
-            "no node {name} in this bramble: `bramble nodes` lists them"
+            "node {name} is not in this bramble; run `bramble nodes` to list all nodes"
         )));
     };
-    // The new value, if a controller that is a moment behind answers.
+    // Prefer the new value, because the controller that responds may be lagging.
     let allowed = allow.unwrap_or(node.devices_allowed);
     for line in told(name, &node.devices, &allowed) {
         out.line(line)?;
@@ -308,16 +315,16 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
 /// A node's devices, and those that functions may use.
 fn told(name: &str, offered: &Devices, allowed: &Devices) -> Vec<String> {
     let mut told = vec![match offered.is_empty() {
-        true => format!("{name} offers no devices to functions."),
-        false => format!("{name} offers {offered}."),
+        true => format!("{name} has no devices available to functions."),
+        false => format!("Devices available on {name}: {offered}."),
     }];
     told.push(match allowed.is_empty() {
-        true => format!("Functions may use no devices of {name}."),
-        false => format!("Functions may use {allowed} of {name}, if they request it."),
+        true => format!("Functions cannot use any devices on {name}."),
+        false => format!("Functions can use {allowed} on {name} if they request access."),
     });
     let absent = allowed.without(offered);
     if !absent.is_empty() {
-        told.push(format!("Currently not available: {absent}."));
+        told.push(format!("Currently unavailable: {absent}."));
     }
     told
 }
@@ -355,7 +362,7 @@ mod tests {
         assert_eq!(pick(all(), "window").unwrap().id, NodeId::from_number(3));
         let id = NodeId::from_number(2).to_string();
         assert_eq!(pick(all(), &id).unwrap().id, NodeId::from_number(2));
-        assert!(pick(all(), "desk").unwrap_err().words.contains("by its id"));
+        assert!(pick(all(), "desk").unwrap_err().words.contains("specify the ID"));
         assert!(pick(all(), "door").unwrap_err().words.contains("nodes waiting"));
     }
 
@@ -364,9 +371,9 @@ mod tests {
         let mut node = asks_to_join(1, "desk");
         assert_eq!(note(&node), "");
         node.removed = true;
-        assert_eq!(note(&node), "was removed before");
+        assert_eq!(note(&node), "previously removed");
         node.replaces = Some("pi-4b-7f2a".to_owned());
-        assert_eq!(note(&node), "seems to be pi-4b-7f2a with a new card");
+        assert_eq!(note(&node), "appears to be pi-4b-7f2a with a new card");
     }
 
     #[test]
@@ -374,19 +381,22 @@ mod tests {
         let devices = |text: &str| text.parse::<Devices>().unwrap();
         assert_eq!(
             told("desk", &devices("gpio,i2c"), &devices("")),
-            ["desk offers gpio, i2c.", "Functions may use no devices of desk."]
+            [
+                "Devices available on desk: gpio, i2c.",
+                "Functions cannot use any devices on desk."
+            ]
         );
         assert_eq!(
             told("desk", &devices("gpio"), &devices("gpio,camera")),
             [
-                "desk offers gpio.",
-                "Functions may use gpio, camera of desk, if they request it.",
-                "Currently not available: camera."
+                "Devices available on desk: gpio.",
+                "Functions can use gpio, camera on desk if they request access.",
+                "Currently unavailable: camera."
             ]
         );
         assert_eq!(
             told("desk", &devices(""), &devices(""))[0],
-            "desk offers no devices to functions."
+            "desk has no devices available to functions."
         );
     }
 

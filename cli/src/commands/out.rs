@@ -14,7 +14,7 @@ pub(crate) struct Out {
     width: Option<usize>,
     terminal: bool,
     colour: bool,
-    /// Whether somebody watches the other stream, for progress.
+    /// Whether standard error is a terminal that can show progress.
     watched: bool,
 }
 
@@ -54,7 +54,8 @@ impl Out {
         Ok(stdout.flush()?)
     }
 
-    /// Ends a line that what was written last left open, on a terminal: nothing shall be written behind it.
+    /// On a terminal, adds a newline if the output did not end with one, so that later text starts on its own
+    /// line.
     pub(crate) fn end_open_line(&self, last: Option<u8>) -> Result<(), Failure> {
         match last {
             Some(byte) if self.terminal && byte != b'\n' => self.raw(b"\n"),
@@ -67,7 +68,7 @@ impl Out {
         self.raw(table.render(self.width, self.colour).as_bytes())
     }
 
-    /// Writes JSON as the bramble said it, with a line end.
+    /// Writes the bramble's JSON unchanged, ending with a newline.
     pub(crate) fn json(&self, body: &[u8]) -> Result<(), Failure> {
         let end: &[u8] = if body.ends_with(b"\n") { b"" } else { b"\n" };
         self.raw(body)?;
@@ -83,13 +84,13 @@ impl Out {
         }
     }
 
-    /// Tells something beside the answer.
+    /// Writes a note to standard error.
     pub(crate) fn note(&self, text: impl AsRef<str>) {
         // There is no other place for this error.
         _ = writeln!(io::stderr().lock(), "{}", text.as_ref());
     }
 
-    /// Shows how far it is, in a line that the next one replaces; only to people.
+    /// Shows a progress line, which the next one replaces. Only on a terminal.
     pub(crate) fn progress(&self, text: &str) {
         if self.watched {
             let columns =
@@ -99,7 +100,7 @@ impl Out {
         }
     }
 
-    /// Takes the line of [`Out::progress`] away.
+    /// Clears the line written by [`Out::progress`].
     pub(crate) fn progress_is_over(&self) {
         if self.watched {
             _ = write!(io::stderr().lock(), "\r\x1b[K");

@@ -1,4 +1,4 @@
-//! Where passwords come from: a terminal, which does not show them, or standard input.
+//! Reads passwords from a terminal, without echo, or from standard input.
 
 use std::io::{self, IsTerminal, Read as _};
 
@@ -8,10 +8,10 @@ use super::failure::Failure;
 const MAX_PASSWORD_BYTES: u64 = 4096;
 
 fn unreadable(error: &io::Error) -> Failure {
-    Failure::failed(format!("the password cannot be read: {error}"))
+    Failure::failed(format!("cannot read the password: {error}"))
 }
 
-/// Reads a password from standard input, as an editor or `echo` left it.
+/// Reads a password from standard input, ignoring a byte order mark and a trailing newline.
 pub(crate) fn from_stdin() -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = io::stdin().take(MAX_PASSWORD_BYTES).read_to_end(&mut bytes);
@@ -24,20 +24,20 @@ pub(crate) fn from_stdin() -> Result<String, Failure> {
 pub(crate) fn ask(question: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(
-            "cannot ask for the password without a terminal: use --password-stdin",
+            "cannot prompt for the password without a terminal: use --password-stdin",
         ));
     }
     rpassword::prompt_password(format!("{question}: ")).map_err(|error| unreadable(&error))
 }
 
-/// A password that is about to be set: asked for twice, unless it comes from standard input.
+/// Reads a new password. It must be typed twice, unless it comes from standard input.
 pub(crate) fn choose(user: &str, stdin: bool) -> Result<String, Failure> {
     if stdin {
         return from_stdin();
     }
     let password = ask(&format!("New password for {user}"))?;
-    match ask("Repeat it")? == password {
+    match ask("Repeat the password")? == password {
         true => Ok(password),
-        false => Err(Failure::usage("the two passwords differ: nothing was changed")),
+        false => Err(Failure::usage("the passwords do not match; nothing was changed")),
     }
 }

@@ -6,7 +6,7 @@ use http::Method;
 
 use super::{connect::Target, failure::Failure, out::Out};
 
-/// Arguments of both.
+/// Arguments of `shutdown` and `reboot`.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("which").args(["nodes", "all"]).required(true)))]
 pub(crate) struct PowerArgs {
@@ -14,7 +14,7 @@ pub(crate) struct PowerArgs {
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
 
-    /// All nodes, the leader last
+    /// All nodes; the leader goes last
     #[arg(long)]
     all: bool,
 
@@ -22,27 +22,31 @@ pub(crate) struct PowerArgs {
     target: Target,
 }
 
-/// Has the machines of nodes do this.
+/// Shuts down or reboots nodes.
 pub(crate) async fn power(args: PowerArgs, action: PowerAction, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let body = Power { action };
     if args.all {
         api.send_json(Method::POST, "/api/v1/power", &body).await?;
         out.line(match action {
-            PowerAction::Shutdown => "All nodes shut down, the leader last.",
-            PowerAction::Reboot => "All nodes reboot, the leader last.",
+            PowerAction::Shutdown => "All nodes are shutting down. The leader goes last.",
+            PowerAction::Reboot => "All nodes are rebooting. The leader goes last.",
         })?;
     }
     for node in &args.nodes {
         let path = format!("/api/v1/nodes/{node}/power");
         api.send_json(Method::POST, &path, &body).await?;
         out.line(match action {
-            PowerAction::Shutdown => format!("{node} shuts down, once others have taken over its work."),
-            PowerAction::Reboot => format!("{node} reboots, once others have taken over its work."),
+            PowerAction::Shutdown => {
+                format!("{node} will shut down after other nodes have taken over its work.")
+            }
+            PowerAction::Reboot => format!("{node} will reboot after other nodes have taken over its work."),
         })?;
     }
     match action {
-        PowerAction::Shutdown => out.line("A Pi is safe to unplug when its own light has stopped blinking."),
+        PowerAction::Shutdown => {
+            out.line("It is safe to unplug a Pi when its onboard light has stopped blinking.")
+        }
         PowerAction::Reboot => Ok(()),
     }
 }

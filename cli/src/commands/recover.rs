@@ -1,4 +1,4 @@
-//! `bramble recover`: goes on from one Pi's copy, after too many controllers were lost for good.
+//! `bramble recover`: continues from one node's copy of the state after a permanent loss of quorum.
 
 use std::{
     io::{self, BufRead as _, IsTerminal as _},
@@ -12,22 +12,23 @@ use tokio::time::{Instant, sleep};
 
 use super::{connect::Target, failure::Failure, out::Out};
 
-/// How long a new leader may take.
+/// How long to wait for a new leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Time between two looks for it.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Arguments of `recover`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble recover --gateway http://192.168.1.20:8080                 asks for the bramble's name
+  bramble recover --gateway http://192.168.1.20:8080                 prompts for the bramble's name
   bramble recover --gateway http://192.168.1.20:8080 --yes garden    for scripts
 
-Only for a bramble whose controllers are broken or gone for good, so that nothing can be changed any more. If they are only
-switched off, plug them in. Changes that no remaining Pi knows of are lost.")]
+Use this only if the bramble has no leader because its controllers are broken or permanently lost.
+If they are just switched off, plug them in instead. Changes that did not reach any remaining node
+will be lost.")]
 pub(crate) struct RecoverArgs {
-    /// Recover without asking; NAME is the name of the bramble
+    /// Do not ask for confirmation; NAME is the name of the bramble
     #[arg(long, value_name = "NAME")]
     yes: Option<String>,
 
@@ -35,7 +36,7 @@ pub(crate) struct RecoverArgs {
     target: Target,
 }
 
-/// Recovers the bramble, and waits until it takes changes again.
+/// Recovers the bramble and waits until it accepts changes again.
 pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let bramble = match args.yes {
@@ -50,14 +51,14 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
         match api.get::<Leader>("/api/v1/leader").await {
             Ok(leader) => {
                 return out.line(format!(
-                    "Recovered: {} takes changes from the copy on {}. The other Pis follow it within seconds, also those that return \
-                     later.",
+                    "Recovered: {} accepts changes again, using the state on {}. The other nodes will \
+                     follow within seconds, as will any that return later.",
                     body.bramble, leader.name
                 ));
             }
             Err(failure) if Instant::now() >= until => {
                 return Err(Failure::failed(format!(
-                    "the bramble still takes no changes after {} s: {}. The log of the Pi may say why",
+                    "the bramble still has no leader after {} s: {}. Check the node's log for the cause",
                     PATIENCE.as_secs(),
                     failure.words
                 )));
@@ -67,20 +68,20 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
     }
 }
 
-/// Has the user type the name of the bramble: who did not mean it stops here.
+/// Asks the user to confirm by typing the bramble's name.
 fn ask(out: &Out, base: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(
-            "cannot ask without a terminal: confirm with --yes and the name of the bramble",
+            "cannot ask for confirmation without a terminal: use --yes with the name of the bramble",
         ));
     }
     out.note(format!(
-        "This begins the bramble anew with the copy on {base}. Changes that only the lost Pis know of are gone for good.\nType \
-         the name of the bramble to go on:"
+        "This restarts the bramble from the state on {base}. Changes stored only on the lost nodes will be \
+         lost permanently.\nType the name of the bramble to continue:"
     ));
     let mut name = String::new();
     let read = io::stdin().lock().read_line(&mut name);
-    read.map_err(|error| Failure::failed(format!("the name cannot be read: {error}")))?;
+    read.map_err(|error| Failure::failed(format!("cannot read the name: {error}")))?;
     match name.trim() {
         "" => Err(Failure::failed("nothing was changed")),
         name => Ok(name.to_owned()),

@@ -1,4 +1,4 @@
-//! `bramble secret`: what functions may know and nobody else. Values go in and never come out.
+//! `bramble secret`: manages secrets. Only functions can read their values; the API never returns them.
 
 use std::{
     io::{self, IsTerminal, Read as _},
@@ -19,13 +19,13 @@ use super::{
     table::{Column, Table},
 };
 
-/// Longest value that is read; the bramble takes at most this.
+/// Maximum size of a value, the same as the bramble's limit.
 const MAX_VALUE_BYTES: u64 = 1 << 20;
 
 /// Subcommands of `secret`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
-    /// List the secrets
+    /// List secrets
     #[command(alias = "ls", after_help = "Example:\n  bramble secret list")]
     List(ListArgs),
     /// Create a secret
@@ -34,9 +34,9 @@ pub(crate) enum SecretCommand {
   bramble secret create api-key <key.txt
   bramble deploy --image ghcr.io/me/hello:1 --name hello --secret api-key
 
-Functions find it in the file /var/openfaas/secrets/api-key.")]
+The function reads the value from /var/openfaas/secrets/api-key.")]
     Create(CreateArgs),
-    /// Update a secret; functions see the new value without being deployed again
+    /// Update a secret; functions see the new value without being redeployed
     #[command(after_help = "Example:\n  bramble secret update api-key --from-file key.txt")]
     Update(ChangeArgs),
     /// Remove a secret
@@ -87,11 +87,11 @@ pub(crate) struct ChangeArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "from_literal")]
     from_file: Option<PathBuf>,
 
-    /// The value; other users of this computer can see it, so prefer --from-file or standard input
+    /// Value of the secret; visible to other users of this computer, so prefer --from-file or standard input
     #[arg(long, value_name = "VALUE")]
     from_literal: Option<String>,
 
-    /// Remove white space around the value, and the byte order mark of an editor
+    /// Remove leading and trailing white space, and any byte order mark
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     trim: bool,
 }
@@ -119,14 +119,14 @@ struct Secret {
     namespace: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     value: Option<String>,
-    /// Base64, for values that are no text.
+    /// Base64, for binary values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     raw_value: Option<String>,
 }
 
 const PATH: &str = "/system/secrets";
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: SecretCommand, out: &Out) -> Result<(), Failure> {
     match command {
         SecretCommand::List(args) => list(args, out).await,
@@ -145,7 +145,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         return secrets.iter().try_for_each(|secret| out.line(&secret.name));
     }
     if secrets.is_empty() {
-        out.note("There are no secrets: `bramble secret create` creates one.");
+        out.note("There are no secrets. Use `bramble secret create` to create one.");
         return Ok(());
     }
     let mut table = Table::new([Column::new("NAME").flexible(), Column::new("NAMESPACE")]);
@@ -194,7 +194,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     match api.send_json(Method::DELETE, PATH, &secret).await {
         Ok(answer) => {
             out.line(format!("Removed: {}.", secret.name))?;
-            // Which functions miss it.
+            // The response lists the functions that still use the secret.
             let words = answer.error_text();
             if !words.is_empty() {
                 out.note(words);
@@ -214,10 +214,10 @@ async fn with_nearest(failure: Failure, api: &super::connect::Api, secret: &Secr
         .await
         .unwrap_or_default();
     let names: Vec<String> = there.into_iter().map(|secret| secret.name).collect();
-    let base = format!("There is no secret {} at {}.", secret.name, api.base());
+    let base = format!("Secret {} was not found at {}.", secret.name, api.base());
     Failure::not_found(match suggest::nearest(&secret.name, &names) {
         Some(near) => format!("{base} Did you mean {near}?"),
-        None => format!("{base} `bramble secret list` lists all secrets."),
+        None => format!("{base} Run `bramble secret list` to list all secrets."),
     })
 }
 
@@ -228,7 +228,8 @@ enum Kept {
     Bytes(Vec<u8>),
 }
 
-/// Editors put marks before texts, or write two bytes for each letter, and functions would take that for a part of the value.
+/// Decodes a value. Some editors add a byte order mark or write UTF-16, which functions would treat as part
+/// of the value.
 fn kept(bytes: Vec<u8>, trim: bool) -> Result<Kept, SecretError> {
     if text::is_unmarked_utf16(&bytes) {
         return Err(SecretError::Utf16);
@@ -251,8 +252,10 @@ impl ChangeArgs {
         let (value, raw_value) = match kept.map_err(|error| Failure::usage(error.to_string()))? {
             Kept::Text(text) => (Some(text), None),
             Kept::Bytes(bytes) => {
-                out.note("The value is not UTF-8 text, so it is stored byte for byte. If it should be text, save it as UTF-8 \
-                     and update the secret.");
+                out.note(
+                    "The value is not UTF-8 text, so it is stored as raw bytes. If it is meant to be \
+                     text, save it as UTF-8 and update the secret.",
+                );
                 (None, Some(STANDARD.encode(bytes)))
             }
         };
@@ -267,8 +270,8 @@ impl ChangeArgs {
     fn read(&self, out: &Out) -> Result<Vec<u8>, Failure> {
         if let Some(value) = &self.from_literal {
             out.note(
-                "Warning: a secret on the command line can be read by others on this computer. Use --from-file or \
-                 standard input instead.",
+                "Warning: other users of this computer can see a secret on the command line. Use \
+                 --from-file or standard input instead.",
             );
             return Ok(value.clone().into_bytes());
         }
@@ -278,27 +281,27 @@ impl ChangeArgs {
                 .and_then(|file| file.take(MAX_VALUE_BYTES + 1).read_to_end(&mut bytes))
                 .map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
-                        Failure::not_found(format!("there is no file {}", file.display()))
+                        Failure::not_found(format!("file {} does not exist", file.display()))
                     }
-                    _ => Failure::failed(format!("{} cannot be read: {error}", file.display())),
+                    _ => Failure::failed(format!("cannot read {}: {error}", file.display())),
                 }),
             None => {
                 if io::stdin().is_terminal() {
                     let value = rpassword::prompt_password(format!("Value of {}: ", self.name));
                     return value
                         .map(String::into_bytes)
-                        .map_err(|error| Failure::failed(format!("the value cannot be read: {error}")));
+                        .map_err(|error| Failure::failed(format!("cannot read the value: {error}")));
                 }
                 io::stdin()
                     .take(MAX_VALUE_BYTES + 1)
                     .read_to_end(&mut bytes)
-                    .map_err(|error| Failure::failed(format!("the value cannot be read: {error}")))
+                    .map_err(|error| Failure::failed(format!("cannot read the value: {error}")))
             }
         };
         read?;
         if u64::try_from(bytes.len()).is_ok_and(|length| length > MAX_VALUE_BYTES) {
             return Err(Failure::failed(
-                "the value is longer than 1 MiB, the maximum for a secret",
+                "the value is larger than 1 MiB, the maximum for a secret",
             ));
         }
         Ok(bytes)

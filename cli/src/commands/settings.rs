@@ -21,12 +21,12 @@ use super::{connect::Target, failure::Failure, out::Out};
   bramble name \"Class 4b\"
   bramble name --reset
 
-The address of the portal stays as it is.")]
+This does not change the portal's address.")]
 pub(crate) struct NameArgs {
-    /// The name that the portal shows
+    /// Name to display in the portal
     name: Option<String>,
 
-    /// Go back to the name on the cards
+    /// Revert to the name set on the cards
     #[arg(long, conflicts_with = "name")]
     reset: bool,
 
@@ -52,14 +52,14 @@ pub(crate) async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
 /// Arguments of `time-zone`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble time-zone            show the time zone, and the time there
+  bramble time-zone            show the time zone and the current time
   bramble time-zone Europe/Berlin
   bramble time-zone --reset")]
 pub(crate) struct TimeZoneArgs {
-    /// The time zone of quiet hours, and of schedules that name none
+    /// Time zone for quiet hours and for schedules that do not specify one
     zone: Option<String>,
 
-    /// Go back to the time zone on the cards
+    /// Revert to the time zone set on the cards
     #[arg(long, conflicts_with = "zone")]
     reset: bool,
 
@@ -80,7 +80,7 @@ pub(crate) async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failu
     }
     let TimeZone { zone, usual, now } = api.get(PATH).await?;
     out.line(format!(
-        "The time zone is {}; the bramble's clock says {now}.",
+        "The time zone is {}. The bramble's current time is {now}.",
         zone.unwrap_or(usual)
     ))
 }
@@ -89,27 +89,27 @@ pub(crate) async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failu
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble https                                      show the settings
-  bramble https --authority > bramble.crt            save the certificate that devices are to trust
+  bramble https --authority > bramble.crt            save the certificate to install on devices
   bramble https --certificate fullchain.pem --key privkey.pem
   bramble https --only on --gateway https://bramble.local")]
 pub(crate) struct HttpsArgs {
-    /// Print the certificate of the bramble's own authority
+    /// Print the certificate of the bramble's certificate authority
     #[arg(long, conflicts_with_all = ["certificate", "no_certificate", "only"])]
     authority: bool,
 
-    /// Serve this certificate for its names: PEM, with its chain
+    /// Serve this certificate for the names it covers (PEM, including the chain)
     #[arg(long, value_name = "FILE", requires = "key")]
     certificate: Option<PathBuf>,
 
-    /// Its private key: PEM, without a passphrase
+    /// Private key for the certificate (PEM, without a passphrase)
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
 
-    /// Remove the certificate that was given
+    /// Remove the uploaded certificate
     #[arg(long, conflicts_with = "certificate")]
     no_certificate: bool,
 
-    /// Refuse plain HTTP; can be switched on only over HTTPS
+    /// Refuse plain HTTP; can only be turned on over an HTTPS connection
     #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     only: Option<bool>,
 
@@ -139,20 +139,21 @@ pub(crate) async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
     let https: Https = api.get(PATH).await?;
     out.line(match (https.port, https.only) {
         (None, _) => {
-            "This node has no port for HTTPS: its log says why, unless https_port in bramble.toml is 0."
+            "This node has no HTTPS port. Either https_port is 0 in bramble.toml, or the node's log shows \
+             the reason."
                 .to_owned()
         }
         (Some(port), true) => format!("Only HTTPS is served, on port {port}."),
-        (Some(port), false) => format!("HTTPS is served on port {port}, beside HTTP."),
+        (Some(port), false) => format!("HTTPS is served on port {port}, in addition to HTTP."),
     })?;
     if let Some(fingerprint) = https.fingerprint {
         out.line(format!(
-            "The bramble's authority has the SHA-256 fingerprint {fingerprint}."
+            "The bramble's certificate authority has the SHA-256 fingerprint {fingerprint}."
         ))?;
     }
     match https.certificate {
         Some(given) => out.line(format!(
-            "The certificate for {} ends on {:.10}.",
+            "The certificate for {} expires on {:.10}.",
             given.names.join(", "),
             given.expires
         )),

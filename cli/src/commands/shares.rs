@@ -27,7 +27,7 @@ pub(crate) struct SharesArgs {
 pub(super) fn parse(text: &str) -> Result<(Resource, Option<Amount>), String> {
     let (resource, amount) = text
         .split_once('=')
-        .ok_or("write a share as RESOURCE=AMOUNT, for example key_value=1Mi")?;
+        .ok_or("use the format RESOURCE=AMOUNT, for example key_value=1Mi")?;
     let amount = (amount != "default").then(|| Amount::Text(amount.to_owned()).value());
     Ok((resource.parse()?, amount.transpose()?.map(Amount::Number)))
 }

@@ -12,12 +12,13 @@ use super::{connect::Target, failure::Failure, human, out::Out};
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble sleep                show the current setting
-  bramble sleep 30m            idle functions stop after half an hour; the next call starts them
+  bramble sleep 30m            idle functions sleep after 30 minutes; the next call wakes them
   bramble sleep off
 
-The label com.openfaas.scale.zero of a function takes precedence: `false` keeps it awake.")]
+A function's com.openfaas.scale.zero label takes precedence. Set it to `false` to keep the function
+awake.")]
 pub(crate) struct SleepArgs {
-    /// How long nobody has to have called a function without the label, such as 30m; `off` keeps them awake
+    /// Idle time after which functions without the label sleep, such as 30m; `off` keeps them awake
     #[arg(value_name = "DURATION", value_parser = limit)]
     after: Option<Sleep>,
 
@@ -34,11 +35,11 @@ fn limit(text: &str) -> Result<Sleep, String> {
         Some(seconds) => Ok(Sleep {
             after_seconds: Some(seconds),
         }),
-        None => Err("use a duration of a second or more, such as 30m or 2h, or `off`".to_owned()),
+        None => Err("use a duration of at least one second, such as 30m or 2h, or `off`".to_owned()),
     }
 }
 
-/// Shows or sets whether functions sleep whose labels do not say so.
+/// Shows or sets the idle time for functions without a scale-to-zero label.
 pub(crate) async fn sleep(args: SleepArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let setting = match args.after {
@@ -51,9 +52,9 @@ pub(crate) async fn sleep(args: SleepArgs, out: &Out) -> Result<(), Failure> {
     out.line(match setting.after_seconds {
         Some(seconds) => {
             let after = human::duration(Duration::from_secs(seconds.into()));
-            format!("Functions without a label for it sleep after {after} without a call.")
+            format!("Functions without a scale-to-zero label sleep after {after} without a call.")
         }
-        None => "Only functions with a label for it sleep.".to_owned(),
+        None => "Only functions with a scale-to-zero label sleep.".to_owned(),
     })
 }
 

@@ -1,4 +1,4 @@
-//! `bramble store`: functions to deploy with one command, the bramble's own or those of any store of this format.
+//! `bramble store`: lists and deploys functions from the built-in store, or any store in the same format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,17 +40,17 @@ pub(crate) enum StoreCommand {
     Deploy(Box<DeployArgs>),
 }
 
-/// Which store.
+/// Selects a store.
 #[derive(Args, Clone, Debug)]
 struct StoreFlags {
     #[command(flatten)]
     target: Target,
 
-    /// URL of another store [default: OPENFAAS_STORE, the bramble's own store]
+    /// URL of another store [default: OPENFAAS_STORE, or the bramble's built-in store]
     #[arg(help_heading = "Store", short, long, value_name = "URL")]
     url: Option<String>,
 
-    /// Only for this platform: x86_64, arm64 or armhf; `deploy` defaults to that of most nodes
+    /// Platform to filter by: x86_64, arm64 or armhf; `deploy` defaults to the platform of most nodes
     #[arg(help_heading = "Store", short, long)]
     platform: Option<String>,
 }
@@ -79,7 +79,7 @@ pub(crate) struct InspectArgs {
     #[command(flatten)]
     store: StoreFlags,
 
-    /// Print the entry of the store as JSON
+    /// Print the store entry as JSON
     #[arg(long)]
     json: bool,
 }
@@ -93,7 +93,7 @@ pub(crate) struct DeployArgs {
     #[command(flatten)]
     store: StoreFlags,
 
-    /// Deploy it under this name
+    /// Deploy the function under this name
     #[arg(long)]
     name: Option<String>,
 
@@ -104,7 +104,7 @@ pub(crate) struct DeployArgs {
     how: HowFlags,
 }
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: StoreCommand, out: &Out) -> Result<(), Failure> {
     match command {
         StoreCommand::List(args) => list(args, out).await,
@@ -141,7 +141,9 @@ fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
     let list = || serde_json::from_str::<Vec<StoreEntry>>(&text).ok();
     match serde_json::from_str::<Store>(&text) {
         Ok(store) => Ok(store.functions),
-        Err(error) => list().ok_or_else(|| Failure::failed(format!("this is not a function store: {error}"))),
+        Err(error) => {
+            list().ok_or_else(|| Failure::failed(format!("this is not a valid function store: {error}")))
+        }
     }
 }
 
@@ -179,7 +181,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
 }
 
 fn platforms(images: &BTreeMap<String, String>) -> String {
-    // The same under two names.
+    // `amd64` is an alias of `x86_64`.
     let twice = images.contains_key("x86_64");
     let shown = images.keys().filter(|name| !(twice && *name == "amd64"));
     shown.map(String::as_str).collect::<Vec<_>>().join(" ")
@@ -191,8 +193,10 @@ fn find<'a>(entries: &'a [StoreEntry], name: &str) -> Result<&'a StoreEntry, Fai
     entries.iter().find(is).ok_or_else(|| {
         let names: Vec<String> = entries.iter().map(|entry| entry.name.clone()).collect();
         Failure::not_found(match suggest::nearest(name, &names) {
-            Some(near) => format!("The store has no {name}. Did you mean {near}?"),
-            None => format!("The store has no {name}. `bramble store list` lists all functions."),
+            Some(near) => format!("Function {name} is not in the store. Did you mean {near}?"),
+            None => format!(
+                "Function {name} is not in the store. Run `bramble store list` to list all functions."
+            ),
         })
     })
 }
@@ -248,7 +252,7 @@ async fn inspect(args: InspectArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The command that makes the example's request, where a line of a shell can say it.
+/// Returns the shell command that sends the entry's example request, if it has one.
 fn example(entry: &StoreEntry) -> Option<String> {
     let text = |key: &str| {
         entry
@@ -293,7 +297,7 @@ fn example(entry: &StoreEntry) -> Option<String> {
     Some(line)
 }
 
-/// `text` as one word of a shell.
+/// Quotes `text` as a single shell word.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
@@ -349,7 +353,7 @@ async fn image(entry: &StoreEntry, platform: Option<&str>, api: &Api) -> Result<
     match usual {
         Some((platform, _)) => Ok(entry.images[*platform].clone()),
         None => Err(Failure::failed(format!(
-            "{}, but this bramble has no such node.",
+            "{}, but this bramble has no node with a matching platform.",
             there_are()
         ))),
     }
@@ -385,7 +389,7 @@ mod tests {
             parse(b"<html>")
                 .unwrap_err()
                 .words
-                .contains("not a function store")
+                .contains("not a valid function store")
         );
     }
 

@@ -1,27 +1,27 @@
-//! Tables that line up and fit the terminal. Pure: a table and a width in, text out.
+//! Aligned tables that fit the terminal. Pure.
 //!
-//! Widths are those of characters on a terminal (a wide character takes two columns), never bytes. What comes from
-//! others is shown without control characters, so that no text can paint on the terminal of who reads it.
+//! Widths are measured in terminal columns (a wide character takes two), never in bytes. Control characters
+//! are replaced, so that untrusted text cannot send escape sequences to the user's terminal.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Space between two columns.
 const GAP: usize = 2;
 
-/// Below this many columns nothing useful is left of a text.
+/// Minimum width to which a column is shortened.
 const NARROWEST: usize = 8;
 
-/// The meaning of a text, as a colour.
+/// The colour of a cell, by meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
     /// Nothing special.
     #[default]
     Plain,
-    /// As it should be.
+    /// Healthy.
     Good,
-    /// On its way, or worth a look.
+    /// In progress, or a warning.
     Fair,
-    /// Wrong.
+    /// An error.
     Bad,
     /// Of less importance.
     Dim,
@@ -54,7 +54,7 @@ pub(crate) struct Column {
 }
 
 impl Column {
-    /// A column of texts that are shown whole.
+    /// Creates a left-aligned column that is never shortened.
     pub(crate) const fn new(title: &'static str) -> Self {
         Self {
             title,
@@ -64,19 +64,19 @@ impl Column {
         }
     }
 
-    /// Its texts end at the same place, as numbers do.
+    /// Aligns the column to the right, for numbers.
     pub(crate) const fn right(mut self) -> Self {
         self.right = true;
         self
     }
 
-    /// Its texts may be shortened where room is scarce.
+    /// Allows the column to be shortened on a narrow terminal.
     pub(crate) const fn flexible(mut self) -> Self {
         self.flexible = true;
         self
     }
 
-    /// It may be left out where room is scarce: the higher `spare`, the earlier.
+    /// Allows the column to be dropped on a narrow terminal. Columns with a higher `spare` are dropped first.
     pub(crate) const fn spare(mut self, spare: u8) -> Self {
         self.spare = spare;
         self
@@ -191,7 +191,7 @@ impl Table {
             .collect()
     }
 
-    /// Takes columns that may be shortened down, the widest first, until all fit or nothing is left to take.
+    /// Shortens flexible columns, the widest first, until the table fits or none can be shortened further.
     fn shrink(&self, shown: &[usize], widths: &mut [usize], width: usize) {
         loop {
             let over = total(shown, widths).saturating_sub(width);
@@ -213,7 +213,7 @@ fn total(shown: &[usize], widths: &[usize]) -> usize {
     columns + GAP * shown.len().saturating_sub(1)
 }
 
-/// `text` in at most `width` columns; `…` says that something is missing.
+/// Shortens `text` to at most `width` columns, marking the cut with `…`.
 pub(crate) fn shorten(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();

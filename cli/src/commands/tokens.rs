@@ -1,4 +1,4 @@
-//! `bramble token`: with which programs sign in as a user.
+//! `bramble token`: manages the tokens that programs use to sign in as a user.
 
 use api::v1::{CreatedToken, NewToken, Token};
 use clap::{Args, Subcommand};
@@ -15,15 +15,15 @@ use super::{
 /// Subcommands of `token`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// List your tokens; admins see everybody's
+    /// List your tokens; admins see the tokens of all users
     #[command(alias = "ls", after_help = "Example:\n  bramble token list")]
     List(Listing),
-    /// Create a token, with which a program signs in as you
+    /// Create a token that lets a program sign in as you
     #[command(after_help = "Examples:
   bramble token create ci --days 90
   bramble token create laptop >token.txt
 
-Sign in with it as with a password: `bramble login --password-stdin <token.txt`, or `faas-cli login` with your user name.")]
+Use the token in place of a password: `bramble login --password-stdin <token.txt`, or `faas-cli login` with your user name.")]
     Create(CreateArgs),
     /// Remove a token
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble token remove ci")]
@@ -33,13 +33,13 @@ Sign in with it as with a password: `bramble login --password-stdin <token.txt`,
 /// Arguments of `token create`.
 #[derive(Args, Debug)]
 pub(crate) struct CreateArgs {
-    /// What it is for
+    /// Name that describes the token's purpose
     name: String,
 
     #[command(flatten)]
     target: Target,
 
-    /// After how many days it ends [default: never]
+    /// Number of days until the token expires [default: never]
     #[arg(long)]
     days: Option<u32>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct CreateArgs {
 /// Arguments of `token remove`.
 #[derive(Args, Debug)]
 pub(crate) struct RemoveArgs {
-    /// Name or id of the token
+    /// Name or ID of the token
     token: String,
 
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(crate) struct RemoveArgs {
 
 const PATH: &str = "/api/v1/tokens";
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: TokenCommand, out: &Out) -> Result<(), Failure> {
     match command {
         TokenCommand::List(args) => list(args, out).await,
@@ -70,7 +70,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
         return Ok(());
     };
     if tokens.is_empty() {
-        out.note("There are no tokens: `bramble token create` creates one.");
+        out.note("There are no tokens. Use `bramble token create` to create one.");
         return Ok(());
     }
     let mut table = Table::new([
@@ -103,12 +103,16 @@ async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
     let answer = api
         .send_json(Method::POST, PATH, &NewToken { name, days })
         .await?;
-    let created: CreatedToken = serde_json::from_slice(&answer.body)
-        .map_err(|error| Failure::failed(format!("the answer of {} has no token: {error}", api.base())))?;
+    let created: CreatedToken = serde_json::from_slice(&answer.body).map_err(|error| {
+        Failure::failed(format!(
+            "the response from {} contains no token: {error}",
+            api.base()
+        ))
+    })?;
     out.line(&created.token)?;
-    let ends = created.expires.map(|at| format!(" It ends at {at}."));
+    let ends = created.expires.map(|at| format!(" It expires at {at}."));
     out.note(format!(
-        "Keep this token as you would a password: it is not shown again.{}",
+        "Store this token as securely as a password. It will not be shown again.{}",
         ends.unwrap_or_default()
     ));
     Ok(())
@@ -121,7 +125,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let token = match &Vec::from_iter(tokens.iter().filter(is_meant))[..] {
         [] => {
             let words = format!(
-                "There is no token {}: `bramble token list` lists them.",
+                "Token {} was not found. Run `bramble token list` to list all tokens.",
                 args.token
             );
             return Err(Failure::not_found(words));
@@ -129,7 +133,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
         [token] => *token,
         _ => {
             let words = format!(
-                "several tokens are called {}: use the id in `bramble token list`",
+                "several tokens are named {}: specify the ID shown by `bramble token list`",
                 args.token
             );
             return Err(Failure::usage(words));
@@ -137,5 +141,5 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     };
     let path = format!("{PATH}/{}", token.id);
     api.send_json(Method::DELETE, &path, &()).await?;
-    out.line(format!("Removed: {} of {}.", token.name, token.user))
+    out.line(format!("Removed: {}, owned by {}.", token.name, token.user))
 }

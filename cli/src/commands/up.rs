@@ -1,10 +1,10 @@
-//! `bramble up`: from a folder to functions that run, without Docker on this computer.
+//! `bramble up`: deploys the functions in a folder, without needing Docker on this computer.
 //!
 //! ```text
-//!   folder, ignored   which files belong to a function
-//!   shared            … and those that the stack file adds to every function
-//!   source            … as source code for a runtime of the bramble, which needs no build
-//!   build             … as an image, which the bramble builds
+//!   folder   collects a function's files
+//!   shared   collects the files that the stack file adds to every function
+//!   source   packages them as source code, which needs no build
+//!   build    sends them to the bramble to build an image
 //! ```
 
 mod build;
@@ -36,17 +36,18 @@ use folder::Files;
 /// Arguments of `up`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble up                          every function of ./stack.yaml, or the one in this folder
+  bramble up                          all functions in ./stack.yaml, or the one in this folder
   bramble up hello                    the function in the folder hello
   bramble up stack.yaml --filter '*gif*'
-  bramble up hello --build            as an image, also where source code would do
+  bramble up hello --build            build an image instead of deploying source code
 
-Without a stack file, a folder with a Dockerfile, handler.py, handler.js or handler.sh is a function.
+Without a stack file, a folder that contains a Dockerfile, handler.py, handler.js or handler.sh is
+treated as one function.
 
-Text files for Python, JavaScript or the shell are deployed as source code. The bramble builds an image
-of all else.")]
+Python, JavaScript and shell functions that consist only of text files are deployed as source code.
+For anything else, the bramble builds an image.")]
 pub(crate) struct UpArgs {
-    /// A folder or a stack file
+    /// Folder or stack file to deploy
     #[arg(value_name = "FOLDER|FILE", default_value = ".")]
     path: PathBuf,
 
@@ -57,7 +58,7 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "PATTERN")]
     filter: Option<String>,
 
-    /// Build images, also where source code would do
+    /// Build images even for functions that could be deployed as source code
     #[arg(long)]
     build: bool,
 
@@ -69,7 +70,7 @@ pub(crate) struct UpArgs {
     spec: SpecFlags,
 }
 
-/// What the functions of a stack file have in common.
+/// The settings shared by all functions in a stack file.
 #[derive(Debug, Default)]
 struct Project {
     /// The stack file, if the user named one.
@@ -77,17 +78,17 @@ struct Project {
     configuration: Configuration,
 }
 
-/// What is to be done for a function.
+/// The plan for one function.
 #[derive(Debug)]
 struct Plan {
     deployment: FunctionDeployment,
-    /// What its image is made of, if it is to be built.
+    /// The build context, if the function needs an image.
     context: Option<Context>,
 }
 
-/// Builds what needs it, deploys, and waits until everything is ready.
+/// Builds the images that are needed, deploys the functions and waits until they are ready.
 pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
-    // Their file may be named by a path that begins here, as it is in CI.
+    // Read the logins before changing directory, because their path may be relative, as it is in CI.
     let logins = LoginFile::of_user().read()?;
     let file = enter(&args.path)?;
     let stack = stack::source::read(file.as_deref(), true, out).await?;
@@ -100,7 +101,7 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
         Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
         None if args.filter.is_some() => {
             return Err(Failure::usage(
-                "--filter chooses among the functions of a stack file, and this folder has none",
+                "--filter requires a stack file, but this folder has none",
             ));
         }
         None => BTreeMap::from([of_folder(&env::current_dir().unwrap_or_default())?]),
@@ -120,8 +121,8 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Makes the folder that is meant the current one, since paths in a stack file begin there. Returns the name of the stack
-/// file, if one was given.
+/// Changes to the project folder, since paths in a stack file are relative to it. Returns the name of the
+/// stack file, if one was given.
 fn enter(path: &Path) -> Result<Option<String>, Failure> {
     let shown = path.display();
     let (folder, file) = match path.is_file() {
@@ -134,7 +135,7 @@ fn enter(path: &Path) -> Result<Option<String>, Failure> {
         .is_some_and(|name| !name.ends_with(".yaml") && !name.ends_with(".yml"))
     {
         return Err(Failure::usage(format!(
-            "{shown} is not a stack file: name the folder that it is in"
+            "{shown} is not a stack file: specify the folder that contains it"
         )));
     }
     if !folder.as_os_str().is_empty() {
@@ -143,7 +144,7 @@ fn enter(path: &Path) -> Result<Option<String>, Failure> {
     Ok(file)
 }
 
-/// The function in a folder without a stack file: its name, and what its files say.
+/// Derives a function's name and template from a folder without a stack file.
 fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
     let has = |file: &str| folder.join(file).is_file();
     let by_handler = || {
@@ -156,8 +157,8 @@ fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
     };
     let template = template.ok_or_else(|| {
         Failure::not_found(format!(
-            "there is nothing to deploy in {}: no stack.yaml, no Dockerfile, and no handler.py, handler.js or handler.sh. \
-             `bramble new` writes a function to begin with",
+            "nothing to deploy in {}: found no stack.yaml, Dockerfile, handler.py, handler.js or \
+             handler.sh. Run `bramble new` to create a function",
             folder.display()
         ))
     })?;
@@ -165,7 +166,7 @@ fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
     let name = name.to_lowercase().replace([' ', '_'], "-");
     FunctionName::new(&name, "").map_err(|error| {
         Failure::usage(format!(
-            "the function gets the name of its folder, and {error}: rename the folder, or write a stack.yaml"
+            "the function is named after its folder, but {error}. Rename the folder, or create a stack.yaml"
         ))
     })?;
     let function = StackFunction {
@@ -194,7 +195,7 @@ fn plan(
     let about = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.words));
     let handler = function.handler.as_deref().ok_or_else(|| {
         Failure::usage(format!(
-            "{name}: the stack file does not name its folder: add `handler`"
+            "{name}: the stack file does not specify the function's folder: add `handler`"
         ))
     })?;
     let mut files = folder::files(Path::new(handler), out).map_err(about)?;
@@ -215,7 +216,7 @@ fn plan(
     let why = match source {
         Some(Ok(source)) => {
             out.line(format!(
-                "{name} is deployed as source code ({}), without a build.",
+                "Deploying {name} as source code ({}), without a build.",
                 source.runtime
             ))?;
             // The template's command is for its image.
@@ -237,7 +238,7 @@ fn plan(
         .is_some_and(|secrets| !secrets.is_empty())
     {
         return Err(Failure::usage(format!(
-            "{name}: the bramble's builds take no build_secrets"
+            "{name}: builds on the bramble do not support build_secrets"
         )));
     }
     let context = Context::new(lang, &function, files, out).map_err(about)?;
@@ -263,7 +264,7 @@ fn unused_settings(
         notes.push("`platforms` has no effect: the bramble builds for the platforms of its nodes".to_owned());
     }
     if is_source && function.build_secrets.is_some() {
-        notes.push("`build_secrets` has no effect: source code is not built".to_owned());
+        notes.push("`build_secrets` has no effect: source code is deployed without a build".to_owned());
     }
     let mut templates = configuration.templates.iter().flatten();
     if templates.any(|template| template.name.as_deref() == Some(lang) && template.source.is_some()) {
@@ -274,7 +275,8 @@ fn unused_settings(
         }
         if is_source {
             notes.push(format!(
-                "configuration.templates: source code uses no template: to build with {lang}, add --build"
+                "configuration.templates: source code does not use a template; to build with {lang}, add \
+                 --build"
             ));
         }
     }
@@ -287,13 +289,14 @@ fn is_of_project(path: &str) -> bool {
     of_tools.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
 }
 
-/// A path without a `./` at its beginning.
+/// Strips a leading `./` from a path.
 fn within(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
     let path = path.as_ref();
     path.strip_prefix(".").unwrap_or(path)
 }
 
-/// The function as source code, or why it needs an image; `None` if nobody expects source code.
+/// Returns the function's source code, or the reason that it needs an image. Returns `None` if source code is
+/// not an option.
 fn as_source(
     lang: &str,
     function: &StackFunction,
@@ -451,6 +454,6 @@ mod tests {
         fs::create_dir(&odd).unwrap();
         fs::write(odd.join("handler.py"), "").unwrap();
         let odd = of_folder(&odd).unwrap_err();
-        assert!(odd.words.contains("rename the folder"), "{}", odd.words);
+        assert!(odd.words.contains("Rename the folder"), "{}", odd.words);
     }
 }

@@ -21,60 +21,60 @@ use crate::client::whole;
 /// The API's path for updates.
 const PATH: &str = "/api/v1/updates";
 
-/// Time between two looks at how an update goes.
+/// Polling interval during an update.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// How long a node that does not answer is asked again: it gets the new version, too.
+/// How long to retry an unresponsive node, which may itself be updating.
 const SILENT_FOR: Duration = Duration::from_secs(120);
 
 /// Arguments of `update`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble update                                    the version of each node, and how an update goes
-  bramble update bramble-0.6.0.update               bring this version to all nodes
+  bramble update                                    show node versions and update progress
+  bramble update bramble-0.7.0.update               install this version on all nodes
   bramble update https://example.org/bramble.update
   bramble update --address https://example.org/bramble.update
-  bramble update --fetch                            ask that address for a newer version
-  bramble update --from-stick                       bring the newest version on a USB stick in one of the nodes
+  bramble update --fetch                            check that address for a newer version
+  bramble update --from-stick                       install the newest version from a USB stick
   bramble update --stop
 
-One node after another gets the version, also when this command is interrupted. A node on which it does
-not work goes back to the version before, and no further node gets it.")]
+Nodes are updated one at a time, and the update continues if this command is interrupted. If the new
+version fails on a node, that node rolls back and the update stops.")]
 pub(crate) struct UpdateArgs {
-    /// An update file, or the URL of one, which the bramble fetches
+    /// Update file, or a URL for the bramble to download it from
     #[arg(value_name = "FILE|URL")]
     from: Option<String>,
 
     #[command(flatten)]
     target: Target,
 
-    /// Ask the address that --address has set for a newer version
+    /// Check the URL set with --address for a newer version
     #[arg(long, conflicts_with = "from")]
     fetch: bool,
 
-    /// Take the newest update file on a USB stick that is plugged into a node
+    /// Install the newest update file from a USB stick that is plugged into a node
     #[arg(long, conflicts_with_all = ["from", "fetch"])]
     from_stick: bool,
 
-    /// Stop the update: no further node gets the version
+    /// Stop the update; no more nodes are updated
     #[arg(long, conflicts_with_all = ["from", "fetch", "from_stick"])]
     stop: bool,
 
-    /// Set the address for --fetch, which is asked only then; `none` removes it
+    /// Set the URL that --fetch checks (it is never checked automatically); `none` removes it
     #[arg(long, value_name = "URL", conflicts_with_all = ["from", "fetch", "from_stick", "stop"])]
     address: Option<String>,
 
-    /// Print the API's answer as JSON
+    /// Print the API response as JSON
     #[arg(long, conflicts_with_all = ["from", "fetch", "from_stick", "stop", "address"])]
     json: bool,
 }
 
-/// Shows versions, or brings another one to all nodes.
+/// Shows the versions, or updates all nodes.
 pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if args.stop {
         ask(&api, Method::DELETE, PATH, Vec::new()).await?;
-        return out.line("Stopped: no further node gets the version.");
+        return out.line("Stopped: no more nodes will be updated.");
     }
     if let Some(address) = args.address {
         let address = Some(address).filter(|address| address != "none");
@@ -91,7 +91,7 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
             let path = Path::new(&from);
             let length = path.metadata().map(|file| file.len());
             let length =
-                length.map_err(|error| Failure::not_found(format!("{from} cannot be read: {error}")))?;
+                length.map_err(|error| Failure::not_found(format!("cannot read {from}: {error}")))?;
             let update = file(path.to_owned(), None);
             upload(&api, PATH, update, Some(length), Some(length), out).await?
         }
@@ -100,18 +100,18 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
         None => return show(&api, args.json, out).await,
     };
     let StartedUpdate { version } = read(&answer)?;
-    out.note(format!("All nodes get version {version} now."));
+    out.note(format!("Updating all nodes to version {version}."));
     follow(&api, out).await
 }
 
-/// Has the bramble fetch an update file.
+/// Asks the bramble to download an update file.
 async fn fetch(api: &Api, address: Option<String>) -> Result<Bytes, Failure> {
     let body = serde_json::to_vec(&UpdateAddress { address });
     let body = body.map_err(|error| Failure::failed(error.to_string()))?;
     ask(api, Method::POST, &format!("{PATH}/fetch"), body).await
 }
 
-/// The answer to a request, which may take minutes.
+/// Sends a request without a timeout, because it may take minutes.
 async fn ask(api: &Api, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Failure> {
     let answer = api.open(method, path, HeaderMap::new(), whole(body)).await?;
     api.content(answer).await
@@ -119,7 +119,7 @@ async fn ask(api: &Api, method: Method, path: &str, body: Vec<u8>) -> Result<Byt
 
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(answer)
-        .map_err(|error| Failure::failed(format!("the bramble sent an unexpected answer: {error}")))
+        .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))
 }
 
 async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
@@ -135,12 +135,12 @@ async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
     out.table(&table)?;
     updates.sentences.iter().for_each(|sentence| out.note(sentence));
     if updates.on_stick.is_some() {
-        out.note("`bramble update --from-stick` brings it to all nodes.");
+        out.note("Run `bramble update --from-stick` to install it on all nodes.");
     }
     Ok(())
 }
 
-/// Tells how the update goes, until it is over.
+/// Shows the progress of the update until it finishes.
 async fn follow(api: &Api, out: &Out) -> Result<(), Failure> {
     let mut heard = Instant::now();
     loop {

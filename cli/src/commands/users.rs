@@ -18,7 +18,7 @@ use super::{
 /// Subcommands of `user`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// List the users
+    /// List users
     #[command(alias = "ls", after_help = "Example:\n  bramble user list")]
     List(Listing),
     /// Add a user
@@ -46,11 +46,12 @@ pub(crate) struct AddArgs {
     #[command(flatten)]
     target: Target,
 
-    /// What the user may do: admins everything, deployers change functions, viewers see them, invokers call them
+    /// Role: admins can do everything, deployers can change functions, viewers can see them, invokers can
+    /// call them
     #[arg(long, value_parser = ROLES)]
     role: String,
 
-    /// A namespace in which a deployer changes functions; can be repeated [default: all]
+    /// Namespace in which a deployer can change functions; can be repeated [default: all]
     #[arg(short, long)]
     namespace: Vec<String>,
 
@@ -70,19 +71,19 @@ pub(crate) struct ChangeArgs {
     #[command(flatten)]
     target: Target,
 
-    /// What the user may do from now on
+    /// New role
     #[arg(long, value_parser = ROLES)]
     role: Option<String>,
 
-    /// The namespace in which a deployer changes functions from now on; can be repeated
+    /// Namespace in which a deployer can change functions, replacing the current list; can be repeated
     #[arg(short, long)]
     namespace: Vec<String>,
 
-    /// Let a deployer change functions in all namespaces
+    /// Allow a deployer to change functions in all namespaces
     #[arg(long, conflicts_with = "namespace")]
     all_namespaces: bool,
 
-    /// Ask for a new password
+    /// Prompt for a new password
     #[arg(long)]
     password: bool,
 
@@ -107,7 +108,8 @@ pub(crate) struct RemoveArgs {
   bramble password
   bramble password --password-stdin <password.txt
 
-Your sessions in the portal and your tokens end. Admins change the passwords of others with `bramble user change`.")]
+This signs you out of the portal and revokes your tokens. Admins can change other users' passwords
+with `bramble user change`.")]
 pub(crate) struct PasswordArgs {
     #[command(flatten)]
     target: Target,
@@ -121,7 +123,7 @@ const ROLES: [&str; 4] = ["admin", "deployer", "invoker", "viewer"];
 
 const PATH: &str = "/api/v1/users";
 
-/// Does what was asked for.
+/// Runs the subcommand.
 pub(crate) async fn run(command: UserCommand, out: &Out) -> Result<(), Failure> {
     match command {
         UserCommand::List(args) => list(args, out).await,
@@ -194,7 +196,7 @@ async fn change(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
     out.line(format!("Changed: {}.", args.name))
 }
 
-/// Changes the password of who is signed in, and saves the login with the new one.
+/// Changes the signed-in user's password and updates the saved login.
 pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failure> {
     let file = LoginFile::of_user();
     let mut logins = file.read()?;
@@ -207,7 +209,7 @@ pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failur
     };
     let api = args.target.connect_to(&url, logins.token(&url))?;
     let old = match is_token(&saved) {
-        true => passwords::ask(&format!("Current password of {user}"))?,
+        true => passwords::ask(&format!("Current password for {user}"))?,
         false => saved,
     };
     let new = passwords::choose(&user, args.password_stdin)?;
@@ -217,6 +219,6 @@ pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failur
     logins.put_password(&url, &user, &change.new);
     file.write(&logins)?;
     out.line(format!(
-        "The password of {user} is changed. Sessions in the portal and tokens have ended."
+        "The password for {user} was changed. Portal sessions and tokens have been revoked."
     ))
 }

@@ -33,11 +33,11 @@ pub(crate) struct VersionArgs {
   bramble completions zsh >~/.zfunc/_bramble
   bramble completions fish >~/.config/fish/completions/bramble.fish")]
 pub(crate) struct CompletionsArgs {
-    /// The shell
+    /// Shell to generate the script for
     shell: Shell,
 }
 
-/// Tells the version of this program, and of the bramble that it speaks to if it can be asked.
+/// Prints the version of this program and, if it is reachable, that of the bramble.
 pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure> {
     let (system, arch) = (std::env::consts::OS, std::env::consts::ARCH);
     if args.json {
@@ -57,7 +57,7 @@ pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure>
             info.provider.orchestration,
             info.arch
         )),
-        // This program's version is the answer; the other is welcome.
+        // The gateway's version is optional, so the command still succeeds.
         Err(failure) => {
             out.note(format!("gateway {}: {}", api.base(), failure.words));
             Ok(())
@@ -65,7 +65,7 @@ pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure>
     }
 }
 
-/// The same for programs; without `gateway` where that was not asked, or does not answer.
+/// Prints the versions as JSON. `gateway` is omitted if it was not requested or does not respond.
 async fn as_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
     let mut told = json!({
         "version": env!("CARGO_PKG_VERSION"),

@@ -1,4 +1,4 @@
-//! Waiting until a function is as it was asked for, with progress, and with the reasons where it does not come to it.
+//! Waits until a function is ready, showing progress, and reports the reasons if it does not become ready.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use super::{
     out::Out,
 };
 
-/// Time between two looks.
+/// Polling interval.
 const PERIOD: Duration = Duration::from_millis(300);
 
-/// How long a function may look as if it will never run before that is believed: nodes come back, and a replica that
-/// died once may live.
+/// How long a function may appear stuck before the wait fails. Nodes can return, and a replica that crashed
+/// once may start next time.
 const STUCK_FOR: Duration = Duration::from_secs(15);
 
-/// How long a bramble that does not answer is asked again: its leader may be changing.
+/// How long to retry an unresponsive bramble, which may be electing a leader.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
-/// How far it is.
+/// The progress of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Ready { ready: usize },
@@ -30,7 +30,8 @@ enum Progress {
     Stuck,
 }
 
-/// Looks at `function`. Only replicas of its latest version count, and those that have its latest source code are ready.
+/// Returns the progress of `function`. Only replicas of its latest version are considered, and they are ready
+/// only if they have its latest source code.
 fn progress(function: &v1::Function) -> Progress {
     let wanted = usize::try_from(function.status.replicas).unwrap_or(usize::MAX);
     let code = function.source.map(|source| source.version);
@@ -48,10 +49,10 @@ fn progress(function: &v1::Function) -> Progress {
     }
 }
 
-/// Waits at most `patience` until as many replicas as wanted run the latest version, and no others are there.
+/// Waits up to `patience` until the desired number of replicas run the latest version and no others remain.
 ///
 /// # Errors
-/// The sentences why it does not come to it.
+/// [`Failure`] with the reasons that the function is not ready.
 pub(crate) async fn until_ready(
     api: &Api,
     name: &FunctionName,
@@ -171,7 +172,7 @@ mod tests {
             let some = Progress::Working { ready: 1, wanted: 2 };
             assert_eq!(progress(&with_code(codes)), some, "{codes:?}");
         }
-        // Somebody else may have saved another one meanwhile.
+        // Another user may have saved a newer version in the meantime.
         let all = with_code([Some(12), Some(13)]);
         assert_eq!(progress(&all), Progress::Ready { ready: 2 });
     }

@@ -1,6 +1,6 @@
-//! Stands in for `bramble.local`: one address that always leads to a running node.
+//! Replaces `bramble.local` in the demo: one address that always leads to a running node.
 //!
-//! Works on connections and knows nothing of HTTP, as a name does.
+//! It forwards TCP connections and, like a host name, knows nothing about HTTP.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -40,7 +40,7 @@ async fn hand_over(mut client: TcpStream, nodes: Arc<[SocketAddr]>, stop: Cancel
     _ = node.set_nodelay(true);
     tokio::select! {
         () = stop.cancelled() => {}
-        // Either side may close the connection at any moment; this is no error.
+        // Either side may close the connection at any moment, which is not an error.
         _ = copy_bidirectional(&mut client, &mut node) => {}
     }
 }

@@ -1,4 +1,4 @@
-//! The demo's files: the folder that `--data` names.
+//! The demo's files: the folder given with `--data`.
 //!
 //! ```text
 //! DIR/password                 the admin password (mode 0600)
@@ -7,7 +7,7 @@
 //!     identity/                its key, and once it has joined its certificate
 //!     addresses.toml           its addresses, also the one for Prometheus
 //!     pid  http  log           while it runs: process id, its own address, its output
-//!     unplugged                there while the plug is pulled
+//!     unplugged                exists while the plug is pulled
 //! ```
 
 use std::{
@@ -41,7 +41,7 @@ impl Layout {
     /// The folder `root` of a demo.
     pub(super) fn open(root: PathBuf) -> Result<Self> {
         if !root.join("nodes").is_dir() {
-            bail!("{} is not the folder of a demo", root.display());
+            bail!("{} is not a demo folder", root.display());
         }
         Ok(Self { root })
     }
@@ -143,7 +143,7 @@ impl NodeFolder {
         self.file("pid").exists()
     }
 
-    /// Removes the files of a process that has ended.
+    /// Removes the files of a process that has exited.
     pub(super) fn forget_process(&self) {
         for name in ["pid", "http"] {
             _ = fs::remove_file(self.file(name));

@@ -1,8 +1,8 @@
-//! Prepares the virtual Pis before they start: keys, names, addresses, a join key, an admin password. The nodes form
-//! the bramble themselves.
+//! Prepares the virtual Pis before they start: keys, names, addresses, a join key and an admin password. The
+//! nodes then form the bramble themselves.
 //!
-//! All of it is created once and found again in the demo's folder; only addresses are chosen anew where another program
-//! has taken one in between.
+//! Everything is created once and stored in the demo's folder. An address is replaced only if another program
+//! has taken it in the meantime.
 
 use std::{
     fs, io,
@@ -26,11 +26,12 @@ struct Addresses {
     node_port: SocketAddr,
     /// Absent in the folder of a demo of an earlier version.
     metrics: Option<SocketAddr>,
-    /// The same.
+    /// Also absent in the folder of an earlier version's demo.
     https: Option<SocketAddr>,
 }
 
-/// The admin's password: that of `BRAMBLE_ADMIN_PASSWORD`, else that of this folder's bramble, else a random one.
+/// Returns the admin password: `BRAMBLE_ADMIN_PASSWORD` if set, otherwise the one stored in this folder,
+/// otherwise a random one.
 pub(super) fn password(layout: &Layout) -> Result<String> {
     if let Ok(chosen) = std::env::var("BRAMBLE_ADMIN_PASSWORD")
         && !chosen.is_empty()

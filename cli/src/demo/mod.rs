@@ -1,11 +1,11 @@
-//! `bramble demo`: a bramble of virtual Pis on this computer, as child processes on loopback.
+//! `bramble demo`: a bramble of virtual Pis on this computer, running as child processes on loopback.
 //!
-//! Here: the command's steps from start to end. The boards are in [`boards`], the folder in [`layout`], the bramble's
-//! keys and settings in [`mint`], the processes in [`supervisor`], the command that moves their plugs in [`plugs`], the
-//! effect of a pulled plug in [`power`], the list of running demos in [`notice`], the address that stands for
-//! `bramble.local` in [`front`], and the guided tour in [`tour`].
+//! This module runs the command. [`boards`] lists the boards, [`layout`] describes the folder, [`mint`]
+//! creates keys and settings, [`supervisor`] runs the processes, [`plugs`] has the plug commands, [`power`]
+//! simulates a pulled plug, [`notice`] lists running demos, [`front`] replaces `bramble.local`, and [`tour`]
+//! is the guided tour.
 
-#![expect(clippy::print_stdout, reason = "what the demo prints is what it is for")]
+#![expect(clippy::print_stdout, reason = "the demo's purpose is to print")]
 
 mod boards;
 mod front;
@@ -34,10 +34,10 @@ use supervisor::{VirtualPi, Wiring};
 /// The name of the user that the demo creates.
 const USER: &str = "admin";
 
-/// Longest that the demo waits for all nodes before it reports a problem.
+/// How long to wait for all nodes before reporting a problem.
 const READY_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Longest that it waits for controllers once all nodes are up: a user may have excluded some.
+/// How long to wait for controllers once all nodes are up. A user may have excluded some.
 const VOTERS_PATIENCE: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
@@ -53,19 +53,19 @@ pub(crate) struct DemoArgs {
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=96))]
     nodes: u16,
 
-    /// Number of controllers: 1, 3 or 5 [default: chosen by the number of Pis]
+    /// Number of controllers: 1, 3 or 5 [default: depends on the number of Pis]
     #[arg(long, value_parser = controllers)]
     controllers: Option<u8>,
 
-    /// Address of the portal; stands in for bramble.local
+    /// Address of the portal, used in place of bramble.local
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "ADDRESS:PORT")]
     listen: SocketAddr,
 
-    /// Address of the portal for HTTPS [default: none; Settings links to a port of one virtual Pi]
+    /// HTTPS address of the portal [default: none; the Settings page links to one virtual Pi's port]
     #[arg(long, value_name = "ADDRESS:PORT")]
     https: Option<SocketAddr>,
 
-    /// Folder that keeps the state for the next start [default: a temporary folder]
+    /// Folder in which to store the state between runs [default: a temporary folder]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
 
@@ -80,9 +80,9 @@ pub(crate) struct DemoArgs {
 
 #[derive(Debug, Subcommand)]
 enum Plug {
-    /// Unplug a virtual Pi of the running demo
+    /// Unplug a virtual Pi in the running demo
     Unplug(plugs::PlugArgs),
-    /// Plug a virtual Pi in again
+    /// Plug a virtual Pi back in
     Plug(plugs::PlugArgs),
 }
 
@@ -90,14 +90,13 @@ enum Plug {
 enum EngineChoice {
     /// Docker if it is running, otherwise child processes
     Auto,
-    /// Containers in this computer's Docker
+    /// Docker containers on this computer
     Docker,
     /// Child processes; built-in functions only
     Process,
 }
 
-/// Runs the command.
-/// An even number of controllers survives no more losses than one less.
+/// Parses the number of controllers. An even number tolerates no more failures than the odd number below it.
 fn controllers(text: &str) -> Result<u8, String> {
     let count = text.parse().ok().filter(|count| [1, 3, 5].contains(count));
     count.ok_or_else(|| "it must be 1, 3 or 5".to_owned())
@@ -112,12 +111,13 @@ pub(crate) async fn run(args: DemoArgs) -> Result<()> {
 }
 
 async fn start(args: DemoArgs) -> Result<()> {
-    // Without them every node would end: better reported once, and first.
+    // Every node would exit without the built-in functions, so check for them once, up front.
     let program = std::env::current_exe().context("failed to find this program")?;
     crate::builtin::dir(&program)?;
     let listener = TcpListener::bind(args.listen).await.with_context(|| {
         format!(
-            "failed to listen on {}: if another program uses it, choose another address, such as --listen 127.0.0.1:0",
+            "failed to listen on {}: if another program is using it, choose another address, such as \
+             --listen 127.0.0.1:0",
             args.listen
         )
     })?;
@@ -143,7 +143,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         _ => PowerStrip::without_docker(),
     };
 
-    // Dropped, and with it the folder, when the demo has ended.
+    // The folder is deleted when this is dropped at the end of the demo.
     let temporary = match &args.data {
         None => Some(
             tempfile::Builder::new()
@@ -157,7 +157,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         .as_ref()
         .map(|t| t.path().to_owned())
         .or(args.data)
-        .expect("one of the two is there");
+        .expect("there is either a temporary folder or --data");
     let layout = Layout::create(&root)?;
     let password = mint::password(&layout)?;
     let (nodes, _reserved) = mint::nodes(&layout, usize::from(args.nodes), engine, docker_socket.as_deref())?;
@@ -202,7 +202,7 @@ async fn start(args: DemoArgs) -> Result<()> {
                 return Ok(());
             }
         }
-        println!("Press Ctrl-C to end the demo.");
+        println!("Press Ctrl-C to stop the demo.");
         std::future::pending().await
     };
     let outcome: Result<()> = tokio::select! {
@@ -211,10 +211,10 @@ async fn start(args: DemoArgs) -> Result<()> {
         () = asked_to_end() => Ok(()),
     };
 
-    println!("Ending the demo …");
+    println!("Stopping the demo …");
     stop.cancel();
     while let Some(ended) = running.join_next().await {
-        ended.context("a supervisor broke down")??;
+        ended.context("a node supervisor crashed")??;
     }
     _ = front.await;
     for node in &nodes {
@@ -239,7 +239,7 @@ async fn choose_engine(choice: EngineChoice, socket: Option<&str>) -> Result<(En
     match (choice, docker) {
         (_, Ok(version)) => Ok((EngineKind::Docker, format!("docker ({version})"))),
         (EngineChoice::Docker, Err(error)) => {
-            Err(error).context("Docker does not answer: start it, set DOCKER_HOST, or use --engine process")
+            Err(error).context("Docker is not responding: start it, set DOCKER_HOST, or use --engine process")
         }
         (_, Err(_)) => Ok(process()),
     }
@@ -249,18 +249,18 @@ async fn docker_version(socket: Option<&str>) -> Result<String> {
     let docker = agent::engine::docker::connect(socket).await?;
     let version = tokio::time::timeout(Duration::from_secs(3), docker.version())
         .await
-        .context("no answer in 3 s")??;
+        .context("no response within 3 s")??;
     Ok(version.version.unwrap_or_else(|| "unknown version".to_owned()))
 }
 
-/// How many controllers should have a vote with so many nodes up: an odd number.
+/// Returns how many controllers should vote when `up` nodes are up: always an odd number.
 fn voters(wanted: Option<u8>, up: usize) -> usize {
     let fitting = wanted.map_or_else(|| node::fitting_controllers(up), usize::from);
     fitting.min(up).saturating_sub(1) | 1
 }
 
-/// Waits until every node that is plugged in is up, and the bramble can survive the loss of any of them if there are
-/// enough. Returns as well where none of them can lead, because the others are unplugged.
+/// Waits until every plugged-in node is up and, if there are enough, the bramble can survive the loss of any
+/// one. Also returns if too many are unplugged to elect a leader.
 async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: Option<u8>) -> Result<()> {
     let began = Instant::now();
     let (mut all_up_since, mut leaderless_since) = (None, None);
@@ -290,7 +290,8 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
                     println!("Ready after {:.1} s.", began.elapsed().as_secs_f64());
                     if vote < should_vote {
                         println!(
-                            "Only {vote} of {should_vote} controllers have a vote so far: see `bramble nodes`."
+                            "Only {vote} of {should_vote} controllers are voting so far: see `bramble \
+                             nodes`."
                         );
                     }
                     return Ok(());
@@ -300,8 +301,8 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
             let since = *leaderless_since.get_or_insert_with(Instant::now);
             if since.elapsed() > VOTERS_PATIENCE {
                 println!(
-                    "Too many nodes are unplugged: none of the others can lead, so nothing can be changed. \
-                     Plug one back in: `bramble demo plug NAME`."
+                    "Too many nodes are unplugged to elect a leader, so no changes can be made. Plug one \
+                     back in with `bramble demo plug NAME`."
                 );
                 return Ok(());
             }
@@ -339,17 +340,17 @@ async fn set_controller_count(client: &ApiClient, count: Option<u8>) -> bool {
     answer.is_ok_and(|answer| answer.status.is_success())
 }
 
-/// Waits until a supervisor fails; they end in good order only when the demo does.
+/// Waits until a supervisor fails. They exit normally only when the demo stops.
 async fn first_failure(running: &mut JoinSet<Result<()>>) -> Result<()> {
     while let Some(ended) = running.join_next().await {
-        ended.context("a supervisor broke down")??;
+        ended.context("a node supervisor crashed")??;
     }
     std::future::pending().await
 }
 
 /// Waits for Ctrl-C or a termination signal.
 async fn asked_to_end() {
-    let signal = |kind| tokio::signal::unix::signal(kind).expect("a process may listen to its signals");
+    let signal = |kind| tokio::signal::unix::signal(kind).expect("signal handlers can be installed");
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let mut hangup = signal(SignalKind::hangup());
     tokio::select! {

@@ -1,7 +1,7 @@
-//! Lists this user's running demos, so that `bramble demo unplug` finds them by itself.
+//! Lists this user's running demos, so that `bramble demo unplug` finds them automatically.
 //!
-//! Each has a file with the path of its folder, and holds a lock on it. The lock ends with the demo, however that ends;
-//! the next reader removes files that were left behind.
+//! Each demo holds a lock on a file that contains the path of its folder. The lock is released however the
+//! demo exits, and the next reader removes leftover files.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -17,7 +17,7 @@ use tempfile::NamedTempFile;
 
 /// Announces a running demo, for as long as this exists.
 #[derive(Debug)]
-pub(super) struct Notice(#[expect(dead_code, reason = "its end removes the file")] NamedTempFile);
+pub(super) struct Notice(#[expect(dead_code, reason = "dropping it removes the file")] NamedTempFile);
 
 impl Notice {
     /// Announces the demo in `folder`.
@@ -57,7 +57,7 @@ fn read(notice: &Path) -> Option<PathBuf> {
     match File::open(notice).ok()?.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Some(std::ffi::OsString::from_vec(folder).into()),
         _ => {
-            // Its demo has ended; if it cannot be removed, it is skipped again.
+            // Its demo has exited. If the file cannot be removed, it is skipped again next time.
             _ = fs::remove_file(notice);
             None
         }

@@ -1,4 +1,5 @@
-//! `bramble demo unplug` and `bramble demo plug`: find the demo and the Pi, and move the plug. The projector does the same by [`Plugs`].
+//! `bramble demo unplug` and `bramble demo plug`: find the demo and the Pi, and unplug it or plug it in. The
+//! projector does the same through [`Plugs`].
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
@@ -24,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 pub(super) struct PlugArgs {
     /// Name of the node
     name: String,
-    /// Folder of the demo; needed only if several are running
+    /// Folder of the demo; only needed if several demos are running
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
 }
@@ -37,14 +38,14 @@ pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
     };
     let Some(node) = layout.node_called(&args.name) else {
         bail!(
-            "there is no node {}; the nodes are: {}",
+            "node {} does not exist; the nodes are: {}",
             args.name,
             layout.node_names()?.join(", ")
         );
     };
     set(&node, unplugged)
         .await
-        .with_context(|| format!("failed to move the plug of {}", args.name))?;
+        .with_context(|| format!("failed to switch the power of {}", args.name))?;
     let is = if unplugged {
         "unplugged"
     } else {
@@ -60,7 +61,7 @@ pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     while node.is_running() == unplugged {
         if Instant::now() > deadline {
-            bail!("the demo does not respond: is it still running?");
+            bail!("the demo is not responding; check that it is still running");
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -90,7 +91,9 @@ fn the_one_that_runs() -> Result<Layout> {
         .filter_map(|folder| Layout::open(folder).ok())
         .collect();
     match demos.len() {
-        0 => bail!("no demo is running: start one with `bramble demo`, or name its folder with --data DIR"),
+        0 => {
+            bail!("no demo is running: start one with `bramble demo`, or specify its folder with --data DIR")
+        }
         1 => Ok(demos.remove(0)),
         _ if !io::stdin().is_terminal() => {
             bail!(
@@ -110,7 +113,7 @@ fn the_one_that_runs() -> Result<Layout> {
             match number.filter(|number| (1..=count).contains(number)) {
                 Some(number) => Ok(demos.swap_remove(number - 1)),
                 None => bail!(
-                    "nothing was changed: {:?} is not one of the numbers",
+                    "{:?} is not one of the listed numbers; nothing was changed",
                     answer.trim()
                 ),
             }

@@ -1,7 +1,8 @@
-//! The power plug of a virtual Pi: stops its containers when it is pulled, and removes them when the demo ends.
+//! The power plug of a virtual Pi: stops its containers when it is pulled, and removes them when the demo
+//! stops.
 //!
-//! A real Pi takes its containers along. Here they belong to the host's Docker Engine, so the demo does it; it touches
-//! only containers and networks that carry the node's label.
+//! A real Pi's containers stop with it. Here they belong to the host's Docker Engine, so the demo stops them.
+//! It touches only containers and networks that carry the node's label.
 
 use anyhow::{Context, Result};
 use api::NodeId;
@@ -34,7 +35,7 @@ impl PowerStrip {
         traces::forget_secrets(node);
         let Some(docker) = &self.docker else { return Ok(()) };
         for id in traces::containers(docker, node, false).await? {
-            // A container that ended in between is as dead as one that was killed.
+            // The container may already have exited, which is just as good.
             _ = docker.kill_container(&id, None::<KillContainerOptions>).await;
         }
         Ok(())

@@ -1,7 +1,8 @@
-//! Keeps the processes of the virtual Pis in the wanted state: running, or dead while unplugged.
+//! Keeps the virtual Pis' processes in the desired state: running, or stopped while unplugged.
 //!
-//! Level-triggered: each pass compares the wanted state (the folder's `unplugged` file, whether the demo ends) with the
-//! present one. A node that dies by itself is started again after [`RESTART_PAUSE`], as a Pi takes time to boot.
+//! Level-triggered: each pass compares the desired state (the folder's `unplugged` file, and whether the demo
+//! is stopping) with the actual one. A node that exits unexpectedly is restarted after [`RESTART_PAUSE`],
+//! which imitates a Pi's boot time.
 
 use std::{
     fs,
@@ -23,18 +24,19 @@ use tokio_util::sync::CancellationToken;
 use super::{layout::NodeFolder, power::PowerStrip};
 use node::VirtualBoard;
 
-/// How long a node that died stays dead.
+/// The delay before restarting a node that exited.
 const RESTART_PAUSE: Duration = Duration::from_secs(3);
 
 /// Time between two passes.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// How long a node may take to stop in good order.
+/// How long a node may take to stop gracefully.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// Makes the C library return large blocks of memory as soon as they are free: checking a password takes 19 MiB for a
-/// moment, which would otherwise stay with the process for good. Few arenas, since a node has few threads. The megabyte through
-/// which an upload passes stays: to give it back and fetch it again all the time costs a fifth of its speed.
+/// Makes the C library release large blocks of memory as soon as they are freed. Checking a password briefly
+/// takes 19 MiB, which the process would otherwise hold permanently. A node has few threads, so it needs few
+/// arenas. The 1 MiB upload buffer is retained, because releasing and reallocating it slows uploads by a
+/// fifth.
 const ALLOCATOR: [(&str, &str); 3] = [
     ("MALLOC_MMAP_THRESHOLD_", "262144"),
     ("MALLOC_TRIM_THRESHOLD_", "1048576"),
@@ -71,13 +73,13 @@ pub(super) struct Wiring {
     pub(super) demo: PathBuf,
     /// For the containers of a node whose plug is pulled.
     pub(super) power: PowerStrip,
-    /// Given to all nodes: the leader makes it the admin's.
+    /// Passed to all nodes. The leader sets it as the admin password.
     pub(super) password: String,
 }
 
-/// Runs `pi` until `stop`; then stops it in good order.
+/// Runs `pi` until `stop`, then stops it gracefully.
 ///
-/// `say` receives events of interest to a spectator, a sentence each.
+/// `say` receives a sentence for each event that is worth showing.
 pub(super) async fn supervise(
     pi: VirtualPi,
     wiring: Wiring,
@@ -137,34 +139,35 @@ pub(super) async fn supervise(
     }
 }
 
-/// Does to a virtual Pi what its node asked for, and tells of it. One that has shut down stays off until its plug is put in again.
+/// Reboots or shuts down a virtual Pi at its node's request, and returns the message to print. After a
+/// shutdown it stays off until it is plugged in again.
 fn go_off(pi: &VirtualPi, action: PowerAction) -> Result<String> {
     Ok(match action {
-        PowerAction::Reboot => format!("{} reboots.", pi.name),
+        PowerAction::Reboot => format!("{} is rebooting.", pi.name),
         PowerAction::Shutdown => {
             pi.folder
                 .set_unplugged(true)
                 .with_context(|| format!("failed to keep {} off", pi.name))?;
             let name = &pi.name;
-            format!("{name} has shut down: `bramble demo plug {name}` switches it on again.")
+            format!("{name} has shut down. Run `bramble demo plug {name}` to start it again.")
         }
     })
 }
 
-/// What is to be said of a node that ended by itself.
+/// Returns the message for a node that exited unexpectedly.
 fn death(pi: &VirtualPi, status: ExitStatus) -> String {
     let how = match status.signal() {
         Some(signal) => format!("signal {signal}"),
         None => last_words(&pi.folder.file("log")).unwrap_or_else(|| status.to_string()),
     };
     format!(
-        "{} died ({how}); it restarts in {} s.",
+        "{} exited unexpectedly ({how}); restarting in {} s.",
         pi.name,
         RESTART_PAUSE.as_secs()
     )
 }
 
-/// The last message of a node that gave up: the last line of its log, where that is no event.
+/// Returns a node's fatal error: the last line of its log, unless that is an ordinary log event.
 fn last_words(log: &Path) -> Option<String> {
     let text = fs::read(log).ok()?;
     let text = String::from_utf8_lossy(&text);
@@ -200,11 +203,11 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         .arg(&wiring.demo)
         // The computer's own lights do not belong to the virtual Pis.
         .args(["--light", "none"])
-        // The demo holds the other end: should it be killed, its nodes end as well.
+        // The demo holds the other end, so its nodes exit if it is killed.
         .stdin(Stdio::piped())
         .stdout(log.try_clone().context("failed to open the log twice")?)
         .stderr(log)
-        // Ctrl-C is for the demo, which then stops its nodes in good order.
+        // Only the demo receives Ctrl-C. It then stops its nodes gracefully.
         .process_group(0)
         .kill_on_drop(true);
     if let Some(address) = pi.metrics {
@@ -231,7 +234,7 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
     Ok(child)
 }
 
-/// Ends a node: at once when its plug is pulled, else in good order.
+/// Stops a node: immediately if its plug is pulled, otherwise gracefully.
 async fn end(child: &mut Child, pulled: bool) {
     if !pulled
         && let Some(pid) = child
@@ -239,12 +242,12 @@ async fn end(child: &mut Child, pulled: bool) {
             .and_then(|id| i32::try_from(id).ok())
             .and_then(rustix::process::Pid::from_raw)
     {
-        // It may have ended in between; then there is nothing to stop.
+        // The node may already have exited.
         _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         if timeout(STOP_GRACE, child.wait()).await.is_ok() {
             return;
         }
     }
-    // Fails only when it has ended already.
+    // This fails only if the node has already exited.
     _ = child.kill().await;
 }

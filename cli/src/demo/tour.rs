@@ -1,6 +1,6 @@
-//! Demonstrates the main job, each step with the command that a user could type.
+//! The guided tour. Each step shows the command that a user could type.
 
-#![expect(clippy::print_stdout, reason = "the tour is what it prints")]
+#![expect(clippy::print_stdout, reason = "the tour's purpose is to print")]
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ pub(super) async fn walk(
     tour.show_placements().await?;
 
     let Some(victim) = tour.pick_victim(nodes).await? else {
-        println!("\nWith a single node there is nothing to unplug: try --nodes 4.");
+        println!("\nThere is only one node, so there is nothing to unplug. Try --nodes 4.");
         return Ok(());
     };
     tour.step("Unplug a Pi", &format!("bramble demo unplug {}", victim.name));
@@ -62,13 +62,13 @@ pub(super) async fn walk(
     plugs::set(&folder, true)
         .await
         .context("failed to unplug the Pi")?;
-    println!("Invocations continue while the bramble notices:");
+    println!("Invocations keep working while the bramble detects the failure:");
     let began = Instant::now();
     tour.invoke().await?;
     tour.wait_until_gone_from(&victim.name).await?;
     tour.wait_for_ready(6).await?;
     println!(
-        "All replicas run elsewhere after {:.1} s.",
+        "All replicas are running on other nodes after {:.1} s.",
         began.elapsed().as_secs_f64()
     );
     tour.show_placements().await?;
@@ -84,7 +84,7 @@ pub(super) async fn walk(
         .await
         .context("failed to plug the Pi in again")?;
     tour.wait_until_up(&victim.name).await?;
-    println!("\nThat was the tour. Now deploy your own functions: {portal}");
+    println!("\nThat is the end of the tour. Deploy your own functions at {portal}");
     Ok(())
 }
 
@@ -169,7 +169,7 @@ impl Tour<'_> {
             .await?;
         if !answer.status.is_success() {
             bail!(
-                "the function answered {}: {}",
+                "the function returned {}: {}",
                 answer.status,
                 answer.text().trim()
             );

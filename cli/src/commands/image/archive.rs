@@ -1,5 +1,5 @@
-//! Archives of images in files: what `docker save` writes, and OCI archives, which older engines do not read and which
-//! are therefore sent with a table of contents in Docker's form behind them.
+//! Reads image archives: the output of `docker save`, and OCI archives. Older engines cannot read OCI
+//! archives, so a Docker manifest is appended to those.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,16 +13,16 @@ use serde::Deserialize;
 use serde_json::json;
 use tar::{Builder, Header};
 
-/// Tables and settings are small; layers are not kept.
+/// Size limit for entries read into memory: manifests and configs are small, and layers are skipped.
 const MAX_SMALL: u64 = 4 << 20;
 
-/// All that is kept of one archive.
+/// Total size limit for the entries read into memory.
 const MAX_KEPT: u64 = 64 << 20;
 
-/// The block size of a tar file, and the length of its end.
+/// The tar block size.
 const BLOCK: u64 = 512;
 
-/// The kind of a file.
+/// The format of an archive.
 #[derive(Debug)]
 pub(super) enum Archive {
     /// Output of `docker save`: sent as it is.
@@ -37,11 +37,11 @@ pub(super) enum Archive {
 /// An OCI archive.
 #[derive(Debug)]
 pub(super) struct Oci {
-    /// Its name, if it tells.
+    /// The image name, if the archive has one.
     pub(super) name: Option<String>,
     /// One for each platform.
     pub(super) images: Vec<Image>,
-    /// The end of its entries, unpacked.
+    /// The offset at which its entries end, after decompression.
     pub(super) end: u64,
 }
 
@@ -94,16 +94,16 @@ struct Config {
 }
 
 impl Archive {
-    /// Looks through the file.
+    /// Scans the file.
     ///
     /// # Errors
-    /// Its problem, in words.
+    /// A message that describes the problem.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let all = unpacked(path).map_err(|error| error.to_string())?;
         let (small, end) = contents(all)?;
         if let Some(table) = small.get("manifest.json") {
             let entries: Vec<DockerEntry> =
-                serde_json::from_slice(table).map_err(|_| "its manifest.json cannot be read".to_owned())?;
+                serde_json::from_slice(table).map_err(|_| "its manifest.json is invalid".to_owned())?;
             let names = entries
                 .into_iter()
                 .flat_map(|entry| entry.tags.unwrap_or_default());
@@ -113,7 +113,7 @@ impl Archive {
         }
         let Some(index) = small.get("index.json") else {
             return Err(
-                "it is an archive without images: it has neither manifest.json nor index.json".to_owned(),
+                "the archive contains no images: it has neither manifest.json nor index.json".to_owned(),
             );
         };
         Oci::read(index, &small, end).map(Self::Oci)
@@ -123,11 +123,11 @@ impl Archive {
 impl Oci {
     fn read(index: &[u8], small: &BTreeMap<String, Vec<u8>>, end: u64) -> Result<Self, String> {
         let index: Index =
-            serde_json::from_slice(index).map_err(|_| "its index.json cannot be read".to_owned())?;
+            serde_json::from_slice(index).map_err(|_| "its index.json is invalid".to_owned())?;
         let name = index.manifests.iter().find_map(|entry| {
             let said = |key: &str| entry.annotations.get(key);
             let name = said("io.containerd.image.name").or_else(|| said("org.opencontainers.image.ref.name"));
-            // Some write only the tag there.
+            // Some tools write only the tag there.
             name.filter(|name| name.contains([':', '/']) && name.parse::<Reference>().is_ok())
                 .cloned()
         });
@@ -135,15 +135,15 @@ impl Oci {
         let mut left: Vec<Descriptor> = index.manifests;
         let mut seen = BTreeSet::new();
         while let Some(entry) = left.pop() {
-            // An index may name one that was looked through, itself even.
+            // An index may refer to one that was already visited, or even to itself.
             if !seen.insert(entry.digest.clone()) {
                 continue;
             }
             let bytes = small
                 .get(&blob(&entry.digest))
-                .ok_or_else(|| format!("it lacks {}", entry.digest))?;
-            let manifest: Manifest =
-                serde_json::from_slice(bytes).map_err(|_| format!("{} cannot be read", entry.digest))?;
+                .ok_or_else(|| format!("{} is missing from the archive", entry.digest))?;
+            let manifest: Manifest = serde_json::from_slice(bytes)
+                .map_err(|_| format!("{} is not a valid manifest", entry.digest))?;
             left.extend(manifest.manifests);
             let Some(config) = manifest.config else { continue };
             let Some(settings) = small.get(&blob(&config.digest)) else {
@@ -152,7 +152,7 @@ impl Oci {
             let Ok(settings) = serde_json::from_slice::<Config>(settings) else {
                 continue;
             };
-            // An index that describes an image is kept like one.
+            // Attestations are stored like images.
             if settings.os.is_empty() || settings.os == "unknown" {
                 continue;
             }
@@ -164,13 +164,13 @@ impl Oci {
             });
         }
         if images.is_empty() {
-            return Err("there is no image in it".to_owned());
+            return Err("the archive contains no images".to_owned());
         }
         images.sort_by(|a, b| a.platform.cmp(&b.platform));
         Ok(Self { name, images, end })
     }
 
-    /// The entries that have to follow the archive so that every engine reads `image` under the name `name`.
+    /// Returns the entries to append to the archive so that every engine loads `image` as `name`.
     pub(super) fn tail(&self, image: &Image, name: &str) -> Vec<u8> {
         let table = json!([{"Config": image.config, "RepoTags": [name], "Layers": image.layers}]).to_string();
         let mut header = Header::new_gnu();
@@ -179,7 +179,7 @@ impl Oci {
         let mut tail = Builder::new(Vec::new());
         tail.append_data(&mut header, "manifest.json", table.as_bytes())
             .and_then(|()| tail.into_inner())
-            .expect("memory takes everything")
+            .expect("writing to a Vec cannot fail")
     }
 }
 
@@ -188,7 +188,7 @@ fn blob(digest: &str) -> String {
     format!("blobs/{}", digest.replace(':', "/"))
 }
 
-/// The file's bytes, unpacked where it is packed by gzip.
+/// Opens the file, decompressing it if it is gzipped.
 pub(super) fn unpacked(path: &Path) -> io::Result<Box<dyn Read + Send>> {
     let mut file = File::open(path)?;
     Ok(if super::is_gzip(&mut file)? {
@@ -198,7 +198,7 @@ pub(super) fn unpacked(path: &Path) -> io::Result<Box<dyn Read + Send>> {
     })
 }
 
-/// The small files of a tar, and where its entries end.
+/// Returns the small files in a tar archive, and the offset at which its entries end.
 fn contents(all: impl Read) -> Result<(BTreeMap<String, Vec<u8>>, u64), String> {
     let no_tar = |error: io::Error| {
         format!("it is not an image archive ({error}); create one with: docker save NAME:TAG -o FILE")
@@ -270,7 +270,10 @@ mod tests {
             &[("index.json", index.clone()), ("blobs/sha256/list", index)],
             false,
         );
-        assert_eq!(Archive::read(file.path()).unwrap_err(), "there is no image in it");
+        assert_eq!(
+            Archive::read(file.path()).unwrap_err(),
+            "the archive contains no images"
+        );
     }
 
     fn oci() -> Vec<(&'static str, String)> {
@@ -341,6 +344,6 @@ mod tests {
         assert!(refused(&other).contains("neither manifest.json nor index.json"));
         let mut damaged = oci();
         damaged.retain(|(name, _)| *name != "blobs/sha256/a");
-        assert!(refused(&file(&damaged, false)).contains("it lacks sha256:a"));
+        assert!(refused(&file(&damaged, false)).contains("sha256:a is missing from the archive"));
     }
 }

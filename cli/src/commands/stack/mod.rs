@@ -1,6 +1,6 @@
-//! Which functions of a stack file were asked for. Pure but for [`source`].
+//! Selects functions from a stack file. Pure, except for [`source`].
 //!
-//! Not here: what the file says ([`api::stack`]), what becomes of a function together with flags ([`super::deployment`]).
+//! [`api::stack`] parses the file, and [`super::deployment`] combines a function with the flags.
 
 pub(crate) mod source;
 
@@ -11,37 +11,39 @@ use api::{stack::NO_FUNCTIONS, text::glob};
 
 use super::failure::Failure;
 
-/// Which functions of a stack file are meant.
+/// The selected functions of a stack file.
 #[derive(Clone, Debug)]
 pub(crate) enum Selection {
     /// All.
     All,
-    /// Those whose names fit a pattern with `*`.
+    /// Functions whose names match a pattern with `*`.
     Filter(String),
-    /// Those whose names have a match.
+    /// Functions whose names match a regular expression.
     Regex(regex_lite::Regex),
 }
 
 impl Selection {
-    /// From the flags.
+    /// Creates a selection from the flags.
     ///
     /// # Errors
-    /// A sentence where both are given, or the expression is none.
+    /// A usage error if both are given or the expression is invalid.
     pub(crate) fn new(filter: Option<String>, regex: Option<&str>) -> Result<Self, Failure> {
         match (filter, regex) {
             (None, None) => Ok(Self::All),
             (Some(_), Some(_)) => Err(Failure::usage("use --filter or --regex, not both")),
             (Some(filter), None) => Ok(Self::Filter(filter)),
             (None, Some(regex)) => regex_lite::Regex::new(regex).map(Self::Regex).map_err(|error| {
-                Failure::usage(format!("--regex {regex} is not a regular expression: {error}"))
+                Failure::usage(format!(
+                    "--regex {regex} is not a valid regular expression: {error}"
+                ))
             }),
         }
     }
 
-    /// The functions of `stack` that were asked for, by name.
+    /// Returns the selected functions of `stack`, by name.
     ///
     /// # Errors
-    /// A sentence where there is none.
+    /// [`Failure`] if no function is selected.
     pub(crate) fn of(&self, stack: Stack) -> Result<BTreeMap<String, StackFunction>, Failure> {
         let all = stack.functions();
         if all.is_empty() {
@@ -52,7 +54,7 @@ impl Selection {
         chosen.retain(|name, _| self.takes(name));
         if chosen.is_empty() {
             return Err(Failure::not_found(format!(
-                "no function in the stack file matches {self}; it has {}",
+                "no function in the stack file matches {self}; the file contains {}",
                 names.join(", ")
             )));
         }
@@ -101,7 +103,7 @@ mod tests {
             chosen(Some("gif"), None)
                 .unwrap_err()
                 .words
-                .contains("it has fn1_x, gif-maker, url-ping")
+                .contains("the file contains fn1_x, gif-maker, url-ping")
         );
         assert!(
             chosen(Some("a"), Some("b"))
@@ -113,7 +115,7 @@ mod tests {
             chosen(None, Some("("))
                 .unwrap_err()
                 .words
-                .contains("not a regular expression")
+                .contains("not a valid regular expression")
         );
     }
 

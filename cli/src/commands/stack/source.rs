@@ -12,7 +12,7 @@ use api::{
 
 use crate::commands::{connect::download, failure::Failure, out::Out};
 
-/// What stack files are usually called.
+/// The default names of a stack file.
 pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];
 
 /// The stack file of this folder, by one of its usual names.
@@ -20,11 +20,11 @@ pub(crate) fn usual() -> Option<&'static str> {
     NAMES.into_iter().find(|name| Path::new(name).exists())
 }
 
-/// Reads the stack file `wanted` (a path or an address), or the usual one of this folder; `None` where there is none
-/// and none was named.
+/// Reads the stack file `wanted` (a path or a URL), or the default one in this folder. Returns `None` if none
+/// was specified and there is no default one.
 ///
 /// # Errors
-/// [`Failure`] that names file and line.
+/// [`Failure`] that names the file and line.
 pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Result<Option<Stack>, Failure> {
     let Some(name) = wanted.or(usual()) else {
         return Ok(None);
@@ -48,10 +48,10 @@ pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Res
     })
 }
 
-/// The environment in `files`, later ones counting more.
+/// Reads the environment variables in `files`. Later files take precedence.
 ///
 /// # Errors
-/// [`Failure`] that names file and line.
+/// [`Failure`] that names the file and line.
 pub(crate) fn environment(files: &[String], out: &Out) -> Result<Texts, Failure> {
     let mut all = Texts::new();
     for name in files {
@@ -62,7 +62,8 @@ pub(crate) fn environment(files: &[String], out: &Out) -> Result<Texts, Failure>
     Ok(all)
 }
 
-/// The command in images of the template `lang`, if the template is here. Where it is not, the image knows it.
+/// Returns the command of the template `lang`, if the template is in this folder. Otherwise the image
+/// supplies the command.
 pub(crate) fn template_process(lang: &str) -> Option<String> {
     let (_, template) = template(lang)?;
     template.fprocess.filter(|process| !process.is_empty())
@@ -83,13 +84,13 @@ fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
     match fs::read(name) {
         Ok(bytes) => Ok(understood(name, &bytes, out)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(Failure::not_found(format!("there is no file {name}")))
+            Err(Failure::not_found(format!("file {name} does not exist")))
         }
-        Err(error) => Err(Failure::failed(format!("{name} cannot be read: {error}"))),
+        Err(error) => Err(Failure::failed(format!("cannot read {name}: {error}"))),
     }
 }
 
-/// The text of a file, however an editor saved it; what had to be guessed is said.
+/// Decodes a file in whatever encoding an editor used, and reports any guesses.
 fn understood(name: &str, bytes: &[u8], out: &Out) -> String {
     let (text, guesses) = yaml::understood(bytes);
     for guess in guesses {

@@ -1,5 +1,5 @@
-//! Has the bramble build an image, by the protocol of OpenFaaS's remote builder: one archive with everything there, a log and
-//! the outcome back.
+//! Builds an image on the bramble, using the protocol of OpenFaaS's remote builder: it uploads one archive,
+//! and receives a log and the result.
 
 use std::{
     collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::PathBuf, pin::pin, time::Duration,
@@ -35,10 +35,10 @@ use crate::{
 /// The argument of Dockerfiles that names packages to add.
 const PACKAGES: &str = "ADDITIONAL_PACKAGE";
 
-/// How long a bramble may say nothing before people are told why.
+/// How long to wait for a response before explaining the delay.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// All that an image is made of.
+/// The build context of an image.
 #[derive(Debug)]
 pub(super) struct Context {
     files: BTreeMap<String, Content>,
@@ -48,13 +48,13 @@ pub(super) struct Context {
 /// The content of a file.
 #[derive(Debug)]
 enum Content {
-    /// That of a file on this computer.
+    /// A file on this computer.
     Of(PathBuf),
-    /// This text.
+    /// Embedded text.
     Text(&'static str),
 }
 
-/// What a builder says from time to time.
+/// A progress message from the builder.
 #[derive(Debug, Deserialize)]
 struct Told {
     #[serde(default)]
@@ -66,16 +66,17 @@ struct Told {
 }
 
 impl Context {
-    /// The files of `function`, and around them those of the template `lang`: the one in this folder, or else the bramble's own.
+    /// Combines the files of `function` with those of the template `lang`, taken from this folder or else
+    /// from the built-in templates.
     ///
     /// # Errors
-    /// What is missing, with the cure.
+    /// [`Failure`] that names the missing file or template, and the fix.
     pub(super) fn new(lang: &str, function: &StackFunction, own: Files, out: &Out) -> Result<Self, Failure> {
         let mut files = BTreeMap::new();
         let mut options = Vec::new();
         let place = if lang.eq_ignore_ascii_case("dockerfile") {
             if !own.contains_key("Dockerfile") {
-                return Err(Failure::not_found("there is no Dockerfile among its files"));
+                return Err(Failure::not_found("the function's folder contains no Dockerfile"));
             }
             String::new()
         } else if let Some((folder, template)) = stack::source::template(lang) {
@@ -120,7 +121,7 @@ impl Context {
                 Content::Of(file) => {
                     let found = fs::metadata(file)?;
                     let mode = if found.mode() & 0o111 == 0 { 0o644 } else { 0o755 };
-                    // Web servers tell browsers by it whether a file is still the same.
+                    // Web servers use the modification time to validate browser caches.
                     let modified = u64::try_from(found.mtime()).unwrap_or(0);
                     add(&path, mode, modified, &fs::read(file)?)?;
                 }
@@ -129,10 +130,10 @@ impl Context {
         archive.into_inner()
     }
 
-    /// Has the bramble build `image`, and shows the log.
+    /// Builds `image` on the bramble and prints the log.
     pub(super) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
         let request = self.pack(image);
-        let request = request.map_err(|error| Failure::failed(format!("{image} cannot be sent: {error}")))?;
+        let request = request.map_err(|error| Failure::failed(format!("cannot send {image}: {error}")))?;
         let headers = HeaderMap::from_iter([
             (
                 header::CONTENT_TYPE,
@@ -146,7 +147,7 @@ impl Context {
         let answer = match timeout(SILENCE, &mut answer).await {
             Ok(answer) => answer?,
             Err(_) => {
-                out.note("Waiting: the network is slow, or another build goes first.");
+                out.note("Waiting: the network is slow, or another build is ahead in the queue.");
                 answer.await?
             }
         };
@@ -158,27 +159,27 @@ impl Context {
     }
 }
 
-/// The bramble's own template `lang`, if it can make an image of a function with the files `own`.
+/// Returns the built-in template `lang`, if it can build a function with the files `own`.
 fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
     let template = templates::find(lang).ok_or_else(|| {
         let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
         Failure::not_found(format!(
-            "there is no template {lang} here: fetch it with `faas-cli template store pull {lang}`, or use one of the \
-             bramble's own: {}",
+            "template {lang} was not found: fetch it with `faas-cli template store pull {lang}`, or use a \
+             built-in template: {}",
             names.join(", ")
         ))
     })?;
     if let Some(list) = source::packages(own) {
         return Err(Failure::usage(format!(
-            "{list} names packages, which need the Internet and a template from OpenFaaS's store, such as python3-http or \
-             node22: fetch it with `faas-cli template store pull NAME`"
+            "{list} lists packages, which require Internet access and a template from the OpenFaaS store, \
+             such as python3-http or node22: fetch one with `faas-cli template store pull NAME`"
         )));
     }
     // Otherwise the template's example would run.
     let handler = template.runtime.map(|runtime| runtime.handler());
     if let Some(handler) = handler.filter(|handler| !own.contains_key(*handler)) {
         return Err(Failure::not_found(format!(
-            "there is no {handler} among its files"
+            "the function's folder contains no {handler}"
         )));
     }
     Ok(template)
@@ -193,8 +194,11 @@ fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap
     let mut packages: Vec<String> = arguments.remove(PACKAGES).into_iter().collect();
     for option in function.build_options.iter().flatten() {
         let group = known.iter().find(|group| group.name == *option);
-        let group = group
-            .ok_or_else(|| Failure::usage(format!("build_options: its template does not know `{option}`")))?;
+        let group = group.ok_or_else(|| {
+            Failure::usage(format!(
+                "build_options: the template has no option named `{option}`"
+            ))
+        })?;
         packages.extend(group.packages.iter().cloned());
     }
     if !packages.is_empty() {
@@ -203,7 +207,7 @@ fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap
     Ok(arguments)
 }
 
-/// Shows the log of a build until its end.
+/// Prints the log of a build until it finishes.
 async fn follow(answer: impl AsyncBufRead + Unpin, out: &Out) -> Result<(), Failure> {
     let interrupted = |why: String| {
         Failure::new(
@@ -321,7 +325,7 @@ mod tests {
             ("node22", Files::new(), "faas-cli template store pull node22"),
             ("dockerfile", Files::new(), "no Dockerfile"),
             ("python3", Files::new(), "no handler.py"),
-            ("python3", [packages].into(), "need the Internet"),
+            ("python3", [packages].into(), "require Internet access"),
         ] {
             let function = StackFunction::default();
             let failure = Context::new(lang, &function, own, &Out::of_process()).unwrap_err();

@@ -10,7 +10,7 @@ use api::text::{self, ignored::Ignored};
 
 use crate::commands::{failure::Failure, out::Out};
 
-/// Most bytes of all files together: no bramble takes more for a build.
+/// Maximum total size of the files, the same as the bramble's limit for a build.
 const MAX_BYTES: u64 = 64 << 20;
 
 /// How many names a notice lists.
@@ -28,14 +28,15 @@ struct Walk {
     others: Vec<String>,
 }
 
-/// The files in `folder`, except those in its `.dockerignore`. Links and the like are left out, and told.
+/// Returns the files in `folder`, except those in its `.dockerignore`. Links and special files are skipped
+/// and reported.
 ///
 /// # Errors
 /// [`Failure`] that names the folder.
 pub(super) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
     let shown = folder.display();
     if !folder.is_dir() {
-        return Err(Failure::not_found(format!("there is no folder {shown}")));
+        return Err(Failure::not_found(format!("folder {shown} does not exist")));
     }
     let ignored = fs::read(folder.join(".dockerignore")).unwrap_or_default();
     let mut walk = Walk {
@@ -43,10 +44,10 @@ pub(super) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
         ..Walk::default()
     };
     walk.through(folder, "")
-        .map_err(|error| Failure::failed(format!("{shown} cannot be read: {error}")))?;
+        .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
     if walk.bytes > MAX_BYTES {
         return Err(Failure::failed(format!(
-            "{shown} has more than {} MB of files: list those that are not needed in a file .dockerignore there",
+            "{shown} contains more than {} MB of files: list the unnecessary ones in its .dockerignore file",
             MAX_BYTES >> 20
         )));
     }
@@ -57,7 +58,7 @@ pub(super) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
         };
         walk.others.truncate(LISTED);
         out.note(format!(
-            "{shown}: left out {}{more}: links and sockets are not sent",
+            "{shown}: skipped {}{more}, because links and sockets are not sent",
             walk.others.join(", ")
         ));
     }
@@ -71,14 +72,14 @@ impl Walk {
             let name = format!("{path}{}", entry.file_name().to_string_lossy());
             let kind = entry.file_type()?;
             if kind.is_dir() {
-                // A later rule may bring back some of an ignored folder.
+                // A later rule may include part of an ignored folder again.
                 let below = self.through(&entry.path(), &format!("{name}/"));
                 if !self.ignored.has(&name) {
                     below?;
                 }
                 continue;
             }
-            // The build needs its Dockerfile, whatever the rules say.
+            // The build needs its Dockerfile, regardless of the rules.
             if self.ignored.has(&name) && name != "Dockerfile" {
                 continue;
             }
@@ -115,6 +116,6 @@ mod tests {
         assert_eq!(names, [".dockerignore", "Dockerfile", "lib/deep/x.py"]);
         assert_eq!(found["lib/deep/x.py"], at("lib/deep/x.py"));
         let missing = files(&at("nowhere"), &Out::of_process()).unwrap_err();
-        assert!(missing.words.contains("there is no folder"), "{}", missing.words);
+        assert!(missing.words.contains("does not exist"), "{}", missing.words);
     }
 }

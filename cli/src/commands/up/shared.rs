@@ -14,14 +14,13 @@ use crate::commands::{failure::Failure, out::Out};
 /// [`Failure`] if `path` is missing, is not inside the project, or is the whole project.
 pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Failure> {
     let unreadable = |error: io::Error| match error.kind() {
-        io::ErrorKind::NotFound => {
-            Failure::not_found(format!("configuration.copy: there is no file or folder {path}"))
-        }
-        _ => Failure::failed(format!("configuration.copy: {path} cannot be read: {error}")),
+        io::ErrorKind::NotFound => Failure::not_found(format!("configuration.copy: {path} does not exist")),
+        _ => Failure::failed(format!("configuration.copy: cannot read {path}: {error}")),
     };
     let outside = || {
         Failure::usage(format!(
-            "configuration.copy: `{path}` is not inside the project: name a file or folder below the stack file's folder"
+            "configuration.copy: `{path}` is not inside the project: specify a file or folder within the \
+             stack file's folder"
         ))
     };
     let project = project.canonicalize().map_err(unreadable)?;
@@ -79,6 +78,11 @@ mod tests {
             let error = files(path).unwrap_err().words;
             assert!(error.contains("is not inside the project"), "{path}: {error}");
         }
-        assert!(files("missing").unwrap_err().words.contains("no file or folder"));
+        assert!(
+            files("missing")
+                .unwrap_err()
+                .words
+                .contains("missing does not exist")
+        );
     }
 }

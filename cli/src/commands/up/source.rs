@@ -10,13 +10,13 @@ use serde_json::Value;
 
 use super::folder::Files;
 
-/// What tools leave between the files of a function.
+/// Folders that tools generate among a function's files.
 const LEFT_BY_TOOLS: [&str; 2] = ["__pycache__", "node_modules"];
 
-/// The source code for `runtime` in `files`.
+/// Collects `files` as source code for `runtime`.
 ///
 /// # Errors
-/// Why they need an image, as a part of a sentence.
+/// A clause that explains why the function needs an image.
 pub(super) fn of(runtime: Runtime, files: &Files) -> Result<Source, String> {
     let mut source = Source {
         runtime,
@@ -26,10 +26,10 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<Source, String> {
         if omits(name) {
             continue;
         }
-        let bytes = fs::read(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
+        let bytes = fs::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
         if source.bytes() + bytes.len() > MAX_SOURCE_BYTES {
             let most = MAX_SOURCE_BYTES >> 10;
-            return Err(format!("its files have more than {most} KB together"));
+            return Err(format!("its files are larger than {most} KB in total"));
         }
         // The handler is text, whatever its encoding.
         let text = match name == runtime.handler() {
@@ -37,12 +37,13 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<Source, String> {
             false => text::marked(&bytes).or_else(|| String::from_utf8(bytes).ok()),
         };
         let text = text.filter(|text| !text.contains('\0'));
-        source
-            .files
-            .insert(name.clone(), text.ok_or_else(|| format!("{name} is not text"))?);
+        source.files.insert(
+            name.clone(),
+            text.ok_or_else(|| format!("{name} is not a text file"))?,
+        );
     }
     if let Some(list) = packages(files) {
-        return Err(format!("{list} names packages"));
+        return Err(format!("{list} lists packages"));
     }
     source.check().map_err(|error| error.to_string())?;
     Ok(source)
@@ -54,7 +55,7 @@ pub(super) fn omits(path: &str) -> bool {
     names.any(|name| name.starts_with('.') || LEFT_BY_TOOLS.contains(&name))
 }
 
-/// The file in which a function asks for packages that its language does not come with.
+/// Returns the file that lists the function's third-party packages, if there are any.
 pub(super) fn packages(files: &Files) -> Option<&'static str> {
     // Windows' PowerShell writes lists in UTF-16.
     let text = |name| {
@@ -113,24 +114,24 @@ mod tests {
             .flat_map(u16::to_le_bytes)
             .collect();
         let rows: [(&str, &[u8], &str); 7] = [
-            ("logo.png", b"\x89PNG\r\n", "logo.png is not text"),
-            ("list.txt", &long, "more than 256 KB"),
+            ("logo.png", b"\x89PNG\r\n", "logo.png is not a text file"),
+            ("list.txt", &long, "larger than 256 KB"),
             ("my notes.txt", b"x", "`my notes.txt` cannot be the name"),
             (
                 "requirements.txt",
                 b"requests\n",
-                "requirements.txt names packages",
+                "requirements.txt lists packages",
             ),
-            ("requirements.txt", &listed, "requirements.txt names packages"),
+            ("requirements.txt", &listed, "requirements.txt lists packages"),
             (
                 "package.json",
                 br#"{"dependencies":{"left-pad":"1"}}"#,
-                "package.json names packages",
+                "package.json lists packages",
             ),
             (
                 "package.json",
                 b"\xef\xbb\xbf{\"dependencies\":{\"left-pad\":\"1\"}}",
-                "package.json names packages",
+                "package.json lists packages",
             ),
         ];
         for (name, content, expected) in rows {

@@ -21,7 +21,7 @@ fn a_call_that_was_given_up_is_listed_shown_tried_again_and_deleted() {
     );
     let list = demo.wait("the call to be given up", || {
         let list = operator.succeeds("calls list env --failed");
-        list.contains("given up").then_some(list)
+        list.contains("dead letter").then_some(list)
     });
     assert!(list.contains("it failed once"), "{list}");
     let number = demo.client().get("/api/v1/calls").json()[0]["number"].clone();

@@ -15,7 +15,9 @@ fn a_function_that_asks_for_pins_waits_and_says_what_would_help() {
     let out = operator.succeeds(&format!("nodes devices {node}"));
     assert_eq!(
         out,
-        format!("{node} offers no devices to functions.\nFunctions may use no devices of {node}.\n")
+        format!(
+            "{node} has no devices available to functions.\nFunctions cannot use any devices on {node}.\n"
+        )
     );
 
     operator.succeeds("store deploy blink");
@@ -28,10 +30,10 @@ fn a_function_that_asks_for_pins_waits_and_says_what_would_help() {
     // Allowed is not there: it waits on.
     let out = operator.succeeds(&format!("nodes devices {node} --allow i2c,gpio"));
     assert!(
-        out.contains(&format!("Functions may use gpio, i2c of {node}")),
+        out.contains(&format!("Functions can use gpio, i2c on {node}")),
         "{out}"
     );
-    assert!(out.contains("Currently not available: gpio, i2c."), "{out}");
+    assert!(out.contains("Currently unavailable: gpio, i2c."), "{out}");
     let told = demo
         .nodes()
         .into_iter()
@@ -55,7 +57,7 @@ fn a_function_that_asks_for_pins_waits_and_says_what_would_help() {
 
     let out = operator.succeeds(&format!("nodes devices {node} --none"));
     assert!(
-        out.contains(&format!("Functions may use no devices of {node}.")),
+        out.contains(&format!("Functions cannot use any devices on {node}.")),
         "{out}"
     );
 

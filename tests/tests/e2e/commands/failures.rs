@@ -32,18 +32,22 @@ fn every_failure_has_words_with_the_cure_and_its_exit_code() {
         (
             "invoke figlt -g GATEWAY --body x",
             5,
-            "There is no function figlt",
+            "Function figlt was not found",
         ),
         ("login -g GATEWAY", 2, "--password-stdin"),
         (
             "login -g GATEWAY --password wrong",
             4,
-            "does not accept this user name and password",
+            "Incorrect user name or password",
         ),
-        ("login -g GATEWAY --password wrong", 4, "can be read by others"),
-        ("nodes -g http://127.0.0.1:1", 3, "Is the Pi on"),
-        ("nodes -g http://nowhere.invalid", 3, "Is the name right?"),
-        ("nodes -g ftp://x", 2, "must begin with http"),
+        ("login -g GATEWAY --password wrong", 4, "can see a password"),
+        (
+            "nodes -g http://127.0.0.1:1",
+            3,
+            "Check that the node is switched on",
+        ),
+        ("nodes -g http://nowhere.invalid", 3, "Check the host name"),
+        ("nodes -g ftp://x", 2, "must start with http"),
         ("nodes --nonsense", 2, "unexpected argument"),
         ("fly", 2, "unrecognized subcommand"),
     ];
@@ -66,20 +70,20 @@ fn every_failure_has_words_with_the_cure_and_its_exit_code() {
         ("remove figlte", 5, "Did you mean figlet?"),
         ("logs figlte --tail=false", 5, "Did you mean figlet?"),
         ("invoke figlte --body x", 5, "Did you mean figlet?"),
-        ("describe other", 5, "`bramble functions` lists"),
+        ("describe other", 5, "Run `bramble functions`"),
         ("describe 'no name'", 2, "invalid function name"),
         ("calls show 999", 5, "there is no queued call 999"),
-        ("invoke figlet --file missing", 5, "no file missing"),
+        ("invoke figlet --file missing", 5, "file missing does not exist"),
         ("invoke figlet -H nonsense --body x", 2, "Name: value"),
-        ("invoke figlet -m 'NO METHOD'", 2, "not an HTTP method"),
-        ("deploy", 2, "There is no stack.yaml here"),
-        ("deploy -f missing.yaml", 5, "no file missing.yaml"),
+        ("invoke figlet -m 'NO METHOD'", 2, "not a valid HTTP method"),
+        ("deploy", 2, "this folder has no stack.yaml"),
+        ("deploy -f missing.yaml", 5, "file missing.yaml does not exist"),
         ("deploy -f bad.yaml", 2, "line 6"),
         ("deploy -f open.yaml", 2, "line 5"),
         ("deploy -f none.yaml", 2, "a has no image"),
-        ("deploy -f none.yaml --filter z*", 5, "it has a"),
+        ("deploy -f none.yaml --filter z*", 5, "the file contains a"),
         ("deploy -f none.yaml --filter a --regex a", 2, "not both"),
-        ("deploy -f GATEWAY/nothing.yaml", 5, "nothing at"),
+        ("deploy -f GATEWAY/nothing.yaml", 5, "nothing.yaml was not found"),
         ("deploy --image x", 2, "--name"),
         (
             "deploy --image bramble/env:latest --name x --memory-limit lots",
@@ -110,18 +114,26 @@ fn every_failure_has_words_with_the_cure_and_its_exit_code() {
         ("store inspect figlte", 5, "Did you mean figlet?"),
         ("store deploy nothing-like-it", 5, "`bramble store list`"),
         ("store deploy figlet --platform s390x", 5, "not for s390x"),
-        ("store list --url GATEWAY/healthz", 1, "not a function store"),
+        (
+            "store list --url GATEWAY/healthz",
+            1,
+            "not a valid function store",
+        ),
         (
             "secret update nobody-made-it --from-literal x",
             5,
-            "no secret nobody-made-it",
+            "Secret nobody-made-it was not found",
         ),
-        ("secret remove nobody-made-it", 5, "no secret nobody-made-it"),
+        (
+            "secret remove nobody-made-it",
+            5,
+            "Secret nobody-made-it was not found",
+        ),
         ("secret create big/name --from-literal x", 1, "name"),
     ]);
     let created = operator.does("secret create twice --from-literal x");
     assert!(
-        created.code == 0 && created.err.contains("can be read by others"),
+        created.code == 0 && created.err.contains("can see a secret"),
         "{created:?}"
     );
     check(&[("secret create twice --from-literal x", 1, "twice")]);
@@ -143,7 +155,7 @@ fn every_failure_has_words_with_the_cure_and_its_exit_code() {
     assert_eq!(answer.code, 0, "{answer:?}");
     let done = operator.does("invoke fails --body x");
     assert_eq!(done.code, 1, "{done:?}");
-    assert!(done.err.contains("fails answered 500"), "{done:?}");
+    assert!(done.err.contains("fails returned 500"), "{done:?}");
 
     // A demo with another password: what was saved is no longer right.
     let file = operator.home.path().join("logins/config.yml");
@@ -164,7 +176,7 @@ fn while_too_many_pis_are_off_commands_show_what_was_known_and_say_so_in_one_lin
         done.err.contains("Too many Pis are off").then_some(done)
     });
     assert_eq!((shown.code, shown.err.lines().count()), (0, 1), "{shown:?}");
-    let (why, age) = ("Plug one back in. Missing: ", "This is what was known ");
+    let (why, age) = ("Plug one back in. Missing: ", "This information is ");
     assert!(shown.err.contains(why) && shown.err.contains(age), "{shown:?}");
     assert_eq!(shown.out.matches(" down ").count(), 2, "{shown:?}");
     let refused = operator.does("sleep 30m");

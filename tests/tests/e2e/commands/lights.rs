@@ -43,14 +43,14 @@ fn lights_are_dimmed_rest_at_night_and_show_where_a_board_is() {
     operator.logs_in(&demo);
     let lights = || -> Value { demo.client().get("/api/v1/lights").json() };
 
-    assert_eq!(operator.succeeds("lights"), "Lights shine at 50 %.\n");
+    assert_eq!(operator.succeeds("lights"), "Light brightness is 50 %.\n");
     assert_eq!(
         operator.succeeds("lights --brightness 20"),
-        "Lights shine at 20 %.\n"
+        "Light brightness is 20 %.\n"
     );
     assert_eq!(lights(), json!({"brightness": 20}));
     let out = operator.succeeds("lights --quiet 22:00-07:00");
-    assert_eq!(out, "Lights shine at 20 %. Quiet hours: 22:00-07:00.\n");
+    assert_eq!(out, "Light brightness is 20 %. Quiet hours: 22:00-07:00.\n");
     assert_eq!(lights(), json!({"brightness": 20, "quiet": "22:00-07:00"}));
     assert_eq!(operator.succeeds("lights"), out, "looking changes nothing");
     operator.succeeds("lights --quiet none");
@@ -65,12 +65,12 @@ fn lights_are_dimmed_rest_at_night_and_show_where_a_board_is() {
     assert!(
         operator
             .succeeds("time-zone asia/tokyo")
-            .starts_with("The time zone is Asia/Tokyo;")
+            .starts_with("The time zone is Asia/Tokyo.")
     );
     assert!(
         operator
             .succeeds("https --no-certificate")
-            .contains("beside HTTP")
+            .contains("in addition to HTTP")
     );
     assert!(
         operator
@@ -87,10 +87,10 @@ fn lights_are_dimmed_rest_at_night_and_show_where_a_board_is() {
         });
     };
     let out = operator.succeeds(&format!("identify {name} --for 600"));
-    assert_eq!(out, format!("The light of {name} blinks for 600 s.\n"));
+    assert_eq!(out, format!("The light on {name} will blink for 600 s.\n"));
     says("identify");
     let out = operator.succeeds(&format!("identify {name} --stop"));
-    assert_eq!(out, format!("The light of {name} shows its status again.\n"));
+    assert_eq!(out, format!("The light on {name} is showing its status again.\n"));
     says("what it said before");
     let nobody = operator.does("identify pi-9");
     assert!(nobody.code != 0 && nobody.err.contains("pi-9"), "{nobody:?}");

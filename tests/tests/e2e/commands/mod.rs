@@ -118,7 +118,7 @@ fn every_command_does_what_it_says() {
         ("invoke env --body x", &["GREETING"]),
         ("sleep 30m", &["after 30 min without a call"]),
         ("sleep", &["after 30 min without a call"]),
-        ("sleep off", &["Only functions with a label for it sleep."]),
+        ("sleep off", &["Only functions with a scale-to-zero label sleep."]),
         (
             "gateway --timeout 5m --trusted-proxies 192.168.1.20",
             &["Calls wait 5 min", "Trusted reverse proxies: 192.168.1.20."],
@@ -175,7 +175,7 @@ fn every_command_does_what_it_says() {
         ("remove figlet -n lab", &["Removed: figlet.lab."]),
         (
             "namespace remove lab",
-            &["Removed: lab, with its functions and secrets."],
+            &["Removed: lab, including its functions and secrets."],
         ),
         ("namespace list -q", &["openfaas-fn\n"]),
         ("remove banner env", &["Removed: banner.", "Removed: env."]),

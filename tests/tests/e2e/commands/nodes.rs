@@ -95,7 +95,7 @@ fn nodes_are_let_in_or_turned_away_and_put_out_again() {
 
     let (wanted, unwanted) = (name(&wanted), name(&unwanted));
     let blinks = operator.succeeds(&format!("identify {wanted}"));
-    assert_eq!(blinks, format!("The light of {wanted} blinks for 60 s.\n"));
+    assert_eq!(blinks, format!("The light on {wanted} will blink for 60 s.\n"));
     let identifies = |host: &Pi| -> Vec<Value> {
         let waiting = host.waiting().into_iter();
         waiting.filter(|node| node["identifies"] == true).collect()
@@ -111,7 +111,7 @@ fn nodes_are_let_in_or_turned_away_and_put_out_again() {
         &operator,
         &again,
         5,
-        &format!("there is no waiting node {unwanted}: `bramble nodes waiting` lists them"),
+        &format!("no node named {unwanted} is waiting; run `bramble nodes waiting` to list waiting nodes"),
     );
     let admitted = operator.succeeds(&format!("nodes admit {wanted}"));
     assert_eq!(admitted, format!("Admitted: {wanted}.\n"));
@@ -134,12 +134,14 @@ fn nodes_are_let_in_or_turned_away_and_put_out_again() {
     let removed = operator.succeeds(&format!("nodes remove {wanted}"));
     assert_eq!(
         removed,
-        format!("Removed: {wanted}. Its replicas stop, and it stays out until it is admitted again.\n")
+        format!(
+            "Removed: {wanted}. Its replicas will stop, and it cannot rejoin until it is admitted again.\n"
+        )
     );
     assert_eq!(operator.succeeds("nodes -q"), format!("{leader}\n"));
     let waits = wait_for("it to wait again", || host.waiting().first().cloned());
     let shown = words(&operator.succeeds("nodes waiting"));
-    assert_eq!(shown[1..], [row(&waits, "was removed before")]);
+    assert_eq!(shown[1..], [row(&waits, "previously removed")]);
     operator.succeeds(&format!("nodes admit {wanted}"));
     assert_eq!(leader_and_other(&up(host, 2)).1, wanted);
 }
@@ -196,18 +198,18 @@ fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
     let rows = [
         (
             "cordon window",
-            "window takes no new replicas. Those that run there stay.",
+            "window is cordoned and accepts no new replicas. Existing replicas keep running.",
             "cordoned",
         ),
-        ("uncordon window", "window takes replicas again.", "up"),
+        ("uncordon window", "window accepts new replicas again.", "up"),
         (
             "controller window never",
-            "window should not be a controller: if it is one, another node takes its place.",
+            "window will not be a controller. If it is one now, another node will take over.",
             "up never",
         ),
         (
             "controller window as-fits",
-            "The bramble decides whether window is a controller.",
+            "The bramble will decide whether window is a controller.",
             "up",
         ),
     ];
@@ -228,22 +230,23 @@ fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
         "no node nobody in this bramble",
     );
 
-    let needed = format!("Keep on: {leader}. Without it, functions go on, but nothing can be changed.\n");
+    let needed =
+        format!("Keep on: {leader}. Without it, functions keep running, but no changes can be made.\n");
     let shown_all = operator.succeeds("nodes");
     assert!(shown_all.contains(&needed), "{shown_all}");
 
-    let fits = "The number of controllers follows the number of nodes.\n";
+    let fits = "The number of controllers depends on the number of nodes.\n";
     assert_eq!(
         operator.succeeds("nodes controllers"),
-        format!("{fits}Controllers now: {leader}.\n")
+        format!("{fits}Current controllers: {leader}.\n")
     );
     assert_eq!(
         operator.succeeds("nodes controllers 1"),
-        "There should be 1 controller.\n"
+        "The bramble is set to use 1 controller.\n"
     );
     assert_eq!(
         operator.succeeds("nodes controllers"),
-        format!("There should be 1 controller.\nControllers now: {leader}.\n")
+        format!("The bramble is set to use 1 controller.\nCurrent controllers: {leader}.\n")
     );
     fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
     assert_eq!(operator.succeeds("nodes controllers auto"), fits);
@@ -251,7 +254,7 @@ fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
     // Whoever is pinned takes the place of whoever is not, and leads then.
     assert_eq!(
         operator.succeeds("nodes controller window always"),
-        "window should be a controller: it becomes one as soon as it can.\n"
+        "window will become a controller as soon as possible.\n"
     );
     operator.succeeds(&format!("nodes controller {leader} never"));
     wait_for("it to lead", || {
@@ -286,12 +289,12 @@ fn a_card_that_is_flashed_anew_is_known_by_its_board() {
         nodes.iter().find(|node| node["replaces"] == old).map(name)
     });
     let offer = format!(
-        "{offered} seems to be {old} with a new card: run `bramble nodes replace {offered}` to let it continue as {old}.\n"
+        "{offered} appears to be {old} with a new card. Run `bramble nodes replace {offered}` to make it take over as {old}.\n"
     );
     assert!(operator.succeeds("nodes").ends_with(&offer));
     assert_eq!(
         operator.succeeds(&format!("nodes replace {offered}")),
-        format!("{offered} continues as the node that it replaces.\n")
+        format!("{offered} has taken over the name and settings of the node it replaces.\n")
     );
     assert_eq!(
         leader_and_other(&up(&table.pis[0], 2)),
@@ -308,12 +311,12 @@ fn a_card_that_is_flashed_anew_is_known_by_its_board() {
     });
     let shown = words(&operator.succeeds("nodes waiting"));
     assert!(
-        shown[1].ends_with(&format!("seems to be {old} with a new card")),
+        shown[1].ends_with(&format!("appears to be {old} with a new card")),
         "{shown:?}"
     );
     assert_eq!(
         operator.succeeds(&format!("nodes admit {waits} --replace")),
-        format!("Admitted: {waits} continues as {old}.\n")
+        format!("Admitted: {waits} takes over as {old}.\n")
     );
     assert_eq!(leader_and_other(&up(&table.pis[0], 2)), (leader, old));
 }

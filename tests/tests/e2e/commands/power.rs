@@ -23,7 +23,7 @@ fn a_node_is_drained_rebooted_and_shut_down() {
     assert_eq!(
         operator.succeeds(&format!("nodes drain {node}")),
         format!(
-            "{node} takes no new replicas, and its own move to other nodes, as far as these have room.\n"
+            "{node} is draining. It accepts no new replicas, and its replicas will move to other nodes that have room.\n"
         )
     );
     becomes("cordoned", &Value::Null);
@@ -32,13 +32,13 @@ fn a_node_is_drained_rebooted_and_shut_down() {
     let before = demo.pid(&node);
     assert_eq!(
         operator.succeeds(&format!("reboot {node}")),
-        format!("{node} reboots, once others have taken over its work.\n")
+        format!("{node} will reboot after other nodes have taken over its work.\n")
     );
     demo.wait("it to start again", || (demo.pid(&node) != before).then_some(()));
     becomes("up", &Value::Null);
 
     let told = operator.succeeds(&format!("shutdown {node}"));
-    assert!(told.ends_with("A Pi is safe to unplug when its own light has stopped blinking.\n"));
+    assert!(told.ends_with("It is safe to unplug a Pi when its onboard light has stopped blinking.\n"));
     demo.wait("it to be off", || {
         demo.node_file(&node, "unplugged").exists().then_some(())
     });

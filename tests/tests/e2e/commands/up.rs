@@ -21,7 +21,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
 
     let out = operator.succeeds("up");
     for said in [
-        "loud is deployed as source code",
+        "Deploying loud as source code",
         "Deploying: loud.",
         "loud is ready after",
     ] {
@@ -74,8 +74,8 @@ fn what_cannot_be_deployed_is_told_before_anything_is_sent() {
     );
     for (line, code, words) in [
         ("up outside.yaml", 2, "`../common` is not inside the project"),
-        ("up", 5, "a: there is no template node22 here"),
-        ("up empty", 5, "there is nothing to deploy in"),
+        ("up", 5, "a: template node22 was not found"),
+        ("up empty", 5, "nothing to deploy in"),
         ("up empty --filter a", 2, "this folder has none"),
         ("up nowhere", 5, "nowhere"),
         ("up notes.txt", 2, "is not a stack file"),

@@ -196,7 +196,7 @@ fn mistakes_on_the_command_line_are_told_with_their_cure() {
         "--data",
         folder.path().to_str().unwrap(),
     ]);
-    assert!(text.contains("is not the folder of a demo"), "{text}");
+    assert!(text.contains("is not a demo folder"), "{text}");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let text = says(&["demo", "--listen", &address, "--engine", "process"]);
