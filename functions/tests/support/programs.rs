@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -174,13 +174,17 @@ impl Programs {
     }
 }
 
-/// A free port that no other test of this process gets: below those that the kernel assigns to outgoing connections.
+/// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {
         let offset = std::process::id().wrapping_mul(97) % 16_000 + NEXT.fetch_add(1, Ordering::Relaxed);
         let port = u16::try_from(16_000 + offset % 16_000).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        // The UDP port with the same number marks it as taken for other test processes until this one exits.
+        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
+            && TcpListener::bind(("127.0.0.1", port)).is_ok()
+        {
+            std::mem::forget(claim);
             return port;
         }
     }

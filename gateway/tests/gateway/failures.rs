@@ -22,15 +22,13 @@ use tokio::{
 
 use crate::common::{self, Answer, Bramble, Fed, Replica, name, send, until};
 
-/// An address where nothing listens, now or later: each has a loopback address of its own, which no other test is
-/// given.
+/// Returns an address where nothing listens, now or later. Each call uses a loopback address that no other test has,
+/// in this process or another.
 async fn nowhere() -> SocketAddr {
     static NEXT: AtomicU8 = AtomicU8::new(1);
-    TcpListener::bind((Ipv4Addr::new(127, 77, 0, NEXT.fetch_add(1, Ordering::Relaxed)), 0))
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap()
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = Ipv4Addr::new(127, 128 | high, low, NEXT.fetch_add(1, Ordering::Relaxed));
+    TcpListener::bind((host, 0)).await.unwrap().local_addr().unwrap()
 }
 
 fn quick() -> GatewayConfig {

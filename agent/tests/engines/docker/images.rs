@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use agent::{
@@ -184,12 +184,12 @@ async fn copy_of(world: &World, content: &str) -> Option<HeldImage> {
     held.into_iter().find(|image| image.content == content)
 }
 
-/// Held by the one test whose copies another test might find unused.
-static COPIES: Mutex<()> = Mutex::new(());
+/// The lock for tests that copy images: one of them could remove the copy of another as unused.
+const COPIES: &str = "docker-copies";
 
 #[test]
 fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
-    let _turn = COPIES.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = fixtures::lock(COPIES);
     with_docker(async |world| {
         let mark = format!("copied-{}", world.config.node.tail());
         let content = content_of(world, &mark).await;
@@ -235,7 +235,7 @@ async fn marks(world: &World, id: &str) -> Vec<String> {
 
 #[test]
 fn the_last_use_of_a_copy_is_noted_whatever_version_noted_it_before() {
-    let _turn = COPIES.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = fixtures::lock(COPIES);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
         let content = content_of(world, &mark).await;

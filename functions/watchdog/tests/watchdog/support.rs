@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 /// Nothing here takes nearly as long; a test that waits this long has failed.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A port for a program that is started next: below those that the system assigns to connections and listeners.
+/// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
 pub fn free_port() -> u16 {
     static ASKED: AtomicU16 = AtomicU16::new(0);
     let ports = 10_000..30_000;
@@ -26,7 +26,11 @@ pub fn free_port() -> u16 {
     loop {
         let next = first + u64::from(ASKED.fetch_add(1, Ordering::Relaxed));
         let port = ports.start + u16::try_from(next % ports.len() as u64).unwrap();
-        if TcpListener::bind(("0.0.0.0", port)).is_ok() {
+        // The UDP port with the same number marks it as taken for other test processes until this one exits.
+        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
+            && TcpListener::bind(("0.0.0.0", port)).is_ok()
+        {
+            std::mem::forget(claim);
             return port;
         }
     }

@@ -8,8 +8,8 @@ mod restarting;
 mod world;
 
 use std::{
+    fs::File,
     io::Write,
-    sync::{Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
@@ -18,17 +18,15 @@ use registry::Registry;
 use serde_json::json;
 use world::World;
 
-/// One at a time: each starts several engines.
-static TURN: Mutex<()> = Mutex::new(());
-
-/// The right to run, unless the tests of this run do without Docker.
-fn turn() -> Option<MutexGuard<'static, ()>> {
+/// Waits until no other test of this module runs, because each starts several Docker Engines. Returns `None` if this run
+/// has no Docker.
+fn turn() -> Option<File> {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         _ = std::io::stderr()
             .write_all(b"\nnot run: images between real Docker Engines (BRAMBLE_TEST_WITHOUT_DOCKER=1)\n");
         return None;
     }
-    Some(TURN.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
+    Some(fixtures::lock("docker-engines"))
 }
 
 const MB: usize = 1_000_000;

@@ -45,7 +45,7 @@ fn end(child: &mut Child) {
 
 /// An engine without networks but those that a node makes.
 fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
-    // Tests of several programs may run at once: each takes another part of the address space.
+    // Another checkout may run these tests at the same time, so the address range depends on the process.
     let pool = format!(
         "base=10.{}.{}.0/24,size=26",
         130 + std::process::id() % 100,
