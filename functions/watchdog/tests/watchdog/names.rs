@@ -26,7 +26,7 @@ fn an_upstream_is_found_by_its_name() {
     fs::write(&settings, "nameserver 127.0.0.1\nsearch school.example\n").unwrap();
     // Its own network and view of files, where port 53 is free and /etc has the test's content.
     let script = format!(
-        "ip link set lo up && mount --bind {} /etc/resolv.conf && exec {} --exact dns::an_upstream_is_found_by_its_name --nocapture",
+        "ip link set lo up && mount --bind {} /etc/resolv.conf && exec {} --exact names::an_upstream_is_found_by_its_name --nocapture",
         settings.display(),
         env::current_exe().unwrap().display()
     );
@@ -43,10 +43,10 @@ fn an_upstream_is_found_by_its_name() {
         _ = std::io::stderr().write_all(why.as_bytes());
         return;
     }
+    let printed = String::from_utf8_lossy(&output.stdout);
     assert!(
-        output.status.success(),
-        "{said}\n{}",
-        String::from_utf8_lossy(&output.stdout)
+        output.status.success() && printed.contains("1 passed"),
+        "{said}\n{printed}"
     );
 }
 
