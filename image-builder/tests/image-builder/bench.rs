@@ -1,7 +1,7 @@
-//! Shared parts of the tests of whole images: a system of a few files, and images of it.
+//! A minimal system of a few files, and images built from it.
 
 use std::{
-    fs,
+    fs::{self, File},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::{Command, Output},
@@ -103,11 +103,55 @@ pub(crate) fn build(bench: &TempDir, name: &str) -> PathBuf {
     out
 }
 
-/// An image, and the folder that it is in.
+/// Returns the folder with `bramble.img`, built from [`bench`]. Tests must not change anything in it.
+///
+/// Building takes seconds, so all test processes share the result. It is built again when this test program or
+/// `bramble-image` changes.
+pub(crate) fn shared_build() -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("shared-image");
+    fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let lock = File::create(folder.with_extension("lock")).unwrap();
+    lock.lock().unwrap();
+
+    let programs = [
+        std::env::current_exe().unwrap(),
+        env!("CARGO_BIN_EXE_bramble-image").into(),
+    ];
+    let identity = programs.map(|program| {
+        let file = fs::metadata(program).unwrap();
+        (file.len(), file.modified().unwrap())
+    });
+    let (identity, built_by) = (format!("{identity:?}"), folder.join("built-by"));
+    if fs::read_to_string(&built_by).ok().as_ref() != Some(&identity) {
+        _ = fs::remove_dir_all(&folder);
+        fs::create_dir(&folder).unwrap();
+        let built = try_build(&bench(), &folder.join("bramble.img"), &[]);
+        assert!(
+            built.status.success(),
+            "{}",
+            String::from_utf8_lossy(&built.stderr)
+        );
+        // Written last, so that an interrupted build is not reused.
+        fs::write(built_by, identity).unwrap();
+    }
+    folder
+}
+
+/// Returns a new bench with a copy of the shared image that the test may change.
 pub(crate) fn image() -> (TempDir, PathBuf) {
     let bench = bench();
-    let image = build(&bench, "bramble.img");
+    let image = bench.path().join("bramble.img");
+    copy(&shared_build().join("bramble.img"), &image);
     (bench, image)
+}
+
+/// Copies an image without reading or writing its holes, which `fs::copy` would fill.
+pub(crate) fn copy(from: &Path, to: &Path) {
+    let copied = Command::new("cp")
+        .arg("--sparse=always")
+        .args([from, to])
+        .status();
+    assert!(copied.unwrap().success());
 }
 
 /// The complete output of `check`, and whether it succeeded.

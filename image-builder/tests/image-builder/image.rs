@@ -1,9 +1,10 @@
-//! Tests whole images on a small system: a few files instead of Debian, so that it takes seconds.
+//! Builds complete images from a minimal system instead of Debian, which takes seconds.
 
 use std::{
     fs,
     io::Write,
     os::unix::fs::FileExt,
+    path::Path,
     process::{Command, Stdio},
 };
 
@@ -11,10 +12,16 @@ use image_builder::inspect::Image;
 
 use crate::bench::{self, bench, bramble_image, build, text, try_build};
 
+#[track_caller]
+fn assert_identical(one: &Path, other: &Path) {
+    let compared = Command::new("cmp").args([one, other]).output().unwrap();
+    assert!(compared.status.success(), "{compared:?}");
+}
+
 #[test]
 fn the_same_inputs_give_the_same_bytes() {
     let bench = bench();
-    let one = fs::read(build(&bench, "one.img")).unwrap();
+    let one = build(&bench, "one.img");
     // Another second (FAT has steps of two), other times on all files, and files that other users cannot read.
     std::thread::sleep(std::time::Duration::from_millis(2100));
     let other = bench.path().join("other.img");
@@ -24,10 +31,7 @@ fn the_same_inputs_give_the_same_bytes() {
         .output()
         .unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let other = fs::read(other).unwrap();
-    assert_eq!(one.len(), other.len());
-    let differ = one.iter().zip(&other).position(|(one, other)| one != other);
-    assert_eq!(differ, None);
+    assert_identical(&one, &other);
 }
 
 #[test]
@@ -44,10 +48,7 @@ fn the_same_inputs_give_the_same_bytes_on_another_file_system() {
     let other = elsewhere.path().join("other.img");
     let done = try_build(&bench, &other, &[]);
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let (one, other) = (fs::read(one).unwrap(), fs::read(other).unwrap());
-    assert_eq!(one.len(), other.len());
-    let differ = one.iter().zip(&other).position(|(one, other)| one != other);
-    assert_eq!(differ, None);
+    assert_identical(&one, &other);
 }
 
 #[test]
@@ -87,8 +88,7 @@ fn an_image_comes_with_its_sums_manifest_bill_and_map() {
 
 #[test]
 fn a_customised_image_is_whole_and_says_what_it_was_told() {
-    let bench = bench();
-    let image = build(&bench, "bramble.img");
+    let (bench, image) = bench::image();
     let class = bench.path().join("class.img");
     let done = bramble_image(&[
         "customise",
@@ -142,8 +142,7 @@ fn a_customised_image_is_whole_and_says_what_it_was_told() {
 
 #[test]
 fn a_password_is_read_from_standard_input_and_not_written() {
-    let bench = bench();
-    let image = build(&bench, "bramble.img");
+    let (_bench, image) = bench::image();
     let customise = |password: &str| {
         let mut child = Command::new(env!("CARGO_BIN_EXE_bramble-image"))
             .args(["customise", text(&image), "--out", text(&image)])
@@ -182,8 +181,7 @@ fn a_password_is_read_from_standard_input_and_not_written() {
 
 #[test]
 fn wrong_settings_are_refused_before_anything_is_written() {
-    let bench = bench();
-    let image = build(&bench, "bramble.img");
+    let (bench, image) = bench::image();
     let out = bench.path().join("class.img");
     let done = bramble_image(&[
         "customise",

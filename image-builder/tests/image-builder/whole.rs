@@ -1,5 +1,4 @@
-//! Tests that intact images are reported as such, and damaged ones are described: file systems, settings, files that
-//! are no image.
+//! `check` and `inspect` on intact images, damaged file systems, invalid settings and files that are not images.
 
 use std::{
     fs::{self, File},
@@ -9,15 +8,15 @@ use std::{
     process::{Command, Output},
 };
 
-use image_builder::{fat::Window, inspect::Image, release};
+use image_builder::{fat::Window, holes, inspect::Image, release};
 
-use crate::bench::{assert_refused, bramble_image, check, image, text, write};
+use crate::bench::{assert_refused, bramble_image, check, copy, image, shared_build, text, write};
 
 fn fsck(image: &Path) -> Output {
     let opened = Image::open(image, false).unwrap();
     let alone = image.with_extension("fat");
-    let mut copy = File::create(&alone).unwrap();
-    std::io::copy(&mut Window::new(&opened.file, opened.parts[0]), &mut copy).unwrap();
+    let mut partition = Window::new(&opened.file, opened.parts[0]);
+    holes::copy(&mut partition, &mut File::create(&alone).unwrap()).unwrap();
     Command::new("/usr/sbin/fsck.vfat")
         .arg("-n")
         .arg(&alone)
@@ -77,7 +76,7 @@ fn an_image_and_a_customised_one_have_a_first_partition_that_fsck_finds_whole() 
 #[test]
 fn a_card_that_was_full_of_other_things_is_whole_when_only_the_block_map_is_written() {
     let (bench, image) = image();
-    let map = fs::read_to_string(bench.path().join("bramble.img.bmap")).unwrap();
+    let map = fs::read_to_string(shared_build().join("bramble.img.bmap")).unwrap();
     let card = bench.path().join("card.img");
     let mut source = File::open(&image).unwrap();
     let mut target = File::create(&card).unwrap();
@@ -108,8 +107,7 @@ fn a_card_that_was_full_of_other_things_is_whole_when_only_the_block_map_is_writ
 
 #[test]
 fn an_image_takes_no_more_room_than_what_is_on_it() {
-    let (_bench, image) = image();
-    let facts = fs::metadata(&image).unwrap();
+    let facts = fs::metadata(shared_build().join("bramble.img")).unwrap();
     assert!(
         facts.len() > 300 << 20 && facts.blocks() * 512 < 64 << 20,
         "{facts:?}"
@@ -148,7 +146,7 @@ fn a_damaged_first_partition_is_not_called_whole_and_nothing_panics() {
         ("the root folder", root, 1024),
         ("the folder within", folder, 1024),
     ] {
-        fs::copy(&image, &damaged).unwrap();
+        copy(&image, &damaged);
         damage(&damaged, at, &noise(length));
         let (content, said) = check(&damaged);
         assert!(!content && said.contains("partition"), "{what}: {said}");
@@ -220,7 +218,7 @@ fn a_card_whose_power_was_cut_is_whole_and_one_whose_root_is_damaged_is_not() {
     let card = bench.path().join("card.img");
     // Number 11 is lost+found: without it e2fsck reports an error.
     for (part, said) in [(1, "partition 2: "), (2, "partition 3: ")] {
-        fs::copy(&image, &card).unwrap();
+        copy(&image, &card);
         debugfs(&card, part, "clri <11>");
         assert_refused(&card, said);
         debugfs(&card, part, "feature +needs_recovery");
@@ -232,7 +230,7 @@ fn a_card_whose_power_was_cut_is_whole_and_one_whose_root_is_damaged_is_not() {
     }
 
     // With Raspberry Pi OS there is no third partition, no stamp of the build, and the root is written.
-    fs::copy(&image, &card).unwrap();
+    copy(&image, &card);
     debugfs(&card, 1, "clri <11>");
     debugfs(&card, 1, "feature +needs_recovery");
     let opened = Image::open(&card, true).unwrap();
