@@ -70,6 +70,9 @@ fn a_leader_that_freezes_is_replaced_and_no_other_node_is_missed() {
         activity.contains(&format!("{} is unplugged", name(&frozen))),
         "{activity}"
     );
+    for node in (0..4).filter(|node| *node != number) {
+        nodes.wait_for_up(node, 3);
+    }
 
     nodes.freeze(number, false);
     nodes.wait_for_up(number, 4);

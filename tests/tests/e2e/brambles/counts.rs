@@ -32,6 +32,10 @@ fn invocations_stay_counted_when_the_leader_is_unplugged_and_after_a_planned_sto
             .start()
     };
     let demo = start();
+    // The demo reports that it is ready only when any node may be unplugged.
+    let nodes = demo.nodes();
+    let votes = |node: &Value| node["controller"] == true && node["votes"] == true;
+    assert!(nodes.iter().all(votes), "{nodes:#?}");
     let env = json!({"service": "env", "image": "bramble/env:latest"});
     demo.deploy(env.clone());
     let leader = demo.leader();

@@ -4,13 +4,12 @@
 use std::{
     collections::BTreeSet,
     os::unix::net::UnixDatagram,
-    thread::sleep,
     time::{Duration, Instant},
 };
 
 use serde_json::json;
 use tests::{
-    demo::{Client, Demo, wait_for},
+    demo::{Client, wait_for},
     table::{KEY, PASSWORD, Pi, Table},
 };
 
@@ -153,13 +152,15 @@ fn four_with_three_controllers() -> Table {
     table
 }
 
-/// Which Pi's node the API says this of, and the node's name.
-fn pi_that(table: &Table, is: &str, so: bool) -> (usize, String) {
+/// Returns the index of the first Pi whose node has this value in `field`.
+fn pi_with(table: &Table, field: &str, value: bool) -> usize {
     let nodes = table.pis[0].nodes();
-    let node = nodes.iter().find(|node| node[is] == so).expect("there is one");
+    let node = nodes
+        .iter()
+        .find(|node| node[field] == value)
+        .expect("there is one");
     let is_it = |pi: &Pi| node["address"] == pi.node_port.to_string();
-    let pi = table.pis.iter().position(is_it).expect("all are on the table");
-    (pi, node["name"].as_str().expect("nodes have names").to_owned())
+    table.pis.iter().position(is_it).expect("all are on the table")
 }
 
 #[test]
@@ -173,9 +174,9 @@ fn the_masters_death_is_survived_by_changes_and_invocations() {
         let function = table.pis[0].admin().get("/system/function/env").json();
         (function["availableReplicas"] == 3).then_some(())
     });
-    let ((leader, _), (simple, _)) = (
-        pi_that(&table, "leader", true),
-        pi_that(&table, "controller", false),
+    let (leader, simple) = (
+        pi_with(&table, "leader", true),
+        pi_with(&table, "controller", false),
     );
     let old = table.pis[simple].admin();
     let old = old
@@ -233,74 +234,6 @@ fn the_masters_death_is_survived_by_changes_and_invocations() {
 }
 
 #[test]
-fn a_master_that_freezes_is_replaced_and_nobody_else_is_missed() {
-    let table = four_with_three_controllers();
-    let (frozen, name) = pi_that(&table, "leader", true);
-    // Nobody hears that it is gone, as when its plug was pulled.
-    table.pis[frozen].stall(true);
-    let began = Instant::now();
-    let others: Vec<&Pi> = table
-        .pis
-        .iter()
-        .filter(|pi| pi.node_port != table.pis[frozen].node_port)
-        .collect();
-    wait_for("the frozen one to be missed everywhere", || {
-        let missed = |pi: &&Pi| -> Option<bool> {
-            let nodes = pi
-                .admin()
-                .patient(Duration::from_secs(1))
-                .try_send("GET", "/api/v1/nodes", "")?;
-            let nodes = (nodes.status == 200).then(|| nodes.json())?;
-            let up = nodes
-                .as_array()?
-                .iter()
-                .filter(|node| node["phase"] == "up")
-                .count();
-            Some(up == 3)
-        };
-        others.iter().all(|pi| missed(pi) == Some(true)).then_some(())
-    });
-    println!(
-        "the frozen leader is missed everywhere after {:?}",
-        began.elapsed()
-    );
-    // Long enough for whoever asked it last to be missed, too.
-    sleep(Duration::from_secs(5));
-    let activity = others[0].admin().get("/api/v1/activity").text();
-    assert_eq!(activity.matches("out of reach").count(), 1, "{activity}");
-    assert!(
-        activity.contains(&format!("{name} is unplugged or out of reach")),
-        "{activity}"
-    );
-}
-
-#[test]
-fn a_bramble_that_lost_all_power_at_once_comes_back_with_everything() {
-    let mut table = Table::set(3, KEY);
-    table.power_on();
-    table.pis[0].first_visit();
-    wait_for("three controllers", || {
-        let nodes = table.pis[0].nodes();
-        (nodes.iter().filter(|node| node["controller"] == true).count() == 3).then_some(())
-    });
-    let deployment = json!({"service": "env", "image": "bramble/env:latest"});
-    let answer = table.pis[0].admin().post_json("/system/functions", &deployment);
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    let page = table.pis[0].admin_in_portal();
-    table.pis.iter_mut().for_each(|pi| pi.unplug());
-    table.power_on();
-    wait_for("the function to answer again", || {
-        let answer = table.pis[1].client().try_send("GET", "/function/env", "")?;
-        (answer.status == 200).then_some(())
-    });
-    wait_for("every Pi to be known as before", || {
-        (table.pis[2].nodes().len() == 3).then_some(())
-    });
-    let session = page.at(&table.pis[1].portal()).get("/api/v1/session");
-    assert_eq!(session.json()["user"], "admin", "people stay signed in");
-}
-
-#[test]
 fn a_master_whose_card_lost_the_end_of_its_log_does_not_lead_on_without_it() {
     let mut table = four_with_three_controllers();
     let deploy = |pi: &Pi, name: &str| {
@@ -308,8 +241,9 @@ fn a_master_whose_card_lost_the_end_of_its_log_does_not_lead_on_without_it() {
         let answer = pi.admin().post_json("/system/functions", &deployment);
         assert_eq!(answer.status, 202, "{}", answer.text());
     };
+    let page = table.pis[0].admin_in_portal();
     deploy(&table.pis[0], "kept");
-    let (leader, _) = pi_that(&table, "leader", true);
+    let leader = pi_with(&table, "leader", true);
     deploy(&table.pis[0], "acknowledged-last");
     // Two cards may lose nothing at once: acknowledged is what two of the three have.
     wait_for("all three controllers to have it", || {
@@ -337,6 +271,15 @@ fn a_master_whose_card_lost_the_end_of_its_log_does_not_lead_on_without_it() {
         let know = |pi: &Pi| functions(pi).is_some_and(|known| known == BTreeSet::from(all.clone()));
         table.pis.iter().all(know).then_some(())
     });
+    wait_for("a function to respond again", || {
+        let response = table.pis[1].client().try_send("GET", "/function/kept", "")?;
+        (response.status == 200).then_some(())
+    });
+    wait_for("the same four nodes", || {
+        (table.pis[2].nodes().len() == 4).then_some(())
+    });
+    let session = page.at(&table.pis[1].portal()).get("/api/v1/session");
+    assert_eq!(session.json()["user"], "admin", "users stay signed in");
 }
 
 #[test]
@@ -355,14 +298,4 @@ fn a_card_with_mistakes_in_it_starts_all_the_same_and_says_what_is_wrong() {
     ] {
         assert!(log.contains(complaint), "{complaint}: {log}");
     }
-}
-
-#[test]
-fn the_demo_can_have_as_many_controllers_as_somebody_wants() {
-    let demo = Demo::builder().nodes(3).engine("process").controllers(3).start();
-    let nodes = demo.nodes();
-    let all = |what: &str| nodes.iter().all(|node| node[what] == true);
-    assert!(all("controller"), "{nodes:#?}");
-    // "Ready" means that any of them may be unplugged.
-    assert!(all("votes"), "{nodes:#?}");
 }
