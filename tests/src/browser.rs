@@ -9,7 +9,7 @@ use std::{
     path::Path,
     process::{Child, Command, Stdio},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use fantoccini::{
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::preload;
+use crate::{polling::Deadline, preload};
 
 /// How long a page may take for anything.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -308,7 +308,7 @@ impl Browser {
 
     /// Waits until an expression in the page is true as JavaScript sees it, which an empty text and 0 are not; returns its value.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Deadline::after(PATIENCE);
         let script = format!("return ({expression}) || null;");
         loop {
             // While a page is left for another there is nothing to ask.
@@ -316,12 +316,12 @@ impl Browser {
             match now {
                 Ok(value) if !value.is_null() => return value,
                 last => assert!(
-                    Instant::now() < deadline,
+                    !deadline.has_passed(),
                     "waited in vain for {for_what} ({last:?})\n{}",
                     self.story()
                 ),
             }
-            thread::sleep(Duration::from_millis(30));
+            deadline.pause();
         }
     }
 
@@ -338,7 +338,7 @@ impl Browser {
 
     /// The first visible element of a CSS selector, waiting for it.
     fn find(&self, selector: &str) -> Element {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Deadline::after(PATIENCE);
         loop {
             let found = self.runtime.block_on(async {
                 for element in self.client.find_all(Locator::Css(selector)).await? {
@@ -351,18 +351,14 @@ impl Browser {
             if let Ok(Some(element)) = found {
                 return element;
             }
-            assert!(
-                Instant::now() < deadline,
-                "no {selector} is seen\n{}",
-                self.story()
-            );
-            thread::sleep(Duration::from_millis(30));
+            assert!(!deadline.has_passed(), "no {selector} is seen\n{}", self.story());
+            deadline.pause();
         }
     }
 
     /// Clicks on what a person would see.
     pub fn click(&self, selector: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Deadline::after(PATIENCE);
         loop {
             let element = self.find(selector);
             // Bars stay at the edges of the screen: what is below them is brought to the middle first, as a person does.
@@ -375,9 +371,9 @@ impl Browser {
             match self.runtime.block_on(click) {
                 Ok(()) => break,
                 // It was replaced or covered between the look and the click.
-                Err(error) => assert!(Instant::now() < deadline, "{selector}: {error}\n{}", self.story()),
+                Err(error) => assert!(!deadline.has_passed(), "{selector}: {error}\n{}", self.story()),
             }
-            thread::sleep(Duration::from_millis(30));
+            deadline.pause();
         }
         self.clicks.set(self.clicks.get() + 1);
     }

@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 pub use crate::http_client::{Answer, Client};
+use crate::polling::Deadline;
 
 /// How long a bramble may take for anything before a test gives up; generous, since machines are shared.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -341,17 +342,17 @@ impl Demo {
 
     /// Waits until `look` finds something; tells the demo's story if it does not.
     pub fn wait<T>(&self, for_what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Deadline::after(PATIENCE);
         loop {
             if let Some(found) = look() {
                 return found;
             }
             assert!(
-                Instant::now() < deadline,
+                !deadline.has_passed(),
                 "waited in vain for {for_what}\n{}",
                 self.story()
             );
-            thread::sleep(Duration::from_millis(50));
+            deadline.pause();
         }
     }
 
@@ -379,7 +380,7 @@ impl Drop for Demo {
     }
 }
 
-/// Waits until `look` finds something.
+/// Waits until `look` finds something. It polls at a short, fixed interval, so that it also sees brief states.
 pub fn wait_for<T>(for_what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {

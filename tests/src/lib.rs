@@ -25,6 +25,7 @@ pub mod in_process;
 pub mod linearizable;
 pub mod loops;
 pub mod plot;
+pub mod polling;
 pub mod portal;
 pub mod preload;
 pub mod reserved;

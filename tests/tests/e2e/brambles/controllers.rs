@@ -1,7 +1,10 @@
 //! Controllers whose cards fail them: the node goes on, says what is wrong, and gets a whole copy from the others. Real
 //! processes, with the process engine.
 
-use std::time::{Duration, Instant};
+use std::{
+    thread::sleep,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use tests::{
@@ -110,6 +113,7 @@ fn with_three_full_cards_functions_go_on_and_changes_wait_until_there_is_room() 
     let until = Instant::now() + Duration::from_secs(12);
     while Instant::now() < until {
         assert!(all_answer().is_some(), "functions need no controller");
+        sleep(Duration::from_millis(50));
     }
     assert!(table.pis.iter().any(|pi| pi.log().contains("is not running")));
 

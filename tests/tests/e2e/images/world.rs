@@ -5,8 +5,7 @@ use std::{
     net::SocketAddr,
     path::PathBuf,
     process::{Child, Command, Stdio},
-    thread::sleep,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -14,6 +13,7 @@ use serde_json::{Value, json};
 use tests::{
     demo::{Answer, Client, program},
     docker::DockerEngine,
+    polling::Deadline,
     reserved::Reserved,
 };
 use transport::NodeKey;
@@ -224,17 +224,17 @@ impl World {
 
     pub(crate) fn wait<T>(&self, what: &str, mut look: impl FnMut(&Self) -> Option<T>) -> T {
         // Only for what never comes: large images take minutes where several engines share a busy disk.
-        let deadline = Instant::now() + Duration::from_secs(300);
+        let deadline = Deadline::after(Duration::from_secs(300));
         loop {
             if let Some(found) = look(self) {
                 return found;
             }
             assert!(
-                Instant::now() < deadline,
+                !deadline.has_passed(),
                 "waited in vain for {what}\n{}",
                 self.story()
             );
-            sleep(Duration::from_millis(50));
+            deadline.pause();
         }
     }
 
