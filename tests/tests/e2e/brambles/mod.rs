@@ -12,4 +12,5 @@ mod mqtt;
 mod new_version;
 mod power_on;
 mod queue;
+mod released;
 mod show;

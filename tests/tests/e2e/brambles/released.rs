@@ -1,0 +1,160 @@
+//! Data and backups written by released versions open without loss.
+//!
+//! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and passwords.
+//! The JSON file beside it records what the API of 0.6 returns for that data, without the values that change at run time.
+//! These files never change.
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tests::demo::{Client, Demo};
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/brambles/released");
+
+/// Unpacks the archive of a release, and reads the record of its contents.
+fn unpack(release: &str) -> (TempDir, Value) {
+    let folder = tempfile::tempdir().unwrap();
+    let unpacked = Command::new("tar")
+        .args(["--extract", "--no-same-owner", "--file"])
+        .arg(format!("{FOLDER}/{release}-bramble.tar.xz"))
+        .current_dir(&folder)
+        .status();
+    assert!(unpacked.unwrap().success());
+    let record = fs::read(format!("{FOLDER}/{release}.json")).unwrap();
+    (folder, serde_json::from_slice(&record).unwrap())
+}
+
+fn start(folder: &Path) -> Demo {
+    let demo = Demo::builder().data(&folder.join("data"));
+    demo.nodes(4).controllers(3).engine("process").start()
+}
+
+/// Returns whether `actual` has everything that `expected` has, apart from the `ignored` fields. Objects may have gained
+/// fields.
+fn includes(actual: &Value, expected: &Value, ignored: &[&str]) -> bool {
+    match (actual, expected) {
+        (Value::Object(_), Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, value)| ignored.contains(&name.as_str()) || includes(&actual[name], value, ignored)),
+        (Value::Array(actual), Value::Array(expected)) => {
+            let mut pairs = actual.iter().zip(expected);
+            actual.len() == expected.len()
+                && pairs.all(|(actual, expected)| includes(actual, expected, ignored))
+        }
+        _ => actual == expected,
+    }
+}
+
+/// Compares the API's responses with the recorded ones, apart from the `ignored` paths and fields.
+fn assert_responses(demo: &Demo, record: &Value, ignored: &[&str]) {
+    let admin = demo.client();
+    for (path, expected) in record["responses"].as_object().unwrap() {
+        if !ignored.contains(&path.as_str()) {
+            let actual = admin.get(path).json();
+            assert!(
+                includes(&actual, expected, ignored),
+                "{path}\nexpected: {expected}\n  actual: {actual}"
+            );
+        }
+    }
+}
+
+fn assert_events(demo: &Demo, record: &Value) {
+    let events = demo.client().get("/api/v1/activity?limit=400").json();
+    for expected in record["events"].as_array().unwrap() {
+        let mut all = events.as_array().unwrap().iter();
+        assert!(
+            all.any(|event| includes(event, expected, &[])),
+            "{expected} is missing from {events}"
+        );
+    }
+}
+
+/// Calls a function until it responds, and returns the response body.
+fn call(demo: &Demo, function: &str, body: &'static str) -> String {
+    demo.wait(&format!("{function} to respond"), || {
+        let response = demo
+            .client()
+            .try_send("POST", &format!("/function/{function}"), body)?;
+        (response.status == 200).then(|| response.text())
+    })
+}
+
+/// The API never returns the value of a secret, so a new function reads it.
+fn assert_secret_is_readable(demo: &Demo) {
+    demo.deploy(json!({
+        "service": "reader",
+        "image": "bramble/sh:latest",
+        "envProcess": "cat /var/openfaas/secrets/api-key",
+        "secrets": ["api-key"],
+    }));
+    assert_eq!(call(demo, "reader", ""), "s3cret");
+}
+
+/// Uses the functions, keys, secret, user and lesson that both the data and the backup of 0.6 contain.
+fn assert_contents_of_0_6_work(demo: &Demo) {
+    assert_eq!(
+        call(demo, "visits", ""),
+        "three 4",
+        "the counter continues from 3"
+    );
+    assert_eq!(call(demo, "shout.lab", "hello"), "HELLO");
+    assert_eq!(call(demo, "nightly", "").trim(), "tick");
+    assert_secret_is_readable(demo);
+
+    let visitor = Client::new(&demo.portal);
+    let zoe = visitor.clone().signed_in("zoe", "zoe-password-1");
+    assert_eq!(zoe.get("/api/v1/session").json()["user"], "zoe");
+    let pupil = json!({"code": "purple-ostrich", "name": "Zoë", "again": true});
+    let joined = visitor.post_json("/api/v1/join", &pupil);
+    assert_eq!(joined.json()["namespace"], "zoe-2", "{}", joined.text());
+}
+
+#[test]
+fn the_data_of_4e2c220_opens_without_loss() {
+    // The archive fixes the node ids, and with them the nodes' folders in /run.
+    let _lock = fixtures::lock("released-4e2c220");
+    let (folder, record) = unpack("4e2c220");
+    let demo = start(folder.path());
+    assert_responses(&demo, &record, &[]);
+    assert_events(&demo, &record);
+    assert_eq!(call(&demo, "shout", "hello"), "HELLO");
+    assert_secret_is_readable(&demo);
+}
+
+#[test]
+fn the_data_of_869adf19_opens_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("869adf19");
+    let demo = start(folder.path());
+    assert_responses(&demo, &record, &[]);
+    assert_events(&demo, &record);
+    demo.wait("the stored number of calls", || {
+        let function = demo.client().get("/system/function/visits").json();
+        (function["invocationCount"].as_f64() == Some(3.0)).then_some(())
+    });
+    assert_contents_of_0_6_work(&demo);
+
+    let token = fs::read_to_string(folder.path().join("token.txt")).unwrap();
+    let script = Client::new(&demo.portal).signed_in("admin", token.trim());
+    assert_eq!(script.get("/api/v1/session").status, 200);
+}
+
+#[test]
+fn the_backup_of_869adf19_is_restored_without_loss() {
+    let (folder, record) = unpack("869adf19");
+    let demo = Demo::builder().nodes(1).engine("process").start();
+    let backup = fs::read(folder.path().join("869adf19.bramble")).unwrap();
+    let admin = demo
+        .client()
+        .with("x-bramble-passphrase", "released%20backup%20passphrase");
+    let restored = admin.post("/api/v1/restore?confirmed=false", backup);
+    assert_eq!(restored.status, 200, "{}", restored.text());
+
+    // A backup contains no nodes, and the new bramble keeps its own admin, without the old admin's token. Functions and
+    // queued calls get the time of the restore.
+    let ignored = ["/api/v1/nodes", "/api/v1/tokens", "createdAt", "queued_at"];
+    assert_responses(&demo, &record, &ignored);
+    assert_contents_of_0_6_work(&demo);
+}
