@@ -1,9 +1,11 @@
-//! Two versions of the program in one bramble, as while it is updated: the one that was released before, and this one. Real
-//! processes, with the process engine.
+//! A released version and this one in the same bramble, as during an update. The nodes are real processes.
 //!
-//! `make test-all` builds the released one and runs this: `scripts/test-all versions`.
+//! `BRAMBLE_RELEASED` names the binary of one release: 4e2c220 or 869adf19. `scripts/test-all versions` builds the releases
+//! and runs these tests for each.
 
-use std::{collections::BTreeSet, path::PathBuf};
+mod features;
+
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use serde_json::{Value, json};
 use tests::{
@@ -11,17 +13,24 @@ use tests::{
     table::{KEY, Pi, Table},
 };
 
-/// The program that was released before.
+/// Returns the released binary.
 fn released() -> PathBuf {
     let program = std::env::var_os("BRAMBLE_RELEASED");
     program.expect("`scripts/test-all versions` names it").into()
 }
 
-/// The Pi that leads, once all run a controller that votes, and say the same.
+/// Returns whether the released binary is 4e2c220, which has no source code, key-value store or queue.
+fn is_first_release() -> bool {
+    let version = Command::new(released()).arg("--version").output().unwrap();
+    assert!(version.status.success(), "{version:?}");
+    String::from_utf8_lossy(&version.stdout).contains(" 0.1.")
+}
+
+/// Waits until every Pi runs a voting controller and reports the same leader. Returns the leader's index.
 fn leader(table: &Table) -> usize {
     let leader_of = |pi: &Pi| {
         let nodes = pi.nodes();
-        // The released version does not tell who votes.
+        // 4e2c220 does not report which controllers vote.
         let well = nodes
             .iter()
             .filter(|it| it["controller"] == true && it["votes"] != false && it["phase"] == "up");
@@ -36,7 +45,7 @@ fn leader(table: &Table) -> usize {
     })
 }
 
-/// Waits until a function has a ready replica on every Pi, and answers at each.
+/// Waits until a function has a ready replica on every Pi, and responds at each.
 fn serves_everywhere(table: &Table, name: &str) {
     wait_for(&format!("{name} to be ready on every Pi"), || {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
@@ -49,15 +58,17 @@ fn serves_everywhere(table: &Table, name: &str) {
         let nodes: BTreeSet<&str> = ready.filter_map(|placement| placement["node"].as_str()).collect();
         (nodes.len() == table.pis.len()).then_some(())
     });
-    for pi in &table.pis {
-        wait_for(&format!("{name} to answer"), || {
-            let answer = pi.client().try_send("GET", &format!("/function/{name}"), "")?;
-            (answer.status == 200).then_some(())
-        });
-    }
+    table.pis.iter().for_each(|pi| serves(pi, name));
 }
 
-/// Every Pi takes a change, and all carry it out.
+fn serves(pi: &Pi, name: &str) {
+    wait_for(&format!("{name} to respond"), || {
+        let response = pi.client().try_send("GET", &format!("/function/{name}"), "")?;
+        (response.status == 200).then_some(())
+    });
+}
+
+/// Deploys one function through each Pi, and checks that all Pis run it.
 fn takes_changes(table: &Table, round: &str) {
     for (place, pi) in table.pis.iter().enumerate() {
         let name = format!("{round}-{place}");
@@ -72,8 +83,8 @@ fn takes_changes(table: &Table, round: &str) {
     }
 }
 
-/// `founder` founds a bramble and leads it, the other version joins it and takes over; then all are updated.
-fn live_together(founder: PathBuf, other: PathBuf) {
+/// Starts a bramble of three voting controllers. The first Pi runs `founder` and leads, and the others run `other`.
+fn mixed_bramble(founder: PathBuf, other: PathBuf) -> Table {
     let mut table = Table::set(3, KEY);
     for (place, pi) in table.pis.iter_mut().enumerate() {
         pi.program = if place == 0 {
@@ -86,23 +97,45 @@ fn live_together(founder: PathBuf, other: PathBuf) {
     table.pis[0].first_visit();
     table.pis[1..].iter_mut().for_each(Pi::power_on);
     assert_eq!(leader(&table), 0);
-    wait_for("all to get a vote", || {
-        let log = table.pis[0].log();
-        let steps = log.lines().filter(|line| line.contains("SetVoters"));
-        let mut voters = steps.map(|step| step.matches("NodeId").count());
-        voters.any(|voters| voters == table.pis.len()).then_some(())
-    });
-    takes_changes(&table, "first");
+    if table.pis[0].program != program() && is_first_release() {
+        wait_for("all controllers to vote", || {
+            let log = table.pis[0].log();
+            let steps = log.lines().filter(|line| line.contains("SetVoters"));
+            let mut voters = steps.map(|step| step.matches("NodeId").count());
+            voters.any(|voters| voters == table.pis.len()).then_some(())
+        });
+    } else {
+        table.wait_for_votes();
+    }
+    table
+}
 
+/// Stops the first Pi, and waits until another one leads.
+fn stop_founder(table: &mut Table) {
     table.pis[0].end();
-    wait_for("another to lead", || {
+    wait_for("another Pi to lead", || {
         let nodes = table.pis[1].nodes();
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
         (leader["address"] != table.pis[0].node_port.to_string()).then_some(())
     });
+}
+
+/// Uses the bramble while `founder` leads, while `other` leads, and after all Pis have been updated.
+fn run_side_by_side(founder: PathBuf, other: PathBuf) {
+    let mut table = mixed_bramble(founder, other);
+    let mut features = (!is_first_release()).then(|| features::Features::deploy(&table));
+    let mut round = |table: &Table, name: &str| {
+        takes_changes(table, name);
+        if let Some(features) = &mut features {
+            features.exercise(table, name);
+        }
+    };
+    round(&table, "first");
+
+    stop_founder(&mut table);
     table.pis[0].power_on();
     assert_ne!(leader(&table), 0);
-    takes_changes(&table, "second");
+    round(&table, "second");
 
     for place in 0..table.pis.len() {
         if table.pis[place].program != program() {
@@ -112,7 +145,7 @@ fn live_together(founder: PathBuf, other: PathBuf) {
             leader(&table);
         }
     }
-    takes_changes(&table, "third");
+    round(&table, "third");
     for name in [
         "first-0", "first-1", "first-2", "second-0", "second-1", "second-2",
     ] {
@@ -129,10 +162,96 @@ fn live_together(founder: PathBuf, other: PathBuf) {
 
 #[test]
 fn this_version_joins_a_released_one_and_takes_over() {
-    live_together(released(), program());
+    run_side_by_side(released(), program());
 }
 
 #[test]
 fn a_released_version_joins_this_one_and_takes_over() {
-    live_together(program(), released());
+    run_side_by_side(program(), released());
+}
+
+/// Returns the time, actor and function of each event, newest first. The text is left out because each controller writes
+/// it in the words of its own version.
+fn events(pi: &Pi) -> Vec<[Value; 3]> {
+    let events = get(pi, "/api/v1/activity?limit=400");
+    let events = events.as_array().unwrap().iter();
+    events
+        .map(|event| ["time", "actor", "function"].map(|field| event[field].clone()))
+        .collect()
+}
+
+/// Repeats a request as the admin until it succeeds, and returns the response.
+fn get(pi: &Pi, path: &str) -> Value {
+    wait_for(path, || {
+        let response = pi.admin().try_send("GET", path, "")?;
+        (response.status == 200).then(|| response.json())
+    })
+}
+
+/// Returns the contents of a controller's snapshot, if it has one.
+fn snapshot(pi: &Pi) -> Option<String> {
+    let mut files = fs::read_dir(pi.folder.join("state/raft")).ok()?.flatten();
+    let file = files.find(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))?;
+    Some(String::from_utf8_lossy(&fs::read(file.path()).ok()?).into_owned())
+}
+
+/// This version adds `_i18n` fields to its commands and its state. A released controller has to ignore them, both in the
+/// log and in a snapshot.
+#[test]
+fn a_released_controller_follows_a_leader_that_stores_message_ids() {
+    let mut table = mixed_bramble(program(), released());
+    if !is_first_release() {
+        // The command that records a dead letter contains the id of its reason.
+        features::Features::deploy(&table).exercise(&table, "ids");
+        assert!(table.pis[0].has_logged("_i18n"), "no command has a message id");
+    }
+
+    // A controller writes a snapshot after 2,000 commands, and then deletes most of its log.
+    let admin = table.pis[0].admin();
+    let secret = |value: &str| json!({"name": "key", "value": value});
+    assert_eq!(admin.post_json("/system/secrets", &secret("first")).status, 202);
+    for number in 0..2100 {
+        let changed = admin.send("PUT", "/system/secrets", secret(&number.to_string()).to_string());
+        assert_eq!(changed.status, 202, "{}", changed.text());
+    }
+    wait_for("a snapshot with message ids", || {
+        snapshot(&table.pis[0]).filter(|snapshot| snapshot.contains("_i18n"))
+    });
+
+    // Only a controller that has lost its log needs the leader's snapshot. The first release cannot recover from that.
+    if !is_first_release() {
+        let pi = &mut table.pis[2];
+        pi.unplug();
+        pi.damage_log();
+        pi.power_on();
+        wait_for("the leader's snapshot to replace the damaged log", || {
+            pi.folder
+                .join("state/raft-damaged")
+                .exists()
+                .then(|| snapshot(pi))?
+        });
+    }
+    let marker = json!({"service": "after-the-snapshot", "image": "bramble/env:latest"});
+    assert_eq!(admin.post_json("/system/functions", &marker).status, 202);
+    serves(&table.pis[2], "after-the-snapshot");
+    wait_for("all controllers to be up to date", || {
+        let is_repaired = !json!(table.pis[0].nodes())
+            .to_string()
+            .contains("controller-damaged");
+        (is_repaired && table.pis.iter().all(|pi| pi.has_logged("after-the-snapshot"))).then_some(())
+    });
+
+    // Without the founder, a majority needs both released controllers.
+    let before = events(&table.pis[0]);
+    stop_founder(&mut table);
+    let after = events(&table.pis[1]);
+    // Older events may have been dropped to make room for new ones.
+    for event in &before[..20] {
+        assert!(after.contains(event), "{event:?} is missing");
+    }
+    wait_for("the released leader to accept a change", || {
+        let change = secret("last").to_string();
+        let changed = table.pis[1].admin().try_send("PUT", "/system/secrets", change)?;
+        (changed.status == 202).then_some(())
+    });
 }
