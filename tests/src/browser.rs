@@ -1,7 +1,7 @@
-//! A real browser, driven as a person would: chromium by its WebDriver, with a profile of its own that goes with it. It is
-//! chromium without its windows, which needs a third of the processor time.
+//! A blocking WebDriver client for headless Chromium, with a temporary profile. The headless shell needs a third of the
+//! CPU time of the full browser.
 //!
-//! Blocking, as the other clients of these tests. What went wrong is told with what the browser said and showed.
+//! When a wait fails, the error includes the page's text and the console.
 
 use std::{
     cell::Cell,

@@ -1,7 +1,7 @@
-//! A real demo as its users start it, and a client that speaks to it: what the end-to-end tests are made of.
+//! Starts `bramble demo` for the end-to-end tests.
 //!
-//! Everything is real: the `bramble` program as built, its node processes, their containers where Docker is there.
-//! When a [`Demo`] goes out of scope it is ended as Ctrl-C ends it.
+//! The binary, its node processes and, if Docker is available, their containers are all real. Dropping a [`Demo`] stops it
+//! as Ctrl-C does.
 
 use std::{
     io::{BufRead, BufReader},

@@ -1,18 +1,22 @@
-//! What the tests of whole brambles are made of; the tests themselves are in `tests/`.
+//! Support code for the tests of whole brambles, which are in `tests/`.
 //!
-//! - [`demo`], [`http_client`], [`following`]: real processes, started and asked as users do
-//! - [`table`]: Pis with cards in them, powered on and off
-//! - [`hosts`]: real processes on machines of their own, as far as the network goes
-//! - [`reserved`]: addresses for programs that a test starts
-//! - [`preload`]: stand-ins for parts of the system
-//! - [`rogue`]: somebody who wants to be taken for a bramble
-//! - [`docker`]: a Docker Engine of a test's own
-//! - [`in_process`]: whole nodes in the test's own process, on a clock that the test moves
-//! - [`linearizable`]: clients of the key-value store, and the check of what they saw
-//! - [`loops`], [`plot`]: the loops by which a class makes replicas appear, and a picture of what happens
-//! - [`browser`]: chromium, driven as a person would
+//! - [`demo`], [`http_client`], [`following`]: a demo made of real processes, and clients for it
+//! - [`table`]: nodes as separate processes that a test powers on and off
+//! - [`hosts`]: nodes in separate network namespaces
+//! - [`in_process`]: nodes inside the test process, on a simulated clock
+//! - [`sim`]: a simulated bramble
+//! - [`browser`], [`portal`]: Chromium, and the list of the portal's pages
+//! - [`docker`]: a Docker Engine for one test
+//! - [`reserved`]: addresses for the programs that a test starts
+//! - [`polling`]: time limits and intervals for waiting
+//! - [`preload`]: replacements for system calls
+//! - [`rogue`]: a server that impersonates a bramble
+//! - [`linearizable`]: clients of the key-value store, and a check of their results
+//! - [`loops`], [`plot`]: call loops that trigger autoscaling, and a chart of the result
 //! - [`dashboard`]: the queries of the Grafana dashboard
-//! - [`sim`]: one bramble in simulation
+//!
+//! Each test may run in a separate process. Use `fixtures::lock` instead of a static `Mutex`, and [`reserved`] instead of a
+//! counter for ports.
 
 pub mod browser;
 pub mod dashboard;

@@ -1,5 +1,4 @@
-//! Shared parts of the tests of a class's settings: images that are a table and a FAT partition, so that no root is
-//! needed.
+//! Helpers for the `customise` tests. Their images have only a partition table and a FAT partition, so they need no root.
 
 use std::{
     fs,

@@ -1,4 +1,4 @@
-//! Tests writing the settings of a class into images, by the program itself.
+//! `bramble-image customise`, which writes the settings of a class into an image.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use crate::class::{customise, done, files, fill, folder, image, image_with, line, names, on, refused};
 
 #[test]
-fn the_same_image_under_another_name_is_written_in_place_and_stays_whole() {
+fn the_same_image_under_another_name_is_changed_in_place_and_stays_intact() {
     for other in ["./bramble.img", "../FOLDER/bramble.img", "link.img", "hard.img"] {
         let folder = folder();
         symlink("bramble.img", folder.path().join("link.img")).unwrap();
@@ -38,7 +38,7 @@ fn the_same_image_under_another_name_is_written_in_place_and_stays_whole() {
 }
 
 #[test]
-fn customising_again_changes_only_what_is_told() {
+fn customising_again_changes_only_the_given_settings() {
     let folder = folder();
     done(&customise(
         &folder,
@@ -79,7 +79,7 @@ fn customising_again_changes_only_what_is_told() {
 }
 
 #[test]
-fn what_cannot_be_understood_on_the_image_is_not_thrown_away_without_a_word() {
+fn invalid_settings_on_the_image_are_not_discarded_silently() {
     let folder = folder();
     image(
         &folder.path().join("hand.img"),
@@ -102,7 +102,7 @@ fn what_cannot_be_understood_on_the_image_is_not_thrown_away_without_a_word() {
 }
 
 #[test]
-fn a_second_image_of_the_class_takes_over_what_the_first_one_says() {
+fn a_second_image_copies_the_settings_of_the_first() {
     let folder = folder();
     image(&folder.path().join("armhf.img"), &overlay::settings());
     let said = done(&customise(
@@ -160,7 +160,7 @@ fn a_copy_keeps_its_holes() {
 }
 
 #[test]
-fn nothing_that_is_there_is_overwritten_unless_told_so() {
+fn existing_files_are_overwritten_only_with_force() {
     let folder = folder();
     fs::write(folder.path().join("other.img"), "somebody's").unwrap();
     let said = refused(&customise(&folder, "bramble.img --out other.img"));
@@ -176,7 +176,7 @@ fn nothing_that_is_there_is_overwritten_unless_told_so() {
 }
 
 #[test]
-fn names_that_cannot_be_meant_are_refused_before_anything_is_copied() {
+fn invalid_file_names_are_refused_before_anything_is_copied() {
     let folder = folder();
     fs::copy(folder.path().join("bramble.img"), folder.path().join("odd.svg")).unwrap();
     let before = names(&folder);
@@ -205,7 +205,7 @@ fn an_image_that_cannot_be_finished_leaves_nothing_behind() {
 }
 
 #[test]
-fn in_place_settings_that_find_no_room_leave_those_that_are_there() {
+fn a_full_partition_keeps_its_existing_settings() {
     let mine = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
     // Room for nothing, and room for the example alone.
     for left in [0, overlay::settings().len().next_multiple_of(1024)] {
@@ -225,7 +225,7 @@ fn in_place_settings_that_find_no_room_leave_those_that_are_there() {
 }
 
 #[test]
-fn what_an_interrupted_copy_left_is_gone_and_two_copies_at_once_are_refused() {
+fn an_interrupted_copy_is_cleaned_up_and_concurrent_copies_are_refused() {
     let folder = folder();
     let part = folder.path().join(".class.img.part");
     fs::write(&part, "secrets of last time").unwrap();
@@ -247,7 +247,7 @@ fn what_an_interrupted_copy_left_is_gone_and_two_copies_at_once_are_refused() {
 }
 
 #[test]
-fn a_card_whose_settings_have_an_editors_ending_keeps_its_join_key() {
+fn settings_saved_with_a_txt_extension_keep_their_join_key() {
     let folder = folder();
     let text = "bramble = ‘class-4b’\njoin_key = \"otter paper violet engine soup\"\n";
     image_with(&folder.path().join("txt.img"), &[("bramble.toml.txt", text)]);
@@ -320,7 +320,7 @@ fn manifest(folder: &TempDir, base: Option<&str>, name: &str) -> String {
 }
 
 #[test]
-fn sums_that_no_longer_fit_are_removed_and_said() {
+fn outdated_checksums_are_removed_and_reported() {
     for base in [None, Some("https://school.example/pi")] {
         let folder = folder();
         let of_packed = manifest(&folder, base, "bramble.img.xz");
@@ -365,7 +365,7 @@ fn sums_that_no_longer_fit_are_removed_and_said() {
 }
 
 #[test]
-fn nonsense_is_refused_and_nothing_is_written() {
+fn invalid_options_are_refused_and_nothing_is_written() {
     let folder = folder();
     fs::write(folder.path().join("remarks.pub"), "# keys of the class\n\n").unwrap();
     fs::write(folder.path().join("half.pub"), "ssh-ed25519 notbase64!!!\n").unwrap();
@@ -401,7 +401,7 @@ fn nonsense_is_refused_and_nothing_is_written() {
 }
 
 #[test]
-fn keys_count_as_every_editor_writes_them() {
+fn ssh_keys_are_read_with_a_bom_comments_and_crlf() {
     let folder = folder();
     let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp";
     let keys = format!("\u{feff}# home\r\n{key} teacher\r\nno-port-forwarding {key}\r\n");
@@ -417,7 +417,7 @@ fn keys_count_as_every_editor_writes_them() {
 }
 
 #[test]
-fn a_name_is_lower_case_wherever_it_is_said() {
+fn a_name_is_shown_in_lower_case_everywhere() {
     let folder = folder();
     let said = done(&customise(
         &folder,

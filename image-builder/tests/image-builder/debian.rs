@@ -1,4 +1,4 @@
-//! Tests builds that make Debian first, with tools replaced by a few lines of shell.
+//! Builds that create the Debian system first. Short shell scripts replace the real tools.
 
 use std::{
     env, fs,
@@ -62,7 +62,7 @@ fn kept(bench: &TempDir) -> PathBuf {
 }
 
 #[test]
-fn a_debian_system_is_made_once_by_one_at_a_time_and_anew_when_told_so() {
+fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
     let bench = tools("#!/bin/sh\n");
     let out = bench.path().join("a.img");
     for more in [&[][..], &[], &["--fresh"]] {
@@ -85,7 +85,7 @@ fn a_debian_system_is_made_once_by_one_at_a_time_and_anew_when_told_so() {
 }
 
 #[test]
-fn what_would_fail_late_is_said_before_debian_is_made() {
+fn problems_are_reported_before_debian_is_built() {
     let bench = tools("#!/bin/sh\n");
     let done = build(&bench, &bench.path().join("no/such/x.img"), &[]);
     let said = String::from_utf8_lossy(&done.stderr);

@@ -1,4 +1,4 @@
-//! Tests secrets in the environment: other users cannot see them there, and they may stay there longer than intended.
+//! Secrets passed in environment variables, which other users cannot see but which may be left over from an earlier run.
 
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
 
@@ -31,7 +31,7 @@ fn secrets_may_come_from_the_environment() {
 }
 
 #[test]
-fn a_join_key_left_in_the_environment_does_not_take_the_place_of_the_one_that_is_there() {
+fn a_leftover_join_key_in_the_environment_does_not_replace_the_existing_one() {
     let folder = folder();
     done(&customise(&folder, "bramble.img --out class.img"));
     let before = on(&folder, "class.img");
@@ -61,7 +61,7 @@ fn a_join_key_left_in_the_environment_does_not_take_the_place_of_the_one_that_is
 }
 
 #[test]
-fn a_network_without_a_password_is_said_to_be_open() {
+fn a_network_without_a_password_is_reported_as_open() {
     let folder = folder();
     let open = "School will be joined as an open network because no password was given (BRAMBLE_WIFI_PASSWORD is not set)";
     let said = done(&customise(&folder, "bramble.img --out a.img --wifi School"));
@@ -77,7 +77,7 @@ fn a_network_without_a_password_is_said_to_be_open() {
 }
 
 #[test]
-fn a_password_that_is_no_text_is_refused_and_not_dropped() {
+fn a_password_that_is_not_utf_8_is_refused_rather_than_ignored() {
     let folder = folder();
     let output = command(&folder, "bramble.img --out class.img --wifi School")
         .env("BRAMBLE_WIFI_PASSWORD", OsStr::from_bytes(b"K\xe4sebrot"))

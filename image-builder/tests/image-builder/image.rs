@@ -52,7 +52,7 @@ fn the_same_inputs_give_the_same_bytes_on_another_file_system() {
 }
 
 #[test]
-fn an_image_comes_with_its_sums_manifest_bill_and_map() {
+fn an_image_comes_with_checksums_a_manifest_a_bill_of_materials_and_a_block_map() {
     let bench = bench();
     let packed = build(&bench, "bramble.img.xz");
     let image = bench.path().join("bramble.img");
@@ -196,7 +196,7 @@ fn wrong_settings_are_refused_before_anything_is_written() {
 }
 
 #[test]
-fn imager_is_told_where_the_image_will_be_published() {
+fn the_manifest_for_imager_has_the_url_of_the_image() {
     let bench = bench();
     let out = bench.path().join("bramble.img");
     let done = try_build(&bench, &out, &["--url", "https://school.example/pi"]);
@@ -250,7 +250,7 @@ fn imager_is_offered_all_images_of_a_folder_at_once() {
 }
 
 #[test]
-fn a_build_leaves_what_was_there_and_one_that_fails_leaves_nothing() {
+fn a_build_keeps_other_files_and_a_failed_one_leaves_nothing() {
     let bench = bench();
     let folder = bench.path().join("images");
     fs::create_dir_all(folder.join("my.work/precious")).unwrap();
@@ -280,7 +280,7 @@ fn a_build_leaves_what_was_there_and_one_that_fails_leaves_nothing() {
 }
 
 #[test]
-fn an_image_is_not_packed_in_a_way_that_only_its_name_knows() {
+fn an_unsupported_compression_suffix_is_refused() {
     let bench = bench();
     let out = bench.path().join("bramble.img.gz");
     let done = try_build(&bench, &out, &[]);

@@ -1,4 +1,4 @@
-//! Tests that existing images and drawings are changed completely or not at all, and keep their owner.
+//! Existing images and drawings are changed atomically, and keep their owner.
 
 use std::{
     fs::{self, File},
@@ -10,7 +10,7 @@ use crate::class::{self, command, customise, done, files, folder, image_with, li
 const KEY: &str = "join_key = \"otter paper violet engine soup\"";
 
 #[test]
-fn settings_whose_writing_was_cut_off_are_found_under_their_other_name() {
+fn settings_from_an_interrupted_write_are_found_under_their_temporary_name() {
     let folder = folder();
     image_with(
         &folder.path().join("cut.img"),
@@ -25,7 +25,7 @@ fn settings_whose_writing_was_cut_off_are_found_under_their_other_name() {
 }
 
 #[test]
-fn settings_whose_writing_was_cut_off_outlive_a_partition_that_is_full() {
+fn settings_from_an_interrupted_write_survive_a_full_partition() {
     let folder = folder();
     let text = format!("{KEY}\n");
     image_with(&folder.path().join("cut.img"), &[("bramble.toml.new", &text)]);
@@ -35,7 +35,7 @@ fn settings_whose_writing_was_cut_off_outlive_a_partition_that_is_full() {
 }
 
 #[test]
-fn an_image_without_settings_gets_new_ones_only_when_told_so() {
+fn an_image_without_settings_gets_new_ones_only_on_request() {
     let folder = folder();
     image_with(&folder.path().join("other.img"), &[("config.txt", "")]);
     let said = refused(&customise(&folder, "other.img --out other.img"));
@@ -48,7 +48,7 @@ fn an_image_without_settings_gets_new_ones_only_when_told_so() {
 }
 
 #[test]
-fn an_image_is_changed_by_one_at_a_time() {
+fn an_image_is_changed_by_one_program_at_a_time() {
     let folder = folder();
     let image = File::open(folder.path().join("bramble.img")).unwrap();
     image.lock().unwrap();
@@ -74,7 +74,7 @@ fn an_image_whose_card_cannot_be_drawn_is_not_changed() {
 }
 
 #[test]
-fn a_drawing_belongs_to_whoever_had_it_or_the_folder() {
+fn a_drawing_keeps_its_owner_or_gets_that_of_the_folder() {
     let folder = folder();
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
         // Only root can give files away.
@@ -94,7 +94,7 @@ fn a_drawing_belongs_to_whoever_had_it_or_the_folder() {
 }
 
 #[test]
-fn somebody_elses_drawing_is_not_overwritten_unless_told_so() {
+fn an_unrelated_drawing_is_overwritten_only_with_force() {
     let folder = folder();
     let mine = "<svg xmlns=\"http://www.w3.org/2000/svg\"><title>My cat</title></svg>";
     fs::write(folder.path().join("bramble.svg"), mine).unwrap();
@@ -109,7 +109,7 @@ fn somebody_elses_drawing_is_not_overwritten_unless_told_so() {
 }
 
 #[test]
-fn of_an_image_that_is_there_it_is_said_how_to_change_it() {
+fn the_error_for_an_existing_image_explains_how_to_change_it() {
     let folder = folder();
     let customise = |words: [&str; 3]| command(&folder, "").args(words).output().unwrap();
     let said = done(&customise(["bramble.img", "--out", "my class.img"]));

@@ -1,4 +1,4 @@
-//! Tests `bramble-image`, the program itself, on small systems and images.
+//! Runs the `bramble-image` binary on small systems and images.
 
 #![expect(clippy::unwrap_used, reason = "a test may end at the first surprise")]
 

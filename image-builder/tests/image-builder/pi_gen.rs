@@ -1,5 +1,5 @@
-//! Tests that the stage for pi-gen makes the same appliance as the builder: its scripts are run, as pi-gen would, on a
-//! system that has little more than the programs that they call. Needs root, for they change their root.
+//! The pi-gen stage produces the same appliance as the builder. Its scripts run on a minimal system, as pi-gen would run
+//! them. They use chroot, so the test needs root.
 
 use std::{
     fs,

@@ -1,5 +1,5 @@
-//! Tests that an image counts as intact only if a board starts from it: with the files that its settings name, and the
-//! system as it was built.
+//! An image is intact only if a board can boot from it: it has the files that its configuration names, and an unchanged
+//! system partition.
 
 use std::{fs, io::Read, os::unix::fs::FileExt};
 
@@ -21,7 +21,7 @@ fn an_image_is_for_the_boards_whose_device_trees_it_has() {
 }
 
 #[test]
-fn every_file_that_the_firmware_is_told_to_load_must_be_there() {
+fn every_file_that_the_firmware_loads_must_exist() {
     let (_bench, image) = image();
     let names = ["vmlinuz-a", "initrd.img-a", "overlays/README", "a.dtb"];
     let config = "# kernel=other\n[all]\nkernel=vmlinuz-a\n  initramfs initrd.img-a,overlays/README followkernel\n\
@@ -38,7 +38,7 @@ fn every_file_that_the_firmware_is_told_to_load_must_be_there() {
 }
 
 #[test]
-fn the_system_is_looked_for_where_it_is() {
+fn the_kernel_command_line_must_name_the_system_partition() {
     let (_bench, image) = image();
     for (root, whole) in [
         ("PARTUUID=5049434C-02", true),
@@ -59,7 +59,7 @@ fn the_system_is_looked_for_where_it_is() {
 }
 
 #[test]
-fn a_system_that_was_damaged_where_no_file_system_looks_is_not_whole() {
+fn damage_that_the_file_system_check_misses_is_detected() {
     let (_bench, image) = image();
     let opened = Image::open(&image, true).unwrap();
     let mut system = Vec::new();
@@ -88,7 +88,7 @@ fn a_system_that_was_damaged_where_no_file_system_looks_is_not_whole() {
 }
 
 #[test]
-fn a_name_that_the_tools_take_for_something_else_is_refused_with_a_word() {
+fn a_file_name_that_the_tools_would_misread_is_refused() {
     let (bench, image) = image();
     for name in ["why?.img", "a@@b.img"] {
         let odd = bench.path().join(name);

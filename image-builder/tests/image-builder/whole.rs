@@ -48,7 +48,7 @@ fn noise(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn an_image_and_a_customised_one_have_a_first_partition_that_fsck_finds_whole() {
+fn the_boot_partition_passes_fsck_before_and_after_customising() {
     let (bench, image) = image();
     assert_fat_is_whole(&image);
     let class = bench.path().join("class.img");
@@ -74,7 +74,7 @@ fn an_image_and_a_customised_one_have_a_first_partition_that_fsck_finds_whole() 
 }
 
 #[test]
-fn a_card_that_was_full_of_other_things_is_whole_when_only_the_block_map_is_written() {
+fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
     let (bench, image) = image();
     let map = fs::read_to_string(shared_build().join("bramble.img.bmap")).unwrap();
     let card = bench.path().join("card.img");
@@ -106,7 +106,7 @@ fn a_card_that_was_full_of_other_things_is_whole_when_only_the_block_map_is_writ
 }
 
 #[test]
-fn an_image_takes_no_more_room_than_what_is_on_it() {
+fn an_image_is_a_sparse_file() {
     let facts = fs::metadata(shared_build().join("bramble.img")).unwrap();
     assert!(
         facts.len() > 300 << 20 && facts.blocks() * 512 < 64 << 20,
@@ -115,7 +115,7 @@ fn an_image_takes_no_more_room_than_what_is_on_it() {
 }
 
 #[test]
-fn a_damaged_first_partition_is_not_called_whole_and_nothing_panics() {
+fn a_damaged_boot_partition_is_reported_without_a_panic() {
     let (bench, image) = image();
     let boot = {
         let mut sector = vec![0; 512];
@@ -163,7 +163,7 @@ fn a_damaged_first_partition_is_not_called_whole_and_nothing_panics() {
 }
 
 #[test]
-fn settings_that_a_pi_would_complain_about_are_named_with_their_line() {
+fn invalid_settings_are_reported_with_their_line() {
     let (_bench, image) = image();
     write(
         &image,
@@ -174,7 +174,7 @@ fn settings_that_a_pi_would_complain_about_are_named_with_their_line() {
 }
 
 #[test]
-fn names_in_capitals_and_text_from_other_systems_are_read_as_a_pi_reads_them() {
+fn upper_case_names_and_utf_16_text_are_read_as_a_pi_reads_them() {
     let (_bench, image) = image();
     let settings: Vec<u8> = "\u{feff}bramble = \"class-4b\"\r\n"
         .encode_utf16()
@@ -213,7 +213,7 @@ fn debugfs(image: &Path, part: usize, request: &str) {
 }
 
 #[test]
-fn a_card_whose_power_was_cut_is_whole_and_one_whose_root_is_damaged_is_not() {
+fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
     let (bench, image) = image();
     let card = bench.path().join("card.img");
     // Number 11 is lost+found: without it e2fsck reports an error.
@@ -241,7 +241,7 @@ fn a_card_whose_power_was_cut_is_whole_and_one_whose_root_is_damaged_is_not() {
 }
 
 #[test]
-fn settings_that_cannot_be_read_are_not_shown_as_none() {
+fn unreadable_settings_are_not_shown_as_empty() {
     let (_bench, image) = image();
     // Its chain is broken from the first part on, in both tables.
     let at = Image::open(&image, false).unwrap().parts[0].start;
@@ -268,7 +268,7 @@ fn settings_that_cannot_be_read_are_not_shown_as_none() {
 }
 
 #[test]
-fn what_imager_left_is_shown_as_a_pi_reads_it() {
+fn settings_from_imager_are_shown_as_a_pi_reads_them() {
     let (_bench, image) = image();
     let shown = |image: &Path| String::from_utf8(bramble_image(&["inspect", text(image)]).stdout).unwrap();
     let before = shown(&image);
@@ -303,7 +303,7 @@ fn what_imager_left_is_shown_as_a_pi_reads_it() {
 }
 
 #[test]
-fn what_a_card_is_and_is_called_is_shown_without_doing_anything_to_the_terminal() {
+fn inspect_shows_the_details_of_a_card_without_control_characters() {
     let (_bench, image) = image();
     write(&image, "vmlinuz-6.12.1+deb13-arm64", b"kernel");
     write(
@@ -327,7 +327,7 @@ fn what_a_card_is_and_is_called_is_shown_without_doing_anything_to_the_terminal(
 }
 
 #[test]
-fn whoever_stops_listening_is_no_failure() {
+fn a_closed_output_pipe_is_not_an_error() {
     let (_bench, image) = image();
     for command in ["inspect", "check"] {
         let (gone, output) = std::io::pipe().unwrap();
@@ -343,7 +343,7 @@ fn whoever_stops_listening_is_no_failure() {
 }
 
 #[test]
-fn what_is_no_whole_image_is_named_for_what_it_is() {
+fn a_file_that_is_not_a_complete_image_gets_a_specific_error() {
     let (bench, image) = image();
     let length = fs::metadata(&image).unwrap().len();
     let file = File::options().write(true).open(&image).unwrap();

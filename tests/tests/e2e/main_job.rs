@@ -1,4 +1,4 @@
-//! The main job, end to end: a function deployed over the OpenFaaS API runs on the node with room for it.
+//! The main job, end to end: a function deployed through the OpenFaaS API runs on a node that has room for it.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -80,7 +80,7 @@ fn the_first_functions_answer_text_and_five_megabytes() {
 }
 
 #[test]
-fn replicas_spread_and_what_does_not_fit_is_refused_node_by_node() {
+fn replicas_spread_and_each_node_gives_its_reason_for_those_that_do_not_fit() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     demo.scale("env", 6);
@@ -122,7 +122,7 @@ fn replicas_spread_and_what_does_not_fit_is_refused_node_by_node() {
 }
 
 #[test]
-fn a_loop_of_calls_brings_replicas_on_every_node_and_they_go_away_after_it() {
+fn a_loop_of_calls_scales_up_across_all_nodes_and_down_afterwards() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(function(&json!({"com.openfaas.scale.down.window": "6s"})));
     // Twelve requests in flight.

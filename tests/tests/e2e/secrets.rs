@@ -1,5 +1,4 @@
-//! Secrets from the first request to the function that reads them: real nodes, the real engine
-//! (docs/reference/openfaas.md).
+//! Secrets, from the API to the function that reads them, on real nodes with a real engine (docs/reference/openfaas.md).
 
 use std::{
     path::{Path, PathBuf},
@@ -221,7 +220,7 @@ fn secrets_are_managed_as_clients_expect() {
 }
 
 #[test]
-fn a_function_reads_its_secret_and_a_new_value_without_starting_again() {
+fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     let deployment = reader("reads", &["api-key"]);
@@ -308,7 +307,7 @@ fn a_function_reads_its_secret_and_a_new_value_without_starting_again() {
 }
 
 #[test]
-fn what_is_deleted_stays_with_those_that_run_and_the_reason_is_told() {
+fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     create(&client, "api-key", VALUE);
@@ -443,7 +442,7 @@ fn a_node_is_told_only_what_its_functions_need() {
 }
 
 #[test]
-fn nodes_that_start_again_give_their_functions_what_is_new() {
+fn restarted_nodes_give_their_functions_the_current_secrets() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     create(&client, "api-key", VALUE);

@@ -1,6 +1,6 @@
-//! The programs for Pis, under user-mode emulation: each starts, and a bramble of one node comes to its first invocation.
+//! The ARM binaries under user-mode emulation: each one starts, and a one-node bramble serves a call.
 //!
-//! `make test-all` builds them and runs this, on a machine that `scripts/dist-emulate` taught to run them as its own.
+//! `make test-all` builds them and runs these tests through `scripts/dist-emulate`.
 
 use std::{
     fs,
@@ -74,7 +74,7 @@ fn little_endian(bytes: &[u8]) -> u16 {
 }
 
 #[test]
-fn each_program_is_made_for_the_processor_that_its_folder_names() {
+fn each_program_is_built_for_the_processor_that_its_folder_names() {
     for arch in ARCHS {
         for name in ["bramble", "builtin/fwatchdog", "builtin/functions"] {
             let bytes = fs::read(arch.program(name)).unwrap();
@@ -90,7 +90,7 @@ fn each_program_is_made_for_the_processor_that_its_folder_names() {
 }
 
 #[test]
-fn bramble_asks_for_no_newer_c_library_than_raspberry_pis_have() {
+fn bramble_needs_no_newer_c_library_than_raspberry_pis_have() {
     // That of Debian 12.
     const NEWEST: u32 = 36;
     for arch in ARCHS {
@@ -110,7 +110,7 @@ fn bramble_asks_for_no_newer_c_library_than_raspberry_pis_have() {
 }
 
 #[test]
-fn each_program_starts_and_tells_its_version() {
+fn each_program_starts_and_prints_its_version() {
     for arch in ARCHS {
         for (name, flag) in [
             ("bramble", "--version"),
@@ -239,7 +239,7 @@ fn free_port() -> u16 {
 }
 
 #[test]
-fn a_bramble_of_one_node_comes_to_its_first_invocation() {
+fn a_bramble_of_one_node_serves_its_first_call() {
     for arch in ARCHS {
         let demo = Demo::builder()
             .program(&arch.program("bramble"))

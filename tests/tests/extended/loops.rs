@@ -1,7 +1,7 @@
-//! The loops by which a class sees replicas appear on other Pis and go away again: on Docker, to a function without any label.
+//! The call loops that a class uses to watch autoscaling, on Docker and with a function that has no labels.
 //!
-//! `make test-all` runs them, one after the other. `make test` has them on a clock that the test moves (`in_process`), and
-//! a short one on Docker (`main_job`).
+//! `make test-all` runs them one at a time. `in_process` runs the same loops on a simulated clock, and `e2e::main_job` runs
+//! a short one on Docker.
 
 use std::{
     collections::BTreeSet,

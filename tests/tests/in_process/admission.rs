@@ -1,3 +1,5 @@
+//! Admitting, refusing and removing nodes.
+
 use std::{fs, time::Duration};
 
 use api::NodeId;
@@ -44,7 +46,7 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
 }
 
 #[test]
-fn a_node_with_another_key_or_one_that_was_refused_stays_out_and_people_are_told() {
+fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.rewrite(1, |card| {
         card.replace(KEY, "join_key = \"another key of some length\"\n")

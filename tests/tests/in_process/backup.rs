@@ -1,4 +1,4 @@
-//! Backups: a bramble is lost, and a new one goes on with all that people made.
+//! Backups: a bramble is lost, and a new one continues with all its data.
 
 use std::{
     fs,
@@ -95,7 +95,7 @@ fn work_in(nodes: &mut Nodes) -> String {
 }
 
 #[test]
-fn after_a_bramble_was_lost_a_fresh_one_goes_on_with_all_that_people_made() {
+fn a_new_bramble_restores_all_data_of_a_lost_one() {
     let mut lost = fresh();
     let lesson = work_in(&mut lost);
     let file = back_up(&mut lost);
@@ -144,7 +144,7 @@ fn after_a_bramble_was_lost_a_fresh_one_goes_on_with_all_that_people_made() {
 }
 
 #[test]
-fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_told() {
+fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
     let mut nodes = fresh();
     let short = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": "hunter2"}));
     let reason = short.text();
@@ -223,7 +223,7 @@ pub(crate) fn lend(machine: &Path) {
 }
 
 #[test]
-fn a_usb_stick_gets_a_backup_and_people_are_told_when_to_take_it_out() {
+fn a_usb_stick_gets_a_backup_and_users_see_when_to_remove_it() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.leave_memory(0, 900);
     let machine = nodes.machine(0);

@@ -1,4 +1,4 @@
-//! Cards that lose bits, or fail. Each file by itself: `node::card_files`.
+//! SD cards that corrupt data or fail. `node::card_files` tests the individual files.
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::{env, name};
 
 #[test]
-fn a_node_with_a_flipped_bit_in_every_file_is_who_it_was_and_goes_on() {
+fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -42,7 +42,7 @@ fn a_node_with_a_flipped_bit_in_every_file_is_who_it_was_and_goes_on() {
 }
 
 #[test]
-fn a_damaged_card_is_named_and_goes_on_and_once_it_is_read_only_its_replicas_move_without_a_failed_call() {
+fn a_damaged_card_is_reported_and_once_it_is_read_only_its_replicas_move_without_a_failed_call() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.leave_memory(1, 900);
     nodes.power_on(0);

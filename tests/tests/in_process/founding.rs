@@ -1,3 +1,5 @@
+//! Founding a bramble, and restarting it after a power cut.
+
 use std::time::Duration;
 
 use serde_json::Value;
@@ -36,7 +38,7 @@ fn a_bramble_that_lost_all_power_at_once_comes_back_with_everything() {
 }
 
 #[test]
-fn a_bramble_at_rest_changes_nothing() {
+fn an_idle_bramble_changes_nothing() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! The last hour, which the portal draws.
+//! The history of the last hour, which the portal shows as graphs.
 
 use std::time::Duration;
 

@@ -197,7 +197,7 @@ fn every_node_serves_portal_api_and_functions_by_its_names_and_addresses() {
 }
 
 #[test]
-fn https_only_is_switched_on_from_inside_outlasts_a_power_cut_and_has_a_way_back() {
+fn https_only_is_enabled_over_https_survives_a_power_cut_and_can_be_undone() {
     let (mut nodes, ports) = with_ports(2);
     start(&mut nodes, 2);
     let refused = nodes.ask(0, "PUT", "/api/v1/https", &json!({"only": true}));
@@ -298,7 +298,7 @@ fn a_given_certificate_is_served_for_its_name_is_never_shown_and_comes_back_with
 }
 
 #[test]
-fn a_node_goes_on_while_another_program_has_its_port_and_serves_it_afterwards() {
+fn a_node_keeps_running_while_its_https_port_is_in_use_and_serves_it_afterwards() {
     let (mut nodes, ports) = with_ports(1);
     let other = TcpListener::bind(ports[0].address).unwrap();
     start(&mut nodes, 1);

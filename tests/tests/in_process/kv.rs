@@ -1,5 +1,5 @@
-//! The key-value store of functions, as they use it: each replica is told an address with a token, which here is the name of
-//! its function.
+//! The key-value store as functions use it. Each replica gets a URL with a token, which in these tests is the name of its
+//! function.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,7 +47,7 @@ fn ask(nodes: &mut Nodes, node: usize, function: &str, method: &str, rest: &str,
 }
 
 #[test]
-fn a_leader_that_stops_loses_no_addition_and_counts_none_twice() {
+fn stopping_the_leader_neither_loses_nor_repeats_an_increment() {
     let mut nodes = with_functions(4);
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));
@@ -104,7 +104,7 @@ fn a_leader_that_stops_loses_no_addition_and_counts_none_twice() {
 }
 
 #[test]
-fn many_writes_at_once_cost_the_cards_no_more_than_one() {
+fn concurrent_writes_cost_the_cards_no_more_than_one_write() {
     let mut nodes = with_functions(2);
     let began = nodes.now();
     for _ in 0..60 {
@@ -179,7 +179,7 @@ fn a_function_reaches_its_own_keys_and_nobody_else_does() {
 }
 
 #[test]
-fn each_refusal_says_what_would_be_right() {
+fn each_refusal_explains_what_is_valid() {
     let mut nodes = with_functions(1);
     let mut refused = |method: &str, rest: &str, value: &Value, status: u16, words: &str| {
         let answer = ask(&mut nodes, 0, "counter", method, rest, value);
@@ -219,7 +219,7 @@ fn each_refusal_says_what_would_be_right() {
 }
 
 #[test]
-fn a_value_that_somebody_else_has_changed_is_not_overwritten() {
+fn a_value_that_another_client_changed_is_not_overwritten() {
     let mut nodes = with_functions(1);
     let replica = nodes.visitor(0);
     let path = "/kv/~counter/book";
@@ -233,7 +233,7 @@ fn a_value_that_somebody_else_has_changed_is_not_overwritten() {
 }
 
 #[test]
-fn users_see_and_delete_what_a_function_keeps() {
+fn users_see_and_delete_the_keys_of_a_function() {
     let mut nodes = with_functions(2);
     for (key, value) in [("a/b", json!("red")), ("visits", json!(17))] {
         assert_eq!(ask(&mut nodes, 0, "counter", "PUT", key, &value).status, 204);

@@ -1,3 +1,5 @@
+//! Replacing a leader that dies, freezes or is cut off, and choosing the controllers.
+
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;
@@ -87,7 +89,7 @@ fn a_leader_that_freezes_is_replaced_and_no_other_node_is_missed() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_takes_no_changes_and_the_others_go_on() {
+fn a_leader_that_is_cut_off_accepts_no_changes_and_the_others_continue() {
     let mut nodes = four_with_three_controllers();
     let leader = that(&nodes.up(0), "leader", true);
     let alone = nodes.number(&leader);
@@ -113,7 +115,7 @@ fn a_leader_that_is_cut_off_takes_no_changes_and_the_others_go_on() {
 }
 
 #[test]
-fn damaged_controllers_say_so_when_nobody_leads_who_could_send_them_a_copy() {
+fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
     let mut nodes = four_with_three_controllers();
     let mut controllers = nodes.up(0);
     controllers.retain(|node| node["controller"] == true);
@@ -137,7 +139,7 @@ fn damaged_controllers_say_so_when_nobody_leads_who_could_send_them_a_copy() {
 }
 
 #[test]
-fn a_node_that_is_to_be_a_controller_becomes_one_and_one_that_is_not_to_be_hands_over() {
+fn a_pinned_node_becomes_a_controller_and_an_excluded_one_hands_over() {
     let mut nodes = four_with_three_controllers();
     let controllers = |nodes: &mut Nodes| -> BTreeSet<String> {
         let up = nodes.up(0);

@@ -1,4 +1,4 @@
-//! A class: pupils join with a code, and each works in a place of their own.
+//! Lessons: pupils join with a code, and each works in a separate namespace.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ fn running(nodes: &mut Nodes) -> usize {
 }
 
 #[test]
-fn thirty_join_at_once_and_each_changes_only_their_own_until_the_lesson_ends() {
+fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_the_lesson_ends() {
     let mut nodes = Nodes::set(4, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,5 +1,5 @@
-//! Whole brambles in this process, on a clock that the tests move. What depends on the system (power cuts, Docker, real
-//! networks) is tested with processes: `brambles`, `hosts`.
+//! Whole brambles inside the test process, on a simulated clock. These tests need nothing but cargo. Power cuts of real
+//! processes, Docker and real networks are tested in `e2e`.
 
 #![expect(
     clippy::print_stdout,

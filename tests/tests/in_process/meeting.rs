@@ -1,4 +1,4 @@
-//! Brambles that were founded apart and meet later.
+//! Brambles that were founded separately and discover each other later.
 
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::env;
 
 #[test]
-fn a_bramble_that_nobody_has_used_dissolves_into_one_that_people_have() {
+fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
     let mut nodes = Nodes::set_apart(&[1, 2], KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -30,7 +30,7 @@ fn a_bramble_that_nobody_has_used_dissolves_into_one_that_people_have() {
 }
 
 #[test]
-fn two_brambles_that_people_have_used_stay_apart_until_a_person_gives_one_up() {
+fn two_brambles_in_use_stay_apart_until_an_admin_dissolves_one() {
     let mut nodes = Nodes::set_apart(&[1, 1], KEY);
     nodes.power_on_all();
     for node in [0, 1] {

@@ -1,4 +1,4 @@
-//! What Prometheus reads.
+//! The metrics that Prometheus scrapes.
 
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::{env, name, that};
 
 #[test]
-fn each_node_counts_the_invocations_that_it_was_asked_for_and_the_leader_tells_the_rest() {
+fn each_node_counts_the_calls_it_received_and_the_leader_reports_the_rest() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

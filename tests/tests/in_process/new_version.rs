@@ -1,4 +1,4 @@
-//! New versions of this program for all Pis.
+//! Rolling updates of all Pis.
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
@@ -31,7 +31,7 @@ fn versions(nodes: &mut Nodes) -> BTreeSet<String> {
 }
 
 #[test]
-fn all_pis_get_a_new_version_one_after_another_the_leader_last_and_functions_go_on() {
+fn pis_are_updated_one_at_a_time_the_leader_last_while_functions_keep_running() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -94,7 +94,7 @@ fn an_update_stops_at_the_first_pi_that_goes_back_and_says_why() {
 }
 
 #[test]
-fn an_update_on_a_usb_stick_is_offered_and_begins_once_somebody_says_so() {
+fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.leave_memory(0, 900);
     let machine = nodes.machine(0);
@@ -135,7 +135,7 @@ fn an_update_on_a_usb_stick_is_offered_and_begins_once_somebody_says_so() {
 }
 
 #[test]
-fn a_version_that_runs_but_cannot_use_its_engine_is_left_after_five_minutes() {
+fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -155,7 +155,7 @@ fn a_version_that_runs_but_cannot_use_its_engine_is_left_after_five_minutes() {
 }
 
 #[test]
-fn a_version_whose_controller_does_not_start_stays_on_trial_also_once_that_is_taken_away() {
+fn a_version_whose_controller_does_not_start_stays_on_trial_even_after_losing_that_role() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! Visitors from outside: through a reverse proxy, and at the port for public functions.
+//! Access from outside, through a reverse proxy and through the port for public functions.
 
 use serde_json::{Value, json};
 use tests::{http_client::Client, in_process::Nodes, reserved::Reserved, table::KEY};
@@ -83,7 +83,7 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
 }
 
 #[test]
-fn a_public_port_that_another_program_had_is_served_once_it_is_free() {
+fn a_public_port_that_was_in_use_is_served_once_it_is_free() {
     let mut nodes = with_functions();
     let port = Reserved::new();
     let other = std::net::TcpListener::bind(port.address).unwrap();
@@ -101,7 +101,7 @@ fn a_public_port_that_another_program_had_is_served_once_it_is_free() {
 }
 
 #[test]
-fn below_a_path_of_a_trusted_proxy_are_the_portal_and_functions() {
+fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
     let mut nodes = with_functions();
     let proxy = nodes
         .visitor(0)

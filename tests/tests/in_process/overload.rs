@@ -1,4 +1,4 @@
-//! Much too many invocations of one function.
+//! Far too many calls to one function.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Plugs that are pulled one after another, and cables that are out for a moment.
+//! Nodes that are unplugged one after another, and brief network outages.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -33,7 +33,7 @@ fn voters(nodes: &mut Nodes, node: usize) -> BTreeSet<String> {
 }
 
 #[test]
-fn plugs_are_pulled_from_five_nodes_until_one_is_left_which_takes_changes_and_all_come_back() {
+fn the_last_of_five_nodes_still_accepts_changes_and_all_rejoin() {
     let mut nodes = with_three_voters(5);
     nodes.change(0, "POST", "/system/functions", &env(1));
     let mut on: Vec<usize> = (0..5).collect();
@@ -72,7 +72,7 @@ fn plugs_are_pulled_from_five_nodes_until_one_is_left_which_takes_changes_and_al
 }
 
 #[test]
-fn a_controller_that_is_away_for_ten_seconds_stays_one_and_no_other_learns() {
+fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
     let mut nodes = with_three_voters(4);
     let changes = |nodes: &Nodes| {
         let logs = (0..4).map(|node| nodes.log(node));
@@ -102,7 +102,7 @@ fn a_controller_that_is_away_for_ten_seconds_stays_one_and_no_other_learns() {
 }
 
 #[test]
-fn three_vote_again_soon_after_a_split_into_halves_has_healed() {
+fn three_controllers_vote_again_soon_after_an_even_split_has_healed() {
     let mut nodes = with_three_voters(4);
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));

@@ -34,7 +34,7 @@ fn order(nodes: &mut Nodes, asked: usize, entry: &Value, action: &str) {
 }
 
 #[test]
-fn a_leader_that_is_shut_down_hands_all_over_first_and_stays_on_when_it_is_switched_on_again() {
+fn a_leader_hands_over_before_shutting_down_and_stays_on_after_the_next_start() {
     let mut nodes = with_env(3);
     let leader = that(&nodes.up(0), "leader", true);
     let (off, other) = (nodes.number(&leader), (nodes.number(&leader) + 1) % 3);
@@ -69,7 +69,7 @@ fn a_leader_that_is_shut_down_hands_all_over_first_and_stays_on_when_it_is_switc
 }
 
 #[test]
-fn all_are_shut_down_the_leader_last_and_all_is_as_before_when_the_power_is_back() {
+fn all_nodes_shut_down_the_leader_last_and_everything_returns_with_the_power() {
     let mut nodes = with_env(4);
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));

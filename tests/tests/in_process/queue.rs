@@ -1,4 +1,4 @@
-//! Calls that run later, and functions that run by a schedule.
+//! Queued calls and schedules.
 
 use std::{
     collections::BTreeSet,
@@ -64,7 +64,7 @@ fn a_queued_call_runs_and_its_result_goes_to_the_next_function() {
 }
 
 #[test]
-fn a_result_is_sent_again_while_nobody_takes_it_and_then_its_call_is_given_up() {
+fn a_failing_callback_is_retried_and_then_its_call_becomes_a_dead_letter() {
     let mut nodes = with_function(1);
     let queue = |nodes: &mut Nodes, path: &str, result: &str, body: &Value| {
         let client = nodes.visitor(0).with("x-callback-url", result);
@@ -104,7 +104,7 @@ fn a_result_is_sent_again_while_nobody_takes_it_and_then_its_call_is_given_up() 
 }
 
 #[test]
-fn a_request_that_lost_a_bit_on_the_leaders_card_comes_from_another_controller() {
+fn a_request_that_is_corrupt_on_the_leaders_card_is_fetched_from_another_controller() {
     let mut nodes = with_function(3);
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);
@@ -157,7 +157,7 @@ fn scheduled_runs(nodes: &Nodes) -> usize {
 }
 
 #[test]
-fn a_schedule_goes_on_with_the_next_leader_and_no_run_comes_twice() {
+fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
     let mut nodes = with_function(3);
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);

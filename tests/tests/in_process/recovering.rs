@@ -1,4 +1,4 @@
-//! Brambles that lost the majority of their controllers for good, and controllers that return late all the same.
+//! Recovery after most controllers are lost permanently, and controllers that return afterwards.
 
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ fn a_survivor_goes_on_and_controllers_that_return_late_follow_it() {
 }
 
 #[test]
-fn a_controller_that_leads_because_nobody_could_tell_it_follows_as_soon_as_somebody_does() {
+fn a_controller_that_missed_the_recovery_stops_leading_when_it_learns_of_it() {
     // One votes, and the other keeps a copy.
     let mut nodes = settled(2, (1, 2));
     let [lost, survivor] = by_role(&mut nodes)[..] else {
@@ -136,7 +136,7 @@ fn a_controller_that_leads_because_nobody_could_tell_it_follows_as_soon_as_someb
 }
 
 #[test]
-fn where_nobody_who_is_left_has_a_copy_people_are_told() {
+fn recovery_is_refused_with_the_reason_if_no_remaining_node_has_a_copy() {
     let mut nodes = settled(4, (3, 3));
     let roles = by_role(&mut nodes);
     let (simple, controllers) = roles.split_last().unwrap();

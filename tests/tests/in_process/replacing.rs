@@ -1,10 +1,12 @@
+//! A Pi with a reflashed SD card takes over its old identity.
+
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
 use crate::{name, that};
 
 #[test]
-fn a_card_that_is_flashed_anew_goes_on_as_the_node_that_it_was_if_a_person_says_so() {
+fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -47,7 +49,7 @@ fn a_card_that_is_flashed_anew_goes_on_as_the_node_that_it_was_if_a_person_says_
 }
 
 #[test]
-fn a_node_without_the_key_that_is_flashed_anew_is_admitted_as_the_one_that_it_was() {
+fn a_reflashed_node_without_the_key_is_admitted_under_its_old_identity() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.rewrite(1, |card| card.replace(KEY, ""));
     nodes.power_on(0);

@@ -1,4 +1,4 @@
-//! A node that was away.
+//! A node that returns after an outage.
 
 use std::time::Duration;
 

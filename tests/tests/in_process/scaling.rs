@@ -1,4 +1,4 @@
-//! The loops that a class runs to see replicas appear on other Pis, and go away again.
+//! The call loops that a class uses to watch autoscaling.
 
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ fn a_burst_of_three_hundred_calls_grows_replicas() {
 }
 
 #[test]
-fn queued_calls_grow_replicas_where_a_label_says_so() {
+fn queued_calls_grow_replicas_if_a_label_enables_it() {
     let mut nodes = four_with_function(1000);
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": {
         "com.openfaas.scale.type": "queue",

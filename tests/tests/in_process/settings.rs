@@ -1,4 +1,4 @@
-//! The portal's name, the time zone, and what is said of the MQTT broker.
+//! The portal's name, the time zone and the MQTT broker.
 
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
@@ -16,7 +16,7 @@ fn get(nodes: &mut Nodes, path: &str) -> Value {
 }
 
 #[test]
-fn schedules_and_quiet_hours_go_by_the_time_zone() {
+fn schedules_and_quiet_hours_use_the_time_zone() {
     let mut nodes = one_node();
     let bell = json!({
         "service": "bell",

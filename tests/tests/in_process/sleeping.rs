@@ -1,4 +1,4 @@
-//! Functions that sleep while nobody calls them.
+//! Idle functions sleep, and calls wake them.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn an_idle_function_is_frozen_then_taken_away_and_each_time_a_call_wakes_it() {
+fn an_idle_function_is_frozen_then_removed_and_a_call_wakes_it_from_either_state() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -44,7 +44,7 @@ fn an_idle_function_is_frozen_then_taken_away_and_each_time_a_call_wakes_it() {
 }
 
 #[test]
-fn a_node_that_ends_in_good_order_leaves_no_replica_frozen() {
+fn a_node_that_stops_gracefully_leaves_no_replica_frozen() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -63,7 +63,7 @@ fn a_node_that_ends_in_good_order_leaves_no_replica_frozen() {
 }
 
 #[test]
-fn a_node_that_is_short_of_memory_stops_what_sleeps_and_takes_nothing_new_until_some_is_free() {
+fn a_node_that_is_low_on_memory_stops_sleeping_replicas_and_accepts_no_new_ones() {
     let mut nodes = Nodes::set(2, KEY);
     (0..2).for_each(|node| nodes.leave_memory(node, 600));
     nodes.power_on_all();
@@ -123,7 +123,7 @@ fn a_node_that_is_short_of_memory_stops_what_sleeps_and_takes_nothing_new_until_
 }
 
 #[test]
-fn functions_without_a_label_sleep_where_an_admin_lets_them() {
+fn functions_without_a_label_sleep_if_an_admin_enables_it() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! What people are told while too many Pis are off, and what still works.
+//! What users see and what still works during a loss of quorum.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -96,7 +96,7 @@ fn is_told(nodes: &mut Nodes, off: &[usize]) {
 }
 
 #[test]
-fn whoever_is_off_every_node_says_soon_that_nothing_can_be_changed_and_shows_no_silent_one_as_up() {
+fn every_node_soon_reports_a_loss_of_quorum_and_shows_no_silent_node_as_up() {
     let mut nodes = four_at_work();
     for case in ["the leader and another controller", "both others", "all but one"] {
         let (leader, others, simple) = roles(&mut nodes);
@@ -121,7 +121,7 @@ fn whoever_is_off_every_node_says_soon_that_nothing_can_be_changed_and_shows_no_
 }
 
 #[test]
-fn a_node_that_reaches_no_controller_says_what_it_knows_itself() {
+fn a_node_that_reaches_no_controller_reports_its_own_view() {
     let mut nodes = four_at_work();
     let (leader, others, simple) = roles(&mut nodes);
     let off = [leader, others[0], others[1]];
@@ -149,7 +149,7 @@ fn a_node_that_reaches_no_controller_says_what_it_knows_itself() {
 }
 
 #[test]
-fn a_change_of_the_leader_is_no_reason_to_alarm_anybody() {
+fn a_change_of_leader_raises_no_alarm() {
     let mut nodes = four_at_work();
     let (leader, others, simple) = roles(&mut nodes);
     nodes.unplug(leader);

@@ -1,4 +1,4 @@
-//! What the status of a schedule says, and what a planned stop does to the calls of triggers.
+//! The status of schedules, and triggered calls during a planned stop.
 
 use std::{fs, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Updates, planned stops and long invocations, while clients call.
+//! Updates, planned stops and long calls under load.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ fn no_invocation_fails_during_updates_where_only_one_replica_fits_on_the_whole_b
 }
 
 #[test]
-fn no_invocation_fails_when_a_node_is_stopped_in_good_order() {
+fn no_invocation_fails_when_a_node_is_stopped_gracefully() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -72,7 +72,7 @@ fn no_invocation_fails_when_a_node_is_stopped_in_good_order() {
 }
 
 #[test]
-fn a_function_has_the_time_that_its_own_limit_gives_it_and_others_are_504() {
+fn a_function_gets_its_own_time_limit_and_longer_calls_return_504() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! What functions use of their nodes: measured where they run, added up by the leader.
+//! The CPU and memory use of functions, measured on each node and summed by the leader.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::that;
 
 #[test]
-fn a_function_that_keeps_processors_busy_gets_more_replicas_and_is_told_with_what_it_uses() {
+fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,3 +1,5 @@
+//! Users, their passwords and their sessions.
+
 use serde_json::{Value, json};
 use tests::{
     http_client::Client,
@@ -53,7 +55,7 @@ fn a_user_is_added_signs_in_changes_the_password_loses_the_old_sessions_and_is_r
 }
 
 #[test]
-fn a_forgotten_admin_password_is_replaced_by_a_line_on_any_card_which_counts_once() {
+fn a_forgotten_admin_password_is_reset_by_a_line_on_any_card_which_works_once() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

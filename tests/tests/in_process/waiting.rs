@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::{name, that};
 
 #[test]
-fn a_function_that_cannot_run_says_why_at_once() {
+fn a_function_that_cannot_run_reports_why_immediately() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -34,7 +34,7 @@ fn a_function_that_cannot_run_says_why_at_once() {
 }
 
 #[test]
-fn a_function_whose_only_node_is_unplugged_says_so_at_once_and_runs_again_once_that_is_back() {
+fn a_function_whose_only_node_is_unplugged_fails_immediately_and_runs_when_it_returns() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

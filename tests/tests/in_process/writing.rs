@@ -1,4 +1,4 @@
-//! Functions that users write as source code, from the first request to the files that their replicas read.
+//! Functions written as source code, from the API to the files that their replicas read.
 
 use std::{collections::BTreeSet, fs};
 
@@ -55,7 +55,7 @@ fn save(nodes: &mut Nodes, node: usize, text: &str, based_on: &Value) -> (u16, V
 }
 
 #[test]
-fn a_function_is_written_changed_by_two_people_and_undone_and_its_replicas_stay() {
+fn source_code_is_saved_edited_by_two_users_and_reverted_without_replacing_replicas() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! Cards that are switched on together become exactly one bramble.
+//! Simulated Pis that are switched on together form exactly one bramble.
 
 use super::number;
 use tests::sim::founding::{Founded, Founding, FoundingBug, found};
@@ -84,7 +84,7 @@ fn networks_that_fall_apart_and_heal_end_up_with_one_bramble() {
 }
 
 #[test]
-fn the_bramble_that_a_person_has_used_is_the_one_that_remains() {
+fn the_bramble_that_is_in_use_is_the_one_that_remains() {
     let scene = |seed| Founding {
         splits: 4,
         used: true,
@@ -96,7 +96,7 @@ fn the_bramble_that_a_person_has_used_is_the_one_that_remains() {
 }
 
 #[test]
-fn somebody_who_makes_up_candidates_does_not_keep_a_bramble_from_being_founded() {
+fn fake_candidates_do_not_prevent_founding() {
     let scene = |seed| Founding {
         rogue: true,
         ..Founding::new(seed, 4)
@@ -105,7 +105,7 @@ fn somebody_who_makes_up_candidates_does_not_keep_a_bramble_from_being_founded()
 }
 
 #[test]
-fn the_simulation_finds_planted_mistakes() {
+fn the_simulation_finds_planted_bugs() {
     let with = |bug| {
         move |seed| Founding {
             bug: Some(bug),

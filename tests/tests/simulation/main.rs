@@ -1,7 +1,7 @@
-//! Whole brambles in simulation: many seeds, planted bugs, large brambles.
+//! Simulated brambles: many seeds, planted bugs and large clusters. These tests need nothing but cargo.
 //!
-//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p tests --test simulation` looks at more of them, as `make test-all` does;
-//! `BRAMBLE_SIM_SEED=17` runs a single one again.
+//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p tests --test simulation` runs more seeds, as `make test-all` does.
+//! `BRAMBLE_SIM_SEED=17` repeats a single one.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -26,7 +26,7 @@ fn found(bug: Bug, seeds: u64) -> Option<Violation> {
 }
 
 #[test]
-fn whatever_happens_the_bramble_keeps_its_promises_and_comes_to_rest() {
+fn the_bramble_keeps_its_invariants_under_faults_and_settles() {
     let mut all = Summary::default();
     for seed in seeds(40) {
         let summary = run(&Scenario::new(seed)).unwrap_or_else(|violation| panic!("{violation}"));
@@ -57,7 +57,7 @@ fn whatever_happens_the_bramble_keeps_its_promises_and_comes_to_rest() {
 }
 
 #[test]
-fn the_same_seed_is_the_same_story() {
+fn the_same_seed_gives_the_same_result() {
     assert_eq!(run(&Scenario::new(7)), run(&Scenario::new(7)));
 }
 
@@ -82,14 +82,14 @@ fn a_stale_plan_that_is_carried_out_is_found() {
 }
 
 #[test]
-fn a_queued_call_that_is_noted_as_done_too_early_is_found() {
+fn a_queued_call_that_is_marked_as_done_too_early_is_found() {
     let violation = found(Bug::NotedEarly, 10).expect("some leader is lost while a call runs");
     println!("{violation}");
     assert!(violation.what.contains("nobody made it"), "{violation}");
 }
 
 #[test]
-fn ninety_six_nodes_come_to_rest_too() {
+fn ninety_six_nodes_settle_too() {
     let scenario = Scenario {
         nodes: 96,
         functions: 20,

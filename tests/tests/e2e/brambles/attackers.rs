@@ -1,5 +1,4 @@
-//! Those who try to get into a bramble, or to be taken for one, against real controllers over the real protocol: all are
-//! turned away, and people read it in the activity list.
+//! Attempts to join or impersonate a bramble, against real controllers. Each is rejected and appears in the activity list.
 
 #[path = "../../../../transport/tests/transport/join/forger.rs"]
 mod forger;
@@ -88,7 +87,7 @@ fn is_told(pi: &Pi, what: &str) {
 }
 
 #[test]
-fn who_stands_between_a_card_and_the_bramble_learns_nothing_and_is_told_of() {
+fn a_man_in_the_middle_learns_nothing_and_is_reported() {
     let mut table = Table::set(1, KEY);
     table.power_on();
     let bramble = &table.pis[0];
@@ -143,7 +142,7 @@ fn peer(pi: &Pi) -> Peer {
 }
 
 #[test]
-fn whoever_knocks_without_the_key_is_turned_away_and_told_of_wherever_it_knocks() {
+fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
     let table = two_pis();
     let (leader, other) = (&table.pis[0], &table.pis[1]);
     let runtime = runtime();
@@ -276,7 +275,7 @@ fn activity_is_there(pi: &Pi) -> bool {
 }
 
 #[test]
-fn a_card_that_meets_a_rogue_bramble_tells_it_nothing_joins_its_own_and_people_are_told() {
+fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
     let mut table = Table::set(2, KEY);
     let runtime = runtime();
     table.pis[0].power_on();
@@ -312,7 +311,7 @@ fn a_card_that_meets_a_rogue_bramble_tells_it_nothing_joins_its_own_and_people_a
 }
 
 #[test]
-fn a_flood_of_knocks_is_some_lines_and_lets_those_in_who_have_the_key() {
+fn a_flood_of_join_requests_logs_few_events_and_nodes_with_the_key_still_join() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();

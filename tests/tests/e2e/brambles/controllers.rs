@@ -1,5 +1,5 @@
-//! Controllers whose cards fail them: the node goes on, says what is wrong, and gets a whole copy from the others. Real
-//! processes, with the process engine.
+//! Controllers with damaged or full SD cards. The node keeps running, reports the problem and fetches a complete copy
+//! from the others. The nodes are real processes.
 
 use std::{
     thread::sleep,
@@ -41,7 +41,7 @@ fn has_problem(pi: &Pi, code: &str) -> Option<()> {
 }
 
 #[test]
-fn a_controller_whose_log_was_damaged_gets_a_whole_one_from_the_others() {
+fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
     let mut table = controllers(3);
     let function =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
@@ -77,7 +77,7 @@ fn a_controller_whose_log_was_damaged_gets_a_whole_one_from_the_others() {
 }
 
 #[test]
-fn the_only_controller_with_a_damaged_log_says_so_and_what_to_do() {
+fn the_only_controller_reports_a_damaged_log_and_how_to_recover() {
     let mut table = controllers(1);
     table.pis[0].unplug();
     table.pis[0].damage_log();
@@ -91,7 +91,7 @@ fn the_only_controller_with_a_damaged_log_says_so_and_what_to_do() {
 }
 
 #[test]
-fn with_three_full_cards_functions_go_on_and_changes_wait_until_there_is_room() {
+fn with_three_full_cards_functions_keep_running_and_changes_wait_for_free_space() {
     let table = controllers(3);
     let ballast = "x".repeat(30_000);
     for service in ["env", "second", "third"] {

@@ -1,4 +1,4 @@
-//! How often functions were invoked: a number that never sinks, whatever is unplugged, stopped or started again.
+//! The call count of a function never decreases when nodes are unplugged, stopped or restarted.
 
 use std::thread::sleep;
 
@@ -22,7 +22,7 @@ fn waits_until_counted(demo: &Demo, invocations: u32) {
 }
 
 #[test]
-fn invocations_stay_counted_when_the_leader_is_unplugged_and_after_a_planned_stop() {
+fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
     let folder = tempfile::tempdir().unwrap();
     let start = || {
         Demo::builder()

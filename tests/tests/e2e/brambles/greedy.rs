@@ -1,5 +1,4 @@
-//! Clients that take much and give little, on a bramble of the test's own: others notice nothing, and the node's memory stays
-//! bounded.
+//! Slow, endless and idle clients do not affect other clients, and the node's memory use stays bounded.
 
 use std::{
     fs, io,

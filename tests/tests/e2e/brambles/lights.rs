@@ -1,5 +1,5 @@
-//! Sensors, warnings and lights of a whole bramble: a virtual Pi gets a small tree of the kernel's files, and what is in
-//! it is told by the API and said by the light.
+//! Sensors, warnings and status lights. Each virtual Pi reads a small imitation of the kernel's files, and the API and
+//! the light report what they contain.
 
 use std::{
     fs,
@@ -67,7 +67,7 @@ fn but_one_minute() -> String {
 }
 
 #[test]
-fn a_weak_power_supply_is_told_with_its_cure_and_shown_by_the_light() {
+fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
     let folder = tempfile::tempdir().unwrap();
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
     let name = demo.node_names().pop().unwrap();
@@ -109,7 +109,7 @@ fn a_weak_power_supply_is_told_with_its_cure_and_shown_by_the_light() {
 }
 
 #[test]
-fn a_node_identifies_itself_when_asked_and_lights_shine_as_told() {
+fn a_node_identifies_itself_on_request_and_lights_follow_their_settings() {
     let demo = Demo::builder().nodes(2).start();
     let (leader, client) = (demo.leader(), demo.client());
     let other = demo
@@ -159,7 +159,7 @@ fn a_node_identifies_itself_when_asked_and_lights_shine_as_told() {
 const LED: &str = "sys/class/leds/ACT";
 
 #[test]
-fn a_nodes_light_is_said_to_fail_once_stands_still_when_it_is_killed_and_is_given_back() {
+fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_released() {
     let machine = tempfile::tempdir().unwrap();
     let led = |file: &str| fs::read_to_string(machine.path().join(LED).join(file)).unwrap();
     let kernel = |trigger: &str| {
@@ -220,7 +220,7 @@ fn a_nodes_light_is_said_to_fail_once_stands_still_when_it_is_killed_and_is_give
 }
 
 #[test]
-fn a_board_that_waits_to_be_let_in_shows_which_it_is_when_somebody_asks() {
+fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
     let machine = tempfile::tempdir().unwrap();
     for (file, text) in [
         ("brightness", "0"),
@@ -271,7 +271,7 @@ fn a_board_that_waits_to_be_let_in_shows_which_it_is_when_somebody_asks() {
 }
 
 #[test]
-fn a_card_is_called_slow_by_the_limits_by_which_the_master_is_chosen() {
+fn the_slow_card_warning_uses_the_same_limits_as_the_choice_of_leader() {
     use cluster::nodes::autopilot::{SLOW_CARD, STALLING_CARD};
     let root = tempfile::tempdir().unwrap();
     let told = |p50, p99| {

@@ -1,4 +1,4 @@
-//! What open pages are sent: everything at once, then whatever changes, at any node, for as long as the session lasts.
+//! The event stream of open pages: the full state first, then each change, from any node until the session ends.
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +32,7 @@ fn wait_for(page: &Following, kind: &str, is_wanted: impl Fn(&Value) -> bool) ->
 }
 
 #[test]
-fn a_page_at_any_node_sees_everything_at_once_and_then_every_change() {
+fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
     let demo = Demo::builder().nodes(3).start();
     let nodes = demo.node_names();
     let pages: Vec<Following> = nodes
@@ -91,7 +91,7 @@ fn a_page_at_any_node_sees_everything_at_once_and_then_every_change() {
 }
 
 #[test]
-fn changes_come_whole_and_at_most_twice_a_second() {
+fn changes_are_complete_and_sent_at_most_twice_a_second() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let page = demo.client().follow(EVENTS);
@@ -117,7 +117,7 @@ fn changes_come_whole_and_at_most_twice_a_second() {
 }
 
 #[test]
-fn one_page_too_many_is_told_so_and_room_comes_back() {
+fn a_stream_above_the_limit_is_rejected_until_another_one_closes() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let mut pages: Vec<Following> = (0..MOST_PAGES).map(|_| client.follow(EVENTS)).collect();
@@ -139,7 +139,7 @@ fn one_page_too_many_is_told_so_and_room_comes_back() {
 }
 
 #[test]
-fn a_page_ends_with_its_session_and_with_the_bramble() {
+fn a_stream_ends_with_its_session_and_when_the_bramble_stops() {
     let demo = Demo::builder().nodes(2).start();
     let anonymous = Client::new(&demo.portal).with("user-agent", "Mozilla/5.0");
     assert_eq!(anonymous.get(EVENTS).status, 401);

@@ -1,4 +1,4 @@
-//! What replicas write, as official clients ask for it (docs/reference/openfaas.md): the real engine, several nodes.
+//! The logs of replicas, requested as OpenFaaS clients do (docs/reference/openfaas.md), on several nodes with a real engine.
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
@@ -39,7 +39,7 @@ fn said(lines: &[Value], word: &str) -> usize {
 }
 
 #[test]
-fn every_line_of_every_replica_comes_with_its_time_and_its_replica() {
+fn every_log_line_has_its_time_and_its_replica() {
     let demo = talker();
     demo.scale("talk", 3);
     let function = demo.wait_for_ready("talk", 3);
@@ -112,7 +112,7 @@ fn every_line_of_every_replica_comes_with_its_time_and_its_replica() {
 }
 
 #[test]
-fn what_cannot_be_asked_is_said_in_words() {
+fn invalid_log_requests_are_rejected_with_the_reason() {
     let demo = talker();
     let anonymous = Client::new(&demo.portal).get("/system/logs?name=talk");
     assert_eq!(
@@ -135,7 +135,7 @@ fn what_cannot_be_asked_is_said_in_words() {
 }
 
 #[test]
-fn who_follows_reads_along_also_at_replicas_that_come_later() {
+fn following_a_log_includes_replicas_that_start_later() {
     let demo = talker();
     say(&demo, "before");
     let elsewhere = demo
@@ -181,7 +181,7 @@ fn who_follows_reads_along_also_at_replicas_that_come_later() {
 }
 
 #[test]
-fn who_follows_reads_along_at_a_node_that_comes_back() {
+fn following_a_log_resumes_when_a_node_returns() {
     let demo = talker();
     demo.wait_for_ready("talk", 1);
     let busy = demo.function("talk")["placements"][0]["node"].clone();
@@ -222,7 +222,7 @@ fn who_follows_reads_along_at_a_node_that_comes_back() {
 }
 
 #[test]
-fn who_signs_out_reads_no_further() {
+fn signing_out_ends_a_followed_log() {
     let demo = talker();
     say(&demo, "before");
     let client = Client::new(&demo.portal).with_session("admin", &demo.password);
@@ -234,7 +234,7 @@ fn who_signs_out_reads_no_further() {
 }
 
 #[test]
-fn a_reader_that_hangs_up_leaves_nothing_behind() {
+fn a_reader_that_disconnects_leaves_nothing_behind() {
     let demo = talker();
     say(&demo, "before");
     let open_files = |demo: &Demo| -> usize {

@@ -34,7 +34,7 @@ fn complaints(metrics: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn metrics_are_as_prometheus_wants_them_and_the_dashboard_uses_no_others() {
+fn metrics_pass_promtool_and_include_all_that_the_dashboard_uses() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

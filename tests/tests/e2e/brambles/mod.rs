@@ -1,4 +1,4 @@
-//! Whole brambles of real processes. Tests that run on Docker and without it are in `engines`.
+//! Brambles made of real processes. Tests that run both with and without Docker are in `engines`.
 
 mod attackers;
 mod controllers;

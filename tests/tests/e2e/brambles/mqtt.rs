@@ -1,4 +1,4 @@
-//! Functions that run for the messages of a real MQTT broker, mosquitto.
+//! MQTT triggers, with Mosquitto as the broker.
 
 mod broker;
 mod delivery;
@@ -87,7 +87,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
 }
 
 #[test]
-fn encrypted_brokers_and_old_ones_are_understood() {
+fn brokers_with_tls_and_with_mqtt_3_are_supported() {
     // As people make one by hand: it is its own authority, and names another host.
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();

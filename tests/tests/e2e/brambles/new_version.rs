@@ -1,4 +1,4 @@
-//! New versions of the program that runs a Pi: the one on its card starts them.
+//! Updates of a node: the program on its SD card starts the newer version.
 
 use std::fs;
 
@@ -58,7 +58,7 @@ fn a_new_version_takes_over_survives_a_power_cut_and_stays() {
 }
 
 #[test]
-fn a_version_that_ends_at_once_is_left_after_three_starts_and_the_reason_told() {
+fn a_version_that_exits_immediately_is_rolled_back_after_three_starts_with_the_reason() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
     let script = "#!/bin/sh\n[ \"$1\" = --version ] && exit\necho 'cannot go on' >&2\nexit 1\n";

@@ -1,5 +1,5 @@
-//! Identical cards that are powered on: they find each other, wait for people, outlive their leader, and stay apart
-//! from whom they do not know. Real processes, with the process engine.
+//! Pis with identical SD cards form a bramble, wait for the first visit and survive the loss of their leader. The nodes
+//! are real processes; `in_process` covers more failure scenarios.
 
 use std::{
     collections::BTreeSet,
@@ -70,7 +70,7 @@ fn cards_with_one_join_key_become_one_bramble_and_the_first_visitor_needs_the_co
 }
 
 #[test]
-fn with_the_hash_of_a_password_on_the_cards_nobody_needs_a_code() {
+fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
     let hash = password::hash(PASSWORD).unwrap();
     let mut table = Table::set(2, &format!("{KEY}admin_password_hash = \"{hash}\"\n"));
     table.power_on();
@@ -89,7 +89,7 @@ fn with_the_hash_of_a_password_on_the_cards_nobody_needs_a_code() {
 }
 
 #[test]
-fn systemd_hears_that_a_node_answers_and_then_that_it_is_alive() {
+fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
     let mut table = Table::set(1, KEY);
     let pi = &mut table.pis[0];
     let place = pi.folder.join("notify");
@@ -116,7 +116,7 @@ fn systemd_hears_that_a_node_answers_and_then_that_it_is_alive() {
 }
 
 #[test]
-fn who_guesses_the_code_of_the_first_visit_keeps_nobody_else_out_wherever_it_is_tried() {
+fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
     let mut table = Table::set(2, KEY);
     table.power_on();
     let code = table.pis[0].code();
@@ -164,7 +164,7 @@ fn pi_with(table: &Table, field: &str, value: bool) -> usize {
 }
 
 #[test]
-fn the_masters_death_is_survived_by_changes_and_invocations() {
+fn changes_and_calls_survive_the_loss_of_the_leader() {
     let mut table = four_with_three_controllers();
     let deployment =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
@@ -234,7 +234,7 @@ fn the_masters_death_is_survived_by_changes_and_invocations() {
 }
 
 #[test]
-fn a_master_whose_card_lost_the_end_of_its_log_does_not_lead_on_without_it() {
+fn nothing_is_lost_in_a_power_cut_even_if_the_leader_loses_the_end_of_its_log() {
     let mut table = four_with_three_controllers();
     let deploy = |pi: &Pi, name: &str| {
         let deployment = json!({"service": name, "image": "bramble/env:latest"});
@@ -283,7 +283,7 @@ fn a_master_whose_card_lost_the_end_of_its_log_does_not_lead_on_without_it() {
 }
 
 #[test]
-fn a_card_with_mistakes_in_it_starts_all_the_same_and_says_what_is_wrong() {
+fn a_node_with_invalid_settings_still_starts_and_reports_them() {
     let mut table = Table::set(
         1,
         "join-key = \"otter paper violet engine\"\nlight = 3\nthis is no setting\n",

@@ -1,4 +1,4 @@
-//! The projector's read-only link, and the plugs of the demo.
+//! The projector's read-only link, and unplugging the demo's nodes through the API.
 
 use serde_json::{Value, json};
 use tests::{
@@ -77,7 +77,7 @@ fn the_link_shows_the_scene_and_nothing_else_to_so_many_until_it_is_withdrawn() 
 }
 
 #[test]
-fn plugs_go_back_in_while_nobody_leads() {
+fn nodes_can_be_plugged_in_again_while_there_is_no_leader() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let leader = demo.leader();
     let mut others = demo.node_names();

@@ -1,11 +1,11 @@
-//! Calls that run later, by commands.
+//! Commands for queued calls.
 
 use tests::demo::Demo;
 
 use super::operator::Operator;
 
 #[test]
-fn a_call_that_was_given_up_is_listed_shown_tried_again_and_deleted() {
+fn a_dead_letter_is_listed_shown_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,4 +1,4 @@
-//! Devices for functions: what is offered, asked for and allowed, as people are told.
+//! Commands for the devices that functions request and nodes allow.
 
 use serde_json::json;
 use tests::demo::wait_for;
@@ -6,7 +6,7 @@ use tests::demo::wait_for;
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn a_function_that_asks_for_pins_waits_and_says_what_would_help() {
+fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,4 +1,4 @@
-//! What is said, and with which exit code, where a command cannot do what it was asked to.
+//! Error messages and exit codes of commands.
 
 use serde_json::json;
 use tests::demo::Demo;
@@ -6,7 +6,7 @@ use tests::demo::Demo;
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn every_failure_has_words_with_the_cure_and_its_exit_code() {
+fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     let demo = two_nodes();
     demo.deploy(json!({"service": "figlet", "image": "bramble/figlet:latest"}));
     let operator = Operator::new();
@@ -165,7 +165,7 @@ fn every_failure_has_words_with_the_cure_and_its_exit_code() {
 }
 
 #[test]
-fn while_too_many_pis_are_off_commands_show_what_was_known_and_say_so_in_one_line() {
+fn without_quorum_commands_show_the_last_known_state_and_a_one_line_notice() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,4 +1,4 @@
-//! Lights, as people change, play and ask for them.
+//! Commands for status lights.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn the_demo_of_lights_plays_every_message_and_replicas_beside_them() {
+fn the_light_demo_plays_every_signal_and_shows_replicas() {
     let operator = Operator::new();
     let began = Instant::now();
     let out = operator.succeeds("lights --demo --each 0.3");
@@ -37,7 +37,7 @@ fn the_demo_of_lights_plays_every_message_and_replicas_beside_them() {
 }
 
 #[test]
-fn lights_are_dimmed_rest_at_night_and_show_where_a_board_is() {
+fn lights_are_dimmed_have_quiet_hours_and_identify_a_pi() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,5 +1,4 @@
-//! The operator's commands as people type them: the real program against a real demo, command by command, with its
-//! output and its exit codes.
+//! The command line: runs the real binary against a real demo, and checks its output and exit codes.
 
 mod calls;
 mod devices;
@@ -29,7 +28,7 @@ use serde_json::{Value, json};
 use tests::demo::Demo;
 
 #[test]
-fn every_command_does_what_it_says() {
+fn every_command_prints_the_expected_output() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);
@@ -201,7 +200,7 @@ fn every_command_does_what_it_says() {
 }
 
 #[test]
-fn a_login_is_kept_as_other_tools_keep_it_and_goes_to_its_own_gateway_only() {
+fn a_login_is_stored_as_faas_cli_does_and_sent_only_to_its_gateway() {
     let demo = Demo::builder().nodes(1).engine("process").password("abc").start();
     let operator = Operator::new();
     operator.logs_in(&demo);
@@ -266,7 +265,7 @@ fn listener() -> (String, mpsc::Receiver<String>) {
 }
 
 #[test]
-fn a_stack_file_is_deployed_as_it_says() {
+fn a_stack_file_is_deployed_as_specified() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);
@@ -340,7 +339,7 @@ functions:
 }
 
 #[test]
-fn an_invocation_streams_and_tells_who_answered() {
+fn an_invocation_streams_and_shows_which_node_responded() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);
@@ -360,7 +359,7 @@ fn an_invocation_streams_and_tells_who_answered() {
 }
 
 #[test]
-fn logs_are_shown_as_asked_for() {
+fn logs_are_shown_according_to_the_options() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,4 +1,4 @@
-//! Who is part of a bramble, and what is said of nodes, by commands: real Pis, and what the program prints, word by word.
+//! Commands that admit, change and remove nodes, with their exact output.
 
 use serde_json::Value;
 use tests::{
@@ -54,7 +54,7 @@ fn fails(operator: &Operator, line: &str, code: i32, words: &str) {
 }
 
 #[test]
-fn nodes_are_let_in_or_turned_away_and_put_out_again() {
+fn nodes_are_admitted_refused_and_removed() {
     let mut table = Table::set(3, KEY);
     for pi in &table.pis[1..] {
         pi.rewrite(|card| card.replace(KEY, ""));
@@ -147,7 +147,7 @@ fn nodes_are_let_in_or_turned_away_and_put_out_again() {
 }
 
 #[test]
-fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
+fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -266,7 +266,7 @@ fn a_node_is_renamed_cordoned_and_told_whether_to_be_a_controller() {
 }
 
 #[test]
-fn a_card_that_is_flashed_anew_is_known_by_its_board() {
+fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();

@@ -1,4 +1,4 @@
-//! Somebody who types commands, and what came of them.
+//! Runs commands as a user with a separate home folder, and collects their results.
 
 use std::{
     io::Write as _,

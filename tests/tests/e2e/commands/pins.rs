@@ -1,5 +1,5 @@
-//! Lights on pins of the header, by the GPIO character device: the real program with a `/dev` of its own, in which
-//! `preload/gpio.c` stands in for the kernel's side of the chips.
+//! Lights on GPIO pins. The real binary runs with a private `/dev`, where `preload/gpio.c` imitates the kernel's GPIO
+//! character devices.
 
 use std::{
     fs,
@@ -67,7 +67,7 @@ fn succeeded(played: &Output) {
 const HEADER: &str = "pinctrl-bcm2835 54\n";
 
 #[test]
-fn an_led_on_a_pin_blinks_by_the_chip_of_the_header_whatever_its_number() {
+fn an_led_blinks_through_the_headers_chip_whatever_its_number() {
     let machine = Machine::with(&[
         ("gpiochip0", "raspberrypi-exp-gpio 8\n"),
         ("gpiochip4", "pinctrl-rp1 54\n"),
@@ -84,7 +84,7 @@ fn an_led_on_a_pin_blinks_by_the_chip_of_the_header_whatever_its_number() {
 }
 
 #[test]
-fn three_pins_make_colours_together() {
+fn three_pins_drive_an_rgb_led() {
     let machine = Machine::with(&[("gpiochip0", HEADER)]);
     succeeded(&machine.plays("rgb:27,17,22"));
     let (request, levels) = machine.asked_of("gpiochip0");
@@ -97,7 +97,7 @@ fn three_pins_make_colours_together() {
 }
 
 #[test]
-fn lights_that_are_lit_by_low_pins_end_dark_as_well() {
+fn active_low_lights_are_also_off_at_exit() {
     let machine = Machine::with(&[("gpiochip0", HEADER)]);
     succeeded(&machine.plays("gpio:17,inverted"));
     let (_, levels) = machine.asked_of("gpiochip0");
@@ -112,7 +112,7 @@ fn lights_that_are_lit_by_low_pins_end_dark_as_well() {
 }
 
 #[test]
-fn the_pixels_of_a_strip_get_whole_frames_bit_by_bit() {
+fn an_led_strip_receives_complete_frames_bit_by_bit() {
     let machine = Machine::with(&[("gpiochip0", HEADER)]);
     succeeded(&machine.plays("blinkt"));
     let (request, levels) = machine.asked_of("gpiochip0");
@@ -149,7 +149,7 @@ fn bytes(bits: &[bool]) -> Vec<u8> {
 }
 
 #[test]
-fn a_pin_that_another_program_has_is_named_with_what_to_do() {
+fn a_pin_that_another_program_uses_is_reported_with_the_fix() {
     let machine = Machine::with(&[("gpiochip0", "pinctrl-bcm2711 58\n22\n")]);
     let played = machine.plays("rgb:17,27,22");
     assert!(!played.status.success());

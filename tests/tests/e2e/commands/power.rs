@@ -1,4 +1,4 @@
-//! Draining, rebooting and shutting down, by commands.
+//! Commands that drain, reboot and shut down nodes.
 
 use serde_json::{Value, json};
 

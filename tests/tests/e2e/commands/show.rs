@@ -1,4 +1,4 @@
-//! `bramble nodes show`: what board it is and how it is, from a machine's files to what people read.
+//! `bramble nodes show`, from the kernel's files to the printed details.
 
 use serde_json::{Value, json};
 use tests::demo::{Demo, machine_says, node_folders};
@@ -11,7 +11,7 @@ use super::{
 const THROTTLED: &str = "sys/bus/platform/drivers/raspberrypi-firmware/soc:firmware/get_throttled";
 
 #[test]
-fn all_that_is_known_of_a_board_is_told_in_plain_words() {
+fn all_details_of_a_board_are_shown() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     machine_says(&node, WELL);

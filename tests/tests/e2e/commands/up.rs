@@ -1,4 +1,4 @@
-//! From nothing to a function that answers, with this program alone.
+//! Writing and deploying a function with only the `bramble` command.
 
 use super::operator::{Operator, two_nodes};
 
@@ -60,7 +60,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
 }
 
 #[test]
-fn what_cannot_be_deployed_is_told_before_anything_is_sent() {
+fn an_invalid_project_is_rejected_before_anything_is_sent() {
     let operator = Operator::new();
     operator.file("notes.txt", "");
     operator.file(

@@ -1,4 +1,4 @@
-//! Backups, recovery and updates, by commands.
+//! Commands for backups, recovery and updates.
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -16,7 +16,7 @@ use tests::{
 use super::operator::Operator;
 
 #[test]
-fn the_last_pi_is_recovered_restarted_and_given_back_what_a_backup_has() {
+fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
     operator.logs_in(&demo);

@@ -1,4 +1,4 @@
-//! Every warning on its way from a machine's files to the API and to what `bramble nodes` prints.
+//! Every warning, from the kernel's files to the API and the output of `bramble nodes`.
 
 use std::{collections::BTreeSet, fs, iter, path::Path, process::Command};
 
@@ -116,7 +116,7 @@ fn run(command: &mut Command) {
 }
 
 #[test]
-fn a_card_that_fills_up_is_told_of_before_it_is_full() {
+fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     let card = SmallCard::instead_of(&node);
@@ -153,7 +153,7 @@ fn a_card_that_fills_up_is_told_of_before_it_is_full() {
 }
 
 #[test]
-fn every_warning_is_told_by_the_api_and_by_the_list_of_nodes() {
+fn every_warning_appears_in_the_api_and_in_the_node_list() {
     // How full a card is, no file tells: that has a test of its own.
     let (at_start, later): (Vec<&Case>, Vec<&Case>) = CASES
         .iter()

@@ -1,4 +1,4 @@
-//! `bramble demo` as a command: what it prints, keeps, restarts and leaves behind.
+//! `bramble demo`: its output, its stored data, restarting nodes and cleaning up.
 
 use std::process::{Command, Stdio};
 
@@ -25,7 +25,7 @@ fn processes_of(folder: &std::path::Path) -> Vec<String> {
 }
 
 #[test]
-fn a_second_start_finds_all_state_again_and_the_end_leaves_nothing() {
+fn a_second_start_restores_all_state_and_stopping_leaves_nothing_running() {
     let folder = tempfile::tempdir().unwrap();
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
@@ -59,7 +59,7 @@ fn a_second_start_finds_all_state_again_and_the_end_leaves_nothing() {
 }
 
 #[test]
-fn a_demo_that_starts_with_too_few_nodes_plugged_in_says_so_until_one_is_plugged_in_again() {
+fn a_demo_with_too_few_nodes_plugged_in_reports_it_until_one_returns() {
     let folder = tempfile::tempdir().unwrap();
     let start = || {
         let demo = Demo::builder().data(folder.path()).nodes(3).controllers(3);
@@ -85,7 +85,7 @@ fn a_demo_that_starts_with_too_few_nodes_plugged_in_says_so_until_one_is_plugged
 }
 
 #[test]
-fn where_several_demos_run_nobody_guesses_whose_plug_is_meant() {
+fn with_several_demos_running_unplug_requires_choosing_one() {
     let demos = [(); 2].map(|()| Demo::builder().nodes(1).start());
     let node = &demos[0].node_names()[0];
     let output = Command::new(program())
@@ -104,7 +104,7 @@ fn where_several_demos_run_nobody_guesses_whose_plug_is_meant() {
 }
 
 #[test]
-fn a_renamed_pi_answers_under_its_new_name_at_once() {
+fn a_renamed_pi_is_available_under_its_new_name_immediately() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let path = format!("/api/v1/nodes/{}/name", demo.node_names()[0]);
@@ -152,7 +152,7 @@ fn a_node_that_dies_is_started_again() {
 }
 
 #[test]
-fn a_chosen_password_is_the_admins_and_a_wrong_one_is_not() {
+fn only_the_chosen_admin_password_is_accepted() {
     let demo = Demo::builder().nodes(1).password("correct horse battery").start();
     assert_eq!(demo.password, "correct horse battery");
     assert_eq!(demo.client().get("/system/functions").status, 200);
@@ -161,7 +161,7 @@ fn a_chosen_password_is_the_admins_and_a_wrong_one_is_not() {
 }
 
 #[test]
-fn every_node_answers_everything_on_its_own_address() {
+fn every_node_serves_everything_on_its_own_address() {
     let demo = Demo::builder().nodes(3).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     for name in demo.node_names() {
@@ -182,7 +182,7 @@ fn every_node_answers_everything_on_its_own_address() {
 }
 
 #[test]
-fn mistakes_on_the_command_line_are_told_with_their_cure() {
+fn command_line_errors_are_reported_with_the_fix() {
     let says = |args: &[&str]| {
         let output = Command::new(program()).args(args).output().unwrap();
         assert!(!output.status.success());
@@ -205,7 +205,7 @@ fn mistakes_on_the_command_line_are_told_with_their_cure() {
 }
 
 #[test]
-fn without_its_built_in_functions_the_program_says_how_to_make_them_and_ends() {
+fn without_built_in_functions_the_demo_explains_how_to_build_them_and_exits() {
     let folder = tempfile::tempdir().unwrap();
     let alone = folder.path().join("bramble");
     std::fs::copy(program(), &alone).unwrap();

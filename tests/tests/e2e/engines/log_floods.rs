@@ -1,4 +1,4 @@
-//! A function that prints without end.
+//! A function that prints in an endless loop.
 
 use serde_json::json;
 use tests::demo::Demo;

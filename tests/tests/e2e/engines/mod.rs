@@ -1,4 +1,4 @@
-//! Whole brambles, once with functions in containers on Docker and once as processes.
+//! Tests that run twice: with functions in Docker containers, and with functions as processes.
 
 mod callbacks;
 mod contract;

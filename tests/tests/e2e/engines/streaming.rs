@@ -1,4 +1,4 @@
-//! Bodies stream: what passes through a node does not stay in it.
+//! Bodies are streamed, so a node's memory use does not depend on their size.
 
 use std::{
     io::{Read, Write},

@@ -1,4 +1,4 @@
-//! Updates of real replicas while clients call.
+//! Updates of real replicas while clients are calling them.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
@@ -62,7 +62,7 @@ fn ten_thousand_invocations_during_updates_all_succeed_where_only_one_replica_fi
 }
 
 #[test]
-fn a_version_that_never_gets_ready_leaves_the_old_one_serving_and_says_why() {
+fn a_version_that_never_becomes_ready_leaves_the_old_one_serving_and_reports_why() {
     let demo = Demo::builder().nodes(1).start();
     let function = |variables: Value| {
         json!({

@@ -1,4 +1,4 @@
-//! The webhook of docs/operating/outside.md, with the code that stands there.
+//! Runs the webhook example from docs/operating/outside.md.
 
 use api::text::hex;
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -12,7 +12,7 @@ use tests::{
 const PAGE: &str = include_str!("../../../../docs/operating/outside.md");
 
 #[test]
-fn a_public_function_answers_only_what_is_signed_with_its_secret() {
+fn a_public_function_accepts_only_requests_signed_with_its_secret() {
     let (_, code) = PAGE.split_once("```python\n").unwrap();
     let (code, _) = code.split_once("```").unwrap();
     let demo = Demo::builder().nodes(1).start();

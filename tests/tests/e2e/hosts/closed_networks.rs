@@ -1,5 +1,5 @@
-//! What containers reach: the agent's engine on a host with a Docker Engine of its own. Somebody else's computer beside it has
-//! addresses of the local network, and one of the Internet.
+//! Network rules for containers. The agent's engine runs on a host with a separate Docker Engine, and another computer on
+//! the network provides local and Internet addresses.
 
 use std::{
     fmt::Display,
@@ -259,7 +259,7 @@ fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
 }
 
 #[test]
-fn a_function_never_has_the_rules_of_an_earlier_one_and_the_last_takes_them_along() {
+fn a_function_never_inherits_network_rules_and_the_last_one_removes_them() {
     // One for functions that reach everything, and one for others, which therefore have the same addresses.
     on_a_host(2, async |world| {
         let (printer, camera) = (world.printer, world.camera);

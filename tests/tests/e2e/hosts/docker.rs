@@ -1,4 +1,4 @@
-//! Hosts that each have a Docker Engine of their own, and containers in their own network.
+//! Hosts with separate Docker Engines and container networks.
 
 use std::{collections::BTreeSet, io::Write, process::Command};
 
@@ -37,7 +37,7 @@ fn scale(host: &Host, replicas: u32) {
 }
 
 #[test]
-fn a_function_in_containers_of_two_hosts_answers_through_both() {
+fn a_function_in_containers_on_two_hosts_responds_through_both() {
     if !has_docker() {
         return;
     }

@@ -1,4 +1,4 @@
-//! Cards that are powered on become exactly one bramble.
+//! Pis that are powered on form exactly one bramble.
 
 use std::{
     collections::BTreeSet,
@@ -50,7 +50,7 @@ fn twelve_cards_that_are_powered_on_together_become_one_bramble() {
 }
 
 #[test]
-fn cards_that_boot_one_after_the_other_and_a_cable_that_comes_late_make_one_bramble() {
+fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(4, CARD);
     let (late, early) = (3, 0..3);

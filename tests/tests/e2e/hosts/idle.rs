@@ -1,4 +1,4 @@
-//! What an idle bramble costs its cards.
+//! Writes to the SD cards of an idle bramble.
 
 use std::{thread::sleep, time::Duration};
 

@@ -1,5 +1,4 @@
-//! Which interfaces count: an address on a bridge or on Docker's network is of no use to others, unless somebody says
-//! that it is.
+//! The choice of network interfaces. Addresses on bridges and Docker networks are ignored unless the settings name them.
 
 use std::{thread::sleep, time::Duration};
 
@@ -22,7 +21,7 @@ fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
 }
 
 #[test]
-fn bridges_and_dockers_interfaces_count_only_if_the_card_names_them() {
+fn bridges_and_docker_interfaces_are_used_only_if_the_settings_name_them() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(2, CARD);
     // As every machine with Docker has them: a bridge with containers' cables, and one of a network.

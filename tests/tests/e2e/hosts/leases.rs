@@ -1,4 +1,4 @@
-//! Addresses that change: nodes are known by their keys.
+//! Nodes are identified by their keys, so their addresses can change.
 
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ fn wait_for_answers(lan: &Lan) {
 }
 
 #[test]
-fn a_node_that_is_lent_another_address_is_found_again_whether_it_leads_or_not() {
+fn a_leader_or_follower_that_gets_a_new_address_is_found_again() {
     let Some(mut lan) = bramble(3) else { return };
     let leader = lan.wait_for_controllers(3, SOON);
     let deployment = json!({"service": "env", "image": "bramble/env:latest"});
@@ -48,7 +48,7 @@ fn a_node_that_is_lent_another_address_is_found_again_whether_it_leads_or_not() 
 }
 
 #[test]
-fn a_bramble_whose_addresses_all_changed_while_it_was_off_finds_itself_again() {
+fn a_bramble_recovers_after_all_addresses_changed_while_it_was_off() {
     let Some(mut lan) = bramble(3) else { return };
     lan.wait_for_controllers(3, SOON);
     lan.hosts.iter_mut().for_each(Host::unplug);

@@ -1,4 +1,4 @@
-//! A network that lends no addresses: all that nodes have is an address of IPv6 that is good on their cable alone.
+//! A network without DHCP, where nodes have only link-local IPv6 addresses.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn nodes(host: &Host) -> Vec<Value> {
 }
 
 #[test]
-fn without_any_other_address_than_that_of_their_cable_cards_become_a_bramble_that_works() {
+fn nodes_with_only_link_local_addresses_form_a_working_bramble() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(3, CARD);
     for host in &lan.hosts {

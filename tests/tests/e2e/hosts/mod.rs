@@ -1,5 +1,5 @@
-//! Hosts on a real network, each with the real program and a card: they find each other by multicast, go by one name,
-//! and put up with what networks do.
+//! Tests that need network namespaces. Each host runs the real binary, and finds the others by multicast on a network
+//! that can lose packets, split and change addresses.
 
 mod closed_networks;
 mod docker;

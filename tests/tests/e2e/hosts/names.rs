@@ -1,4 +1,4 @@
-//! Who answers for which name, asked as any computer on the network asks.
+//! Multicast DNS names, queried from another computer on the network.
 
 use std::{
     collections::BTreeSet,
@@ -43,7 +43,7 @@ fn wait_for_the_name(lan: &Lan) -> usize {
 }
 
 #[test]
-fn the_leader_alone_answers_for_the_brambles_name_and_every_node_for_its_own() {
+fn only_the_leader_answers_for_the_brambles_name_and_every_node_for_its_own() {
     let Some(mut lan) = bramble(3) else { return };
     lan.wait_for_controllers(3, SOON);
     let leader = wait_for_the_name(&lan);

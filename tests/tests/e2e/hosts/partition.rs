@@ -128,17 +128,17 @@ fn a_leader_that_is_cut_off_one_way_acknowledges_nothing(broken: Broken) {
 }
 
 #[test]
-fn a_leader_that_hears_nobody_acknowledges_nothing_and_is_taken_back() {
+fn a_leader_that_cannot_receive_acknowledges_nothing_and_rejoins() {
     a_leader_that_is_cut_off_one_way_acknowledges_nothing(Broken::Ears);
 }
 
 #[test]
-fn a_leader_that_nobody_hears_acknowledges_nothing_and_is_taken_back() {
+fn a_leader_that_cannot_send_acknowledges_nothing_and_rejoins() {
     a_leader_that_is_cut_off_one_way_acknowledges_nothing(Broken::Mouth);
 }
 
 #[test]
-fn while_the_leader_is_silent_no_call_fails_of_what_runs_elsewhere() {
+fn calls_to_replicas_on_other_nodes_succeed_while_the_leader_is_silent() {
     let Some(lan) = bramble(3) else { return };
     let leader = lan.wait_for_controllers(3, SOON);
     let rest: Vec<usize> = (0..3).filter(|host| *host != leader).collect();

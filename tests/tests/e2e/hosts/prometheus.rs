@@ -1,4 +1,4 @@
-//! A real Prometheus on a computer beside the nodes, set up as docs/operating/metrics.md says.
+//! A real Prometheus on another computer, configured as in docs/operating/metrics.md.
 
 use std::{
     collections::BTreeSet,

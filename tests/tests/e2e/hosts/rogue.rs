@@ -1,4 +1,4 @@
-//! Somebody on the network who wants to be taken for the bramble.
+//! A computer on the network that impersonates the bramble.
 
 use std::{collections::BTreeSet, net::Ipv6Addr};
 
@@ -20,7 +20,7 @@ impl Drop for Until<'_> {
 }
 
 #[test]
-fn a_card_that_finds_a_rogue_by_multicast_joins_its_own_bramble_and_people_are_told() {
+fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble() {
     let Some(mut lan) = bramble(1) else { return };
     lan.add(1, CARD);
     let authority = lan.hosts[0].authority().expect("it has founded a bramble");

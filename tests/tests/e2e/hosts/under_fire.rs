@@ -1,6 +1,6 @@
-//! Clients write and read through all nodes, while these are killed, stopped, cut off and given other addresses.
+//! Clients read and write through all nodes while the nodes are killed, stopped, cut off and given new addresses.
 //!
-//! `BRAMBLE_FAULTS=100` goes on for longer, as `make test-all` does.
+//! `BRAMBLE_FAULTS=100` runs for longer, as `make test-all` does.
 
 use std::{thread::sleep, time::Duration};
 
@@ -69,7 +69,7 @@ fn wait_until_each_serves(lan: &Lan, requests: &Requests) {
 }
 
 #[test]
-fn what_clients_see_is_linearizable_whatever_happens_to_the_nodes() {
+fn reads_and_writes_are_linearizable_under_faults() {
     let Some(mut lan) = bramble(HOSTS) else { return };
     let leader = lan.wait_for_controllers(3, SOON);
     let deployment = json!({

@@ -1,4 +1,4 @@
-//! Whole nodes in simulation (`examples/soak`): a few histories. `make soak` runs many.
+//! Runs a few histories of the whole-node simulation (`examples/soak`). `make soak` runs many more.
 
 use std::process::Command;
 
@@ -24,7 +24,7 @@ fn soak(arguments: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn whole_nodes_keep_their_promises_whatever_goes_wrong() {
+fn whole_nodes_keep_their_invariants_under_faults() {
     assert_eq!(soak(&["--seed", "1", "--histories", "2"]).len(), 2);
 }
 

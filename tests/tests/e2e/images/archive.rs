@@ -1,4 +1,4 @@
-//! Images for tests, as `docker save` writes them: the watchdog and the functions' file, with bytes of no use.
+//! Test images in the format of `docker save`. They contain the watchdog, the built-in functions and padding.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Builds on the nodes, asked for as `faas-cli` does.
+//! Builds on the nodes, requested as `faas-cli` does.
 
 use std::{fs, time::Duration};
 
@@ -82,7 +82,7 @@ fn runs(world: &World, name: &str, image: &str, replicas: usize, says: &str) {
 }
 
 #[test]
-fn what_faas_cli_has_built_runs_on_every_node_and_so_does_the_next_build() {
+fn an_image_built_for_faas_cli_runs_on_every_node_and_so_does_the_next_build() {
     let Some(_turn) = turn() else { return };
     let world = World::start(2);
     // Stands for what would come from a registry.
@@ -152,7 +152,7 @@ fn what_faas_cli_has_built_runs_on_every_node_and_so_does_the_next_build() {
 }
 
 #[test]
-fn a_built_in_image_is_a_base_without_any_network_and_errors_are_told() {
+fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     let Some(_turn) = turn() else { return };
     let world = World::start(1);
     // With the end that Dockerfiles for OpenFaaS have.

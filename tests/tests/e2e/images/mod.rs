@@ -1,5 +1,5 @@
-//! Images end to end: real nodes, each with a real Docker Engine and an image store of its own, and an unmodified
-//! registry. Nothing is reached outside this machine.
+//! Images on real nodes, each with a separate Docker Engine and image store, and an unmodified registry. The tests
+//! connect to nothing outside this machine.
 
 mod archive;
 mod building;
@@ -32,7 +32,7 @@ fn turn() -> Option<File> {
 const MB: usize = 1_000_000;
 
 #[test]
-fn a_pushed_image_reaches_every_node_and_outlives_the_one_that_took_it() {
+fn a_pushed_image_reaches_every_node_and_survives_the_node_that_received_it() {
     let Some(_turn) = turn() else { return };
     let mut world = World::start(3);
     let file = world.folder.path().join("hello.tar");
@@ -112,7 +112,7 @@ fn a_pushed_image_reaches_every_node_and_outlives_the_one_that_took_it() {
 }
 
 #[test]
-fn a_copy_goes_on_where_it_broke_when_its_holder_comes_back() {
+fn an_interrupted_copy_resumes_when_its_source_node_returns() {
     let Some(_turn) = turn() else { return };
     let mut world = World::start(2);
     let answer = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
@@ -209,7 +209,7 @@ fn a_registry_is_asked_with_credentials_and_a_tag_that_moves_changes_nothing_unt
 }
 
 #[test]
-fn what_cannot_be_taken_or_run_is_told_in_words() {
+fn an_image_that_cannot_be_stored_or_run_is_reported_with_the_reason() {
     let Some(_turn) = turn() else { return };
     let world = World::start(1);
     let refused = |archive: Vec<u8>| {
@@ -252,7 +252,7 @@ fn what_cannot_be_taken_or_run_is_told_in_words() {
 }
 
 #[test]
-fn a_node_that_is_uninstalled_leaves_in_docker_what_is_not_its_own() {
+fn uninstalling_a_node_removes_only_its_own_docker_objects() {
     let Some(_turn) = turn() else { return };
     let mut world = World::start(1);
     world.deploy("env", "bramble/env:latest", &json!({}));

@@ -1,4 +1,4 @@
-//! An unmodified registry, on loopback: Debian's package docker-registry. Only `ada` is let in.
+//! An unmodified registry on loopback, from Debian's docker-registry package. It accepts only the user `ada`.
 
 use std::{
     fs,

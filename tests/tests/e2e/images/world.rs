@@ -1,4 +1,4 @@
-//! Nodes that each have a Docker Engine of their own, and with it an image store of their own.
+//! Nodes with separate Docker Engines, and therefore separate image stores.
 
 use std::{
     fs::{self, File},

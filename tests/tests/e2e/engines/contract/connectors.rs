@@ -1,4 +1,4 @@
-//! OpenFaaS's connectors, which run elsewhere: what they send, as they send it.
+//! Requests exactly as the external OpenFaaS connectors send them.
 
 use serde_json::{Value, json};
 use tests::demo::Client;

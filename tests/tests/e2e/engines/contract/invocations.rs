@@ -1,4 +1,4 @@
-//! What functions get, and what their callers get back.
+//! The requests that functions receive and the responses that their callers get.
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use tests::demo::{Client, Demo};
 use super::bramble;
 
 #[test]
-fn a_function_and_its_caller_are_told_the_same_id_and_time() {
+fn a_function_and_its_caller_see_the_same_call_id_and_start_time() {
     let demo = bramble();
     let client = Client::new(&demo.portal);
     for path in ["/function/env", "/function/env.openfaas-fn/a%20b/%2Fc?x=%20y"] {

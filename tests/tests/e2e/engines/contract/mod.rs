@@ -1,5 +1,5 @@
-//! What OpenFaaS clients expect (docs/reference/openfaas.md) of a running bramble: their side is not ours to choose. Most of it is one
-//! request and its answer, and stands in the tables of [`table`].
+//! The behaviour that OpenFaaS clients expect (docs/reference/openfaas.md). Most cases are a single request and response,
+//! and are listed in the tables of [`table`].
 
 mod connectors;
 mod invocations;
@@ -25,7 +25,7 @@ fn bramble() -> Demo {
 }
 
 #[test]
-fn a_deployment_may_have_keys_in_any_letter_case_and_not_any_length() {
+fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let functions = "/system/functions";
@@ -44,7 +44,7 @@ fn a_deployment_may_have_keys_in_any_letter_case_and_not_any_length() {
 }
 
 #[test]
-fn an_update_never_leaves_the_function_without_an_answer() {
+fn a_function_responds_throughout_an_update() {
     let demo = bramble();
     let client = demo.client();
     for round in 0..3 {

@@ -1,10 +1,10 @@
-//! Calls that run later, and functions that run by a schedule.
+//! Queued calls and schedules.
 
 use serde_json::json;
 use tests::demo::{Client, Demo};
 
 #[test]
-fn a_queued_call_that_is_given_up_can_be_read_tried_again_and_deleted() {
+fn a_dead_letter_can_be_read_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     // With this policy, every answer counts as a failure.
@@ -42,7 +42,7 @@ fn a_queued_call_that_is_given_up_can_be_read_tried_again_and_deleted() {
 }
 
 #[test]
-fn what_cannot_be_queued_is_refused_with_the_reason() {
+fn a_call_that_cannot_be_queued_is_refused_with_the_reason() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let refused = |answer: tests::http_client::Answer| (answer.status.as_u16(), answer.text());
@@ -74,7 +74,7 @@ fn what_cannot_be_queued_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_function_with_a_schedule_runs_by_itself() {
+fn a_function_with_a_schedule_runs_automatically() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let function = |schedule: &str| {

@@ -94,7 +94,7 @@ fn templates_can_be_pulled(address: &str) {
 const ASK_OUTSIDE: [&str; 2] = ["certinfo", "nslookup"];
 
 #[test]
-fn every_function_of_the_store_answers_its_example_as_the_store_says() {
+fn every_store_function_responds_to_its_example_as_described() {
     let demo = bramble();
     let store = demo.client().get("/store.json").json();
     let functions = store["functions"].as_array().expect("a list");

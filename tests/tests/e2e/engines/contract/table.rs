@@ -1,4 +1,4 @@
-//! Walks the tables beside this file: requests, and the answers that clients expect. `table.txt` explains how they are written.
+//! Runs the tables of requests and expected responses beside this file. `table.txt` describes their format.
 
 use std::{
     fs,
@@ -16,12 +16,12 @@ const TABLE: &str = include_str!("table.txt");
 const CONFORMANCE: &str = include_str!("conformance.txt");
 
 #[test]
-fn every_row_of_the_contract_is_answered_as_clients_expect() {
+fn every_row_of_the_contract_gets_the_expected_response() {
     walk(&Demo::builder().nodes(3).start(), TABLE);
 }
 
 #[test]
-fn what_the_conformance_suite_does_works_in_every_namespace() {
+fn the_conformance_suite_passes_in_every_namespace() {
     let demo = Demo::builder().nodes(3).start();
     let certifier = json!({"name": "certifier", "labels": {"openfaas": "1"}});
     let created = demo.client().post_json("/system/namespace/", &certifier);
