@@ -60,12 +60,13 @@ fn assert_responses(demo: &Demo, record: &Value, ignored: &[&str]) {
     }
 }
 
+/// Checks that every recorded event is still listed. Its wording may differ, because replaying the log writes it again.
 fn assert_events(demo: &Demo, record: &Value) {
     let events = demo.client().get("/api/v1/activity?limit=400").json();
     for expected in record["events"].as_array().unwrap() {
         let mut all = events.as_array().unwrap().iter();
         assert!(
-            all.any(|event| includes(event, expected, &[])),
+            all.any(|event| includes(event, expected, &["text"])),
             "{expected} is missing from {events}"
         );
     }
