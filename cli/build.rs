@@ -1,7 +1,7 @@
-//! Puts the two programs of function images into `bramble` itself: `cargo install` installs programs, and nothing beside them.
+//! Embeds the two programs of the built-in function images in `bramble`, because `cargo install` installs only that one file.
 //!
-//! Whoever builds in this repository makes them apart (`make builtin`, `scripts/dist`), and `.cargo/config.toml` says so by
-//! `BRAMBLE_BUILTIN=apart`; `cargo install --git` reads no such file.
+//! A build in this repository leaves them next to `bramble` instead: `.cargo/config.toml` sets `BRAMBLE_BUILTIN=apart`, and
+//! `cargo install --git` does not read that file.
 
 use std::{
     env, fs,
@@ -22,7 +22,7 @@ fn main() {
     fs::write(out.join("within.rs"), format!("&[{files}]")).expect("OUT_DIR can be written");
 }
 
-/// Builds both, static, since images hold nothing else; answers their folder.
+/// Builds both programs and returns their directory. They are static, because the images contain no libraries.
 fn build(out: &Path) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     println!("cargo::rerun-if-changed={}", root.join("functions").display());
@@ -31,7 +31,7 @@ fn build(out: &Path) -> PathBuf {
         "release" => "release",
         _ => "dist-check",
     };
-    // What is told for this target holds for them as well. The separator is cargo's.
+    // The flags for this target also apply to them. Cargo separates flags with this character.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let flags = [flags.as_str(), "-Ctarget-feature=+crt-static"].join("\u{1f}");
     let built = Command::new(variable("CARGO"))
@@ -44,7 +44,7 @@ fn build(out: &Path) -> PathBuf {
         .expect("cargo can be started");
     assert!(
         built.success(),
-        "the built-in functions could not be built; they need the C library's static form (Debian: libc6-dev, Fedora: glibc-static)"
+        "the built-in functions could not be built; they need the static C library (Debian: libc6-dev, Fedora: glibc-static)"
     );
     folder.join(target).join(profile)
 }

@@ -30,6 +30,11 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     let beside = program
         .parent()
         .context("this program's path has no parent folder")?;
+    // `cargo build` puts them next to this program. A `builtin` folder there takes precedence.
+    let is_beside = |name| beside.join(name).exists();
+    if is_beside("functions") && is_beside("fwatchdog") && !is_beside("builtin") {
+        return Ok(beside.to_owned());
+    }
     let places = [
         beside.join("builtin"),
         beside.join("../builtin"),
@@ -40,7 +45,7 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     }
     if WITHIN.is_empty() {
         bail!(
-            "the built-in functions were not found in {}; run `make builtin` to build them",
+            "the built-in functions were not found in {}; run `cargo build` to build them",
             places.map(|place| place.display().to_string()).join(", ")
         );
     }

@@ -6,17 +6,10 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
+pub use fixtures::programs::builtin_dir;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::demo::wait_for;
-
-/// Where the files of the built-in functions are.
-pub fn builtin_dir() -> PathBuf {
-    std::env::var_os("BRAMBLE_BUILTIN_DIR").map_or_else(
-        || concat!(env!("CARGO_MANIFEST_DIR"), "/../target/builtin").into(),
-        PathBuf::from,
-    )
-}
 
 /// A running Docker Engine.
 #[derive(Debug)]

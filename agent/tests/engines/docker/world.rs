@@ -4,7 +4,6 @@ use std::{
     collections::{BTreeMap, HashMap},
     io::Write,
     panic::AssertUnwindSafe,
-    path::PathBuf,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -26,6 +25,7 @@ use bollard::{
         RemoveContainerOptionsBuilder, RemoveImageOptions,
     },
 };
+pub(crate) use fixtures::programs::builtin_dir;
 use futures_util::FutureExt;
 
 pub(crate) const R1: ReplicaId = ReplicaId(1);
@@ -41,20 +41,6 @@ pub(crate) struct World {
     pub(crate) neighbours: Vec<NodeId>,
     /// Images that this test fetched.
     pub(crate) images: Vec<String>,
-}
-
-/// The directory of the built-in functions' files.
-pub(crate) fn builtin_dir() -> PathBuf {
-    let directory = std::env::var_os("BRAMBLE_BUILTIN_DIR").map_or_else(
-        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/builtin")),
-        PathBuf::from,
-    );
-    assert!(
-        directory.join("functions").exists(),
-        "{} has no built-in functions: run `make builtin` first, or name their directory in BRAMBLE_BUILTIN_DIR",
-        directory.display()
-    );
-    directory
 }
 
 /// Runs `test` with a separate node, and removes everything that the node had, also when the test fails.

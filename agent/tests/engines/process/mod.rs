@@ -21,6 +21,7 @@ use api::{
     FunctionSpec, Generation, Memory, ReplicaId, openfaas::FunctionDeployment, spec::Probe,
     sync::DesiredReplica,
 };
+use fixtures::programs::builtin_dir;
 use futures_util::StreamExt;
 use tempfile::TempDir;
 use tokio::{
@@ -32,19 +33,6 @@ use tokio::{
 use crate::written;
 
 const R1: ReplicaId = ReplicaId(1);
-
-fn builtin_dir() -> PathBuf {
-    let directory = std::env::var_os("BRAMBLE_BUILTIN_DIR").map_or_else(
-        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/builtin")),
-        PathBuf::from,
-    );
-    assert!(
-        directory.join("functions").exists(),
-        "{} has no built-in functions: run `make builtin` first, or name their directory in BRAMBLE_BUILTIN_DIR",
-        directory.display()
-    );
-    directory
-}
 
 /// The example of this name, which cargo builds along with the tests.
 fn example() -> PathBuf {

@@ -216,7 +216,7 @@ fn without_built_in_functions_the_demo_explains_how_to_build_them_and_exits() {
         .unwrap();
     assert!(!output.status.success());
     let text = String::from_utf8_lossy(&output.stderr);
-    assert!(text.contains("make builtin"), "{text}");
+    assert!(text.contains("cargo build"), "{text}");
 }
 
 #[test]
