@@ -80,6 +80,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs device-tree-compiler; `make test` runs it"]
     fn a_2_b_is_a_3_b_that_shines_by_another_pin_and_lacks_its_radios() {
         let root = tempfile::tempdir().unwrap();
         let boot = root.path().join("boot/firmware");

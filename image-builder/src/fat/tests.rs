@@ -35,6 +35,7 @@ fn complaints(file: &File, part: Part) -> String {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn what_is_written_is_read_and_the_rest_of_the_card_is_left_alone() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -63,6 +64,7 @@ fn what_is_written_is_read_and_the_rest_of_the_card_is_left_alone() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_file_that_cannot_be_written_is_as_it_was_and_leaves_nothing_beside_it() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -83,6 +85,7 @@ fn a_file_that_cannot_be_written_is_as_it_was_and_leaves_nothing_beside_it() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn what_was_left_when_the_power_failed_is_written_over() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -94,6 +97,7 @@ fn what_was_left_when_the_power_failed_is_written_over() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn what_is_removed_gives_its_room_back() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -107,6 +111,7 @@ fn what_is_removed_gives_its_room_back() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn names_of_which_fat_keeps_only_one_are_named() {
     let bench = tempfile::tempdir().unwrap();
     let image = bench.path().join("card.img");
@@ -122,6 +127,7 @@ fn names_of_which_fat_keeps_only_one_are_named() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_root_folder_that_is_full_grows() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -133,6 +139,7 @@ fn a_root_folder_that_is_full_grows() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_folder_that_leads_back_to_itself_is_damage_and_no_endless_way() {
     let (_bench, file, part) = card();
     let mut tables = Fat { file: &file, part }.tables().unwrap();
@@ -149,6 +156,7 @@ fn a_folder_that_leads_back_to_itself_is_damage_and_no_endless_way() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_file_that_shares_clusters_with_another_is_not_changed() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -175,6 +183,7 @@ fn a_file_that_shares_clusters_with_another_is_not_changed() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn nothing_is_written_if_the_first_sector_names_another_table() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
@@ -189,6 +198,7 @@ fn nothing_is_written_if_the_first_sector_names_another_table() {
 }
 
 #[test]
+#[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn noise_in_the_root_folder_is_no_reason_to_panic() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
