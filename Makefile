@@ -1,81 +1,99 @@
-# What can be done with this repository. `make help` lists it.
-#
-# `make demo` and `make test` each work as the only command on a fresh clone: they build what they need first.
+# Run `make help` for a list of targets. `make demo` and `make test` work on a fresh clone and build what they need.
 
 CARGO ?= cargo
-PROFILE ?= release
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
+DENY = scripts/tool cargo-deny --locked
+CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-appliance
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check bench dist image boot-test screenshot plot clean
+.PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench dist image boot-test screenshot plot clean
 
-help: ## show this list
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
+help: ## Show this list
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
 
-demo: build ## start four virtual Pis, deploy, invoke, scale, unplug one, invoke again
+demo: build ## Start four virtual Pis, deploy and scale a function, and unplug a Pi
 	target/debug/bramble demo --tour
 
-build: builtin
-	$(CARGO) build --locked -p bramble
+# Incremental compilation and debug information would make the first build slower.
+build: export CARGO_INCREMENTAL ?= 0
+build: export CARGO_PROFILE_DEV_DEBUG ?= false
+build: ## Build target/debug/bramble and the built-in functions
+	$(CARGO) build --locked -p bramble -p watchdog -p functions
 
-# The files that go into built-in function images: static, because the images hold nothing else; optimised as a whole, which saves each
-# watchdog a tenth of its memory.
+# The optimised built-in functions, for benchmarks. Link-time optimisation saves each watchdog a tenth of its memory.
 builtin:
-	CARGO_PROFILE_RELEASE_LTO=fat RUSTFLAGS="-C target-feature=+crt-static" $(CARGO) build --locked --profile $(PROFILE) --target $(HOST) -p watchdog -p functions
-	mkdir -p target/builtin
-	cp target/$(HOST)/$(PROFILE)/fwatchdog target/$(HOST)/$(PROFILE)/functions target/builtin/
+	CARGO_PROFILE_RELEASE_LTO=fat RUSTFLAGS="-C target-feature=+crt-static" $(CARGO) build --locked --release --target $(HOST) -p watchdog -p functions
+	install -D -t target/builtin target/$(HOST)/release/fwatchdog target/$(HOST)/release/functions
 
-test: ## run the tests that every change has to pass (says first what it installs and starts)
+test: ## Run the main tests, with one end-to-end test per component (as root on Debian, installs what they need)
 	scripts/test
 
-test-quick: ## tell soon after an edit whether it holds (CRATE=… names what was edited)
-	scripts/test-quick $(CRATE)
+test-quick: ## Run the unit tests (CRATE=api limits them to that crate and the crates that use it)
+	scripts/tool cargo-nextest nextest run --locked --workspace --lib --bins $(CRATE:%=--filterset 'rdeps(%)')
 
-test-all: test ## run all tests, also those that need emulated ARM computers or hours (PART=… for some of these)
+test-all: ## Run every test, including those that take hours (PART=arm runs one part of scripts/test-all)
+	$(if $(PART),,scripts/test first second)
 	scripts/test-all $(PART)
 
-test-list: ## print the names of all tests, and which command runs them
-	@scripts/test --list | sed 's/^/make test      /'
-	@scripts/test-all --list | sed 's/^/make test-all  /'
+test-list: ## List the tests with their tiers, and the parts of test-all
+	@scripts/test list
+	@scripts/test-all --list
 
-soak: ## simulate whole nodes while things go wrong (HISTORIES=100; SEED=… of the first; NODES=…; LOG=1 prints all)
+soak: ## Simulate whole nodes with random faults (HISTORIES=100, SEED=…, NODES=…; LOG=1 prints the logs)
 	$(CARGO) build --locked --workspace --example soak
 	target/debug/examples/soak --histories $(or $(HISTORIES),100) $(SEED:%=--seed %) $(NODES:%=--nodes %) $(if $(LOG),--log)
 
-fuzz: ## fuzz our parsers, five minutes each (TARGET=… for some; TIME=… in seconds; INPUT=… runs one file)
+fuzz: ## Fuzz our parsers for five minutes each (TARGET=…, TIME=… in seconds; INPUT=… replays one file)
 	FUZZ_SECONDS="$(TIME)" FUZZ_INPUT="$(INPUT)" scripts/fuzz $(TARGET)
 
-check: ## what has to hold before a change lands: format, lints, arrows between crates, licences
+check: $(CHECKS) ## Check formatting, lints, dependencies, licences and scripts
+
+check-format:
 	$(CARGO) fmt --all --check
+
+check-lints:
 	scripts/lint
-	scripts/check-arrows
-	scripts/check-dependencies
+
+check-dependencies:
+	$(DENY) check licenses sources
+	$(DENY) --exclude-dev check --allow unused-wrapper bans
+	$(DENY) --exclude-dev --manifest-path cluster/Cargo.toml check --config .config/deny-pure.toml bans
+
+check-modules:
+	scripts/check-modules
+
+check-guards:
 	scripts/check-guards
 	git apply --check tests/planted-bugs.patch
+
+check-scripts:
 	scripts/check-scripts
+	scripts/read-light --check
+
+check-appliance:
 	scripts/check-pi-gen
 	scripts/check-units
 
-bench: ## print figures: invocation path beside nginx, memory, start times, bytes per commit
+bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit
 	scripts/bench
 
-dist: ## build what Pis run, and its packages, for x86_64, arm64 and armv7 (ARCH=arm64 builds one), into target/dist
+dist: ## Build release programs and packages for x86_64, arm64 and armv7 in target/dist (ARCH=arm64 builds one)
 	scripts/dist $(ARCH)
 	scripts/dist-package $(or $(ARCH),x86_64 arm64 armv7)
 
-image: ## build SD-card images into target/images (root; IMAGE=arm64 or armhf for one; OPTIONS=… to bramble-image)
+image: ## Build SD card images in target/images, as root (IMAGE=arm64 or armhf builds one; OPTIONS=… for bramble-image)
 	OPTIONS="$(OPTIONS)" scripts/image $(IMAGE)
 
-boot-test: ## boot the images in emulated computers and Pis (three quarters of an hour; needs the packages in scripts/boot-test; IMAGE=… for one)
+boot-test: ## Boot the images in emulators, which takes about 45 minutes (IMAGE=… boots one; see scripts/boot-test)
 	$(CARGO) build --locked --release -p image-builder
 	for image in $(or $(IMAGE:%=target/images/bramble-%.img),$(wildcard target/images/bramble-*.img),target/images/bramble-arm64.img); do \
 		scripts/boot-test $$image || exit 1; done
 
-screenshot: build ## draw the portal's pictures in docs/pictures/ (needs chromium-headless-shell and chromium-driver)
+screenshot: build ## Update the portal screenshots in docs/pictures (needs chromium-headless-shell and chromium-driver)
 	$(CARGO) run --locked -p tests --example screenshot
 
-plot: build ## run a loop of calls on a demo, and draw load, replicas and latency as docs/pictures/scaling.svg
+plot: build ## Put a demo under load, and plot calls, replicas and latency in docs/pictures/scaling.svg
 	$(CARGO) run --locked -p tests --example plot
 
-clean:
+clean: ## Delete target/
 	$(CARGO) clean
