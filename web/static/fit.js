@@ -58,20 +58,20 @@ export function verdict(room) {
  */
 export async function fit(deployment, replicas) {
   const whole = Math.min(Math.max(Math.trunc(replicas) || 0, 0), Number.MAX_SAFE_INTEGER);
-  const [{ room, problem }] = await ask([deployment], { replicas: whole });
-  if (!room) return { fits: false, most: 0, words: inWords(problem) };
+  const [{ room, problem, problem_i18n: id }] = await ask([deployment], { replicas: whole });
+  if (!room) return { fits: false, most: 0, words: inWords(problem, id) };
   const words = room.replicas > whole && fits(room) ? t("fit.minimum", { count: room.replicas }) : number(room);
   return { fits: fits(room), most: room.most, words };
 }
 
 /** A message of the API without the prefix that OpenFaaS clients expect. */
-export const inWords = (message) => message.replace(/^validation failed: /, "");
+export const inWords = (message, id) => (id?.id === "spec.validation-failed" ? message.replace(/^validation failed: /, "") : message);
 
 /** The items of a list of all Pis: how much room each has, or why it has none. */
 export const pis = (room) => room.nodes.map(({ name, most, reason, free_bytes: free }) => {
   let words = t("fit.room", { count: most });
   if (free !== undefined) words = t("fit.little_memory", { free: bytes(free) });
-  else if (reason) words = inWords(reason);
+  else if (reason) words = reason;
   return h("li", { class: most ? "yes" : "no" }, h("b", null, name), " ", h("span", null, words));
 });
 

@@ -11,14 +11,23 @@ import { parts, t } from "./texts.js";
 
 const [MIN, MAX] = ["com.openfaas.scale.min", "com.openfaas.scale.max"];
 
-/** Which part of the form a word in the server's refusal is about. */
-const ABOUT = [
-  [/^service\b|^function \S+ already exists/, "service"], [/^namespace\b|^there is no namespace/, "namespace"], [/^image\b/, "image"],
-  [/^envProcess\b/, "envProcess"], [/^envVars\b/, "envVars"], [/^constraint/, "constraints"],
-  [/^label com.openfaas.scale.min/, MIN], [/^label com.openfaas.scale.max/, MAX], [/^label/, "labels"], [/^annotation/, "annotations"],
-  [/^(unable to find )?secret/, "secrets"], [/^limits\.memory/, "limits.memory"], [/^limits\.cpu/, "limits.cpu"],
-  [/^requests\.memory/, "requests.memory"], [/^requests\.cpu/, "requests.cpu"],
+/** The field that an error refers to, by message id. Errors with an argument `field` name it themselves. */
+const FIELD_BY_ID = [
+  [/^functions\.(already-)?exists$/, "service"],
+  [/^(namespaces\.|.*\bnamespace-)(not-found|missing|unknown)/, "namespace"],
+  [/\bsecrets?\b/, "secrets"],
+  [/^spec\.invalid-constraint$/, "constraints"],
+  [/^spec\.invalid-label$/, "labels"],
+  [/^spec\.(invalid|in)-annotation$/, "annotations"],
 ];
+
+/** Returns the name of the field that the message with this id refers to, if any. */
+function fieldOf({ id = "", args = {} } = {}) {
+  if (id === "spec.validation-failed") return fieldOf(args.problem);
+  if (id === "spec.request-above-limit") return `requests.${args.resource}`;
+  if (id === "spec.invalid-label" && [MIN, MAX].includes(args.key)) return args.key;
+  return args.field ?? FIELD_BY_ID.find(([pattern]) => pattern.test(id))?.[1];
+}
 
 /**
  * Fills `form`. `send(deployment)` does what the button says and throws what the server refuses; the words appear at
@@ -142,11 +151,11 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   }
 
   /** The field that a refusal is about, if any, and its words. */
-  async function understand(english, message) {
-    const [, name] = ABOUT.find(([pattern]) => pattern.test(english.replace(/^validation failed: /, ""))) ?? [];
-    const about = fields.find((one) => one.name === name);
-    const words = message ?? inWords(english);
-    return { about, words: about ? words.replace(/^validation failed: /, "").replace(/^[\w.]+: /, "") : words };
+  function understand(message, id) {
+    const about = fields.find((one) => one.name === fieldOf(id));
+    const words = inWords(message, id);
+    // The form shows the field's label instead of its name in the API.
+    return { about, words: about && words.startsWith(`${about.name}: `) ? words.slice(about.name.length + 2) : words };
   }
 
   const titled = ({ about, words }) => (about ? `${about.title}: ${words}` : words);
@@ -194,7 +203,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
       if (all.disabled) return null;
       const deployment = read();
       const [fit] = await ask([deployment], { new: !locked });
-      const wrong = twice() ?? (deployment.image && fit.problem ? await understand(fit.problem) : null);
+      const wrong = twice() ?? (deployment.image && fit.problem ? understand(fit.problem, fit.problem_i18n) : null);
       return { deployment, fit, wrong, items: fit.room ? pis(fit.room) : [] };
     },
     show(found) {
@@ -242,7 +251,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
       if (JSON.stringify(read()) === JSON.stringify(deployment)) delete form.dataset.typed;
       news.replaceChildren();
     } catch (error) {
-      const refused = await understand(error.english ?? "", error.message);
+      const refused = understand(error.message, error.id);
       if (refused.about === service && error.status === 409) refused.words = t("spec.name_taken", { name: deployment.service });
       else if (refused.about === service) refused.words = t("spec.name_hint");
       refuse(refused);

@@ -16,10 +16,10 @@ function isComplete({ handler, environment_files: files }, { name, problem, room
 }
 
 /** What speaks against deploying it, or for it: pairs of a look and a sentence. */
-function remarks({ handler, environment_files: files }, { name, free_name: free, problem, room }) {
+function remarks({ handler, environment_files: files }, { name, free_name: free, problem, problem_i18n: id, room }) {
   const all = [];
   if (name === "invalid") all.push(["bad", t("stack.invalid_name", { name: free })]);
-  if (problem) all.push(["bad", inWords(problem)]);
+  if (problem) all.push(["bad", inWords(problem, id)]);
   else if (name !== "invalid") all.push([fits(room) ? "good" : "warn", verdict(room)]);
   if (handler) all.push(["warn", room?.image_known ? t("stack.built_before", { folder: handler }) : t("stack.not_built", { folder: handler })]);
   else if (room && !room.image_known) all.push(["rest", t("fit.unknown_image")]);
@@ -139,10 +139,10 @@ export function stackForm(form) {
       if (!given && !text.value.trim()) return { functions: [], sentences: [] };
       const listing = await read();
       const { variables } = listing;
-      const sentences = listing.notes.map(inWords);
+      const sentences = [...listing.notes];
       if (variables.length) sentences.push(t("stack.variables", { count: variables.length, names: variables.join(", ") }));
       const cause = variables.length ? ` ${t("stack.variable_may_be_cause")}` : "";
-      const wrong = listing.problem && `${inWords(listing.problem)}${cause}`;
+      const wrong = listing.problem && `${inWords(listing.problem, listing.problem_i18n)}${cause}`;
       return { decoded: listing.text, functions: wrong ? [] : await plan(listing.functions), sentences, wrong };
     },
     show({ decoded, functions, sentences, wrong }) {
@@ -193,7 +193,7 @@ export function stackForm(form) {
         ticks.set(deployment.service, false);
         done += 1;
       } catch (error) {
-        results.set(deployment.service, { words: inWords(error.message) });
+        results.set(deployment.service, { words: inWords(error.message, error.id) });
       }
     }
     set(deploy, "aria-busy", null);
