@@ -1,5 +1,6 @@
-//! Reads JSON as Go programs do (`encoding/json`): keys in any letter case, and `null` as an empty text. Clients that
-//! work with OpenFaaS send `Service` and `EnvVars`. Keys of maps, such as the names of variables, are unchanged.
+//! Deserialises JSON the way Go's `encoding/json` does: field names are case-insensitive, and `null` is an empty
+//! string. OpenFaaS clients rely on this and send `Service` or `EnvVars`. Map keys, such as variable names, are left
+//! unchanged.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use serde::{
 };
 use serde_json::{Error, Value};
 
-/// Reads a value, also from a file with a byte order mark.
+/// Deserialises a value. The input may start with a byte order mark.
 ///
 /// # Errors
-/// As `serde_json`.
+/// Fails in the same cases as `serde_json`.
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let marked = text::marked(bytes);
     let text = marked.as_deref().map_or_else(|| str::from_utf8(bytes), Ok);

@@ -1,6 +1,6 @@
-//! Backups: what everybody can read of their files, and how a node with a USB stick gets one.
+//! The unencrypted header of a backup file, and the protocol for saving backups on a USB stick.
 //!
-//! Not here: what they hold (`cluster::backup`), how they are sealed (`controller::backup`).
+//! Not here: the contents of a backup (`cluster::backup`) and its encryption (`controller::backup`).
 
 use serde::{Deserialize, Serialize};
 
@@ -9,29 +9,29 @@ use crate::{
     versioned::{Versioned, decode},
 };
 
-/// Path on the node-to-node port at which a controller gives the present backup to a node with a USB stick (GET), and takes a
+/// Path on the node-to-node port where a node with a USB stick downloads the current backup (GET) and sends its
 /// [`StickReport`] (POST).
 pub const BACKUP_PATH: &str = "/v1/backup";
 
-/// Ending of the names of backups' files.
+/// The file name extension of backups.
 pub const ENDING: &str = ".bramble";
 
-/// What every backup begins with. The rest of the line is the checksum of the next one, which is a [`Header`].
+/// The start of every backup file. The rest of the line is the checksum of the next line, which is a [`Header`].
 pub const MAGIC: &str = "bramble backup ";
 
-/// Most bytes of these two lines together.
+/// The maximum combined length of these two lines, in bytes.
 pub const MAX_HEAD_BYTES: usize = 4096;
 
-/// The beginning of a backup's file.
+/// The header of a backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// Name of the bramble and the day: the file's name, without its ending.
+    /// The bramble's name and the date. This is also the file name, without the extension.
     pub name: String,
-    /// Differs where the bramble has changed.
+    /// A fingerprint of the contents, which changes whenever the bramble does.
     pub content: String,
-    /// The salt with which the passphrase is made a key, in hexadecimal.
+    /// The salt for deriving a key from the passphrase, in hexadecimal.
     pub salt: String,
-    /// A number of this file alone, in hexadecimal: none is sealed with the key of another.
+    /// A unique id in hexadecimal, so that no two files are encrypted with the same key.
     pub id: String,
     /// Proves that a passphrase is the right one, in hexadecimal.
     pub proof: String,
@@ -43,20 +43,20 @@ impl Versioned for Header {
 }
 
 impl Header {
-    /// The header of the file that begins with these bytes; `None` if it has none, or one of a later version.
+    /// Parses the header from the first bytes of a file. Returns `None` if it is missing or from a newer version.
     pub fn find(begin: &[u8]) -> Option<Self> {
         let mut lines = begin.split_inclusive(|byte| *byte == b'\n');
         lines.next().filter(|first| first.starts_with(MAGIC.as_bytes()))?;
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
     }
 
-    /// Whether it is worth saving on a stick that stays plugged in, and has `last`: once a day, and only if something has changed.
+    /// Whether to save this backup on a stick that already holds `last`: at most once a day, and only after a change.
     pub fn is_news_after(&self, last: Option<&Self>) -> bool {
         last.is_none_or(|last| last.name != self.name && last.content != self.content)
     }
 }
 
-/// What came of a backup to a USB stick.
+/// The result of a backup to a USB stick.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StickReport {
     /// Name of the newest backup on the stick.
@@ -64,7 +64,7 @@ pub struct StickReport {
     /// Whether it was saved just now.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub saved: bool,
-    /// Why none could be saved.
+    /// The reason why the backup could not be saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.

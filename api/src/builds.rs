@@ -1,9 +1,9 @@
-//! Building an image: what a controller and the node that builds say to each other.
+//! The protocol between a controller and the node that builds an image.
 //!
-//! The request is one line with the [`BuildOrder`], followed by the build context as a tar; the answer has one
-//! [`BuildNews`] per line, and ends with [`BuildNews::Built`] or [`BuildNews::Failed`].
+//! The request is one line with the [`BuildOrder`], followed by the build context as a tar archive. The response has
+//! one [`BuildNews`] per line, and ends with [`BuildNews::Built`] or [`BuildNews::Failed`].
 //!
-//! Not here: requests of users (the `controller` crate), the builder (the `agent` crate).
+//! Not here: build requests from users (the `controller` crate) and the builder (the `agent` crate).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +15,22 @@ use crate::{
     versioned::{DecodeError, Versioned, decode, encode},
 };
 
-/// Path on the node-to-node port at which a node builds an image for a controller.
+/// Path on the node-to-node port where a node builds an image for a controller.
 pub const BUILD_PATH: &str = "/v1/images/build";
 
-/// Longest line of a builder's output that is passed on, in bytes; longer ones are split. `faas-cli` reads no longer lines of
-/// JSON than 64 KiB, and a byte may take six there.
+/// The maximum length of a line of build output, in bytes. Longer lines are split, because `faas-cli` reads JSON lines
+/// of up to 64 KiB and an escaped byte can take six.
 pub const MAX_LINE_BYTES: usize = 8 << 10;
 
 /// The image to build.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuildOrder {
-    /// The name that it gets.
+    /// The name for the new image.
     pub name: String,
     /// Values for the `ARG`s of its Dockerfile.
     #[serde(default)]
     pub args: BTreeMap<String, String>,
-    /// The built-in images that its Dockerfile names: the node makes them first.
+    /// The built-in images that the Dockerfile uses. The node creates them first.
     #[serde(default)]
     pub built_in: BTreeSet<String>,
 }
@@ -40,15 +40,15 @@ impl Versioned for BuildOrder {
     const VERSION: u32 = 1;
 }
 
-/// What a node says while it builds.
+/// A progress report from the node that is building.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BuildNews {
     /// A line of the builder's output, at most [`MAX_LINE_BYTES`] long.
     Log(String),
-    /// It has built this image.
+    /// The build produced this image.
     Built(HeldImage),
-    /// It has not, and why.
+    /// The build failed for this reason.
     Failed(Message),
 }
 

@@ -1,19 +1,20 @@
-//! Checksums of the text files that a node keeps on its card, where single bits flip.
+//! Checksums for the text files on a node's SD card, where single bits can flip.
 //!
-//! One stands in the first line: a comment in TOML, and passed over before PEM, so that earlier versions read such a file as well.
+//! The checksum is on the first line. TOML parsers treat that line as a comment and PEM parsers skip it, so older
+//! versions can still read the file.
 //!
-//! Not here: values, which have theirs in the envelope ([`crate::versioned::encode_checked`]).
+//! Not here: JSON values, whose checksum is in the envelope ([`crate::versioned::encode_checked`]).
 
-/// How the line with the checksum begins.
+/// The prefix of the checksum line.
 const BEGIN: &str = "# crc32 ";
 
-/// The file for `text`: its checksum, and then the text.
+/// Prepends a checksum line to `text`.
 pub fn add(text: &str) -> String {
     format!("{BEGIN}{:08x}\n{text}", crc32fast::hash(text.as_bytes()))
 }
 
-/// The text in a file that [`add`] made; `None` if that has changed since. A file of an earlier version has no checksum, and is
-/// text as a whole.
+/// Returns the text of a file written by [`add`], or `None` if the checksum does not match. Files from older versions
+/// have no checksum and are returned unchanged.
 pub fn check(file: &str) -> Option<&str> {
     let Some(rest) = file.strip_prefix(BEGIN) else {
         return Some(file);
@@ -41,7 +42,7 @@ mod tests {
             let mut damaged = file.clone().into_bytes();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let text = str::from_utf8(&damaged).ok().and_then(check);
-            // Where the mark itself is damaged, all else is whole.
+            // If the prefix itself is damaged, the rest is intact.
             assert!(text.is_none_or(|text| text.ends_with(TEXT)), "bit {bit}");
         }
         for length in 0..file.len() {

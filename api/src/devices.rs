@@ -1,7 +1,7 @@
-//! The devices of a node that functions may use: a small set with plain names.
+//! The kinds of hardware device that functions can use.
 //!
-//! A function requests them by the annotation [`ANNOTATION`], a node reports which it offers
-//! ([`crate::NodeFacts::devices`]), and an admin permits them, node by node. All three are required.
+//! A function gets a device only if it requests it with [`ANNOTATION`], the node has it
+//! ([`crate::NodeFacts::devices`]), and an admin has allowed it on that node.
 //!
 //! Not here: the files of a device (the `hardware` crate), which replicas get it (`cluster`), how it is passed to a
 //! replica (`agent`).
@@ -67,8 +67,8 @@ impl FromStr for Device {
 
 /// A set of devices.
 ///
-/// Written as a list of names. Names that only a newer version of the program knows stay in it and count like others: the
-/// state has to be the same on every controller, and a function that requests such a device fits a node that offers it.
+/// Serialised as a list of names. Names from newer versions are preserved and treated like any other, because the state
+/// must be identical on every controller, and a function that requests such a device can run on a node that offers it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Devices {
     known: BTreeSet<Device>,

@@ -1,102 +1,102 @@
-//! What would become of a deployment, asked before it is made: `/api/v1/fit`.
+//! `/api/v1/fit`: checks whether deployments would fit, without deploying them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{MessageId, openfaas::FunctionDeployment};
 
-/// Most functions in one question.
+/// The maximum number of functions in one request.
 pub const MAX_FUNCTIONS: usize = 100;
 
 /// Body of POST `/api/v1/fit`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FitQuestion {
-    /// Up to 100 deployments; each takes its room from those after it. One with only `service` and `namespace` is that function as it
-    /// is deployed.
+    /// Up to 100 deployments. Each uses up capacity before the next is checked. An entry with only `service` and
+    /// `namespace` refers to the function as currently deployed.
     pub functions: Vec<FunctionDeployment>,
-    /// So many replicas of each; without it, as many as deploying it would give.
+    /// The number of replicas of each function. Defaults to the number that deploying it would start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u64>,
-    /// Whether they are new functions, which replace none of the same name.
+    /// Whether these are new functions, as opposed to updates of existing ones.
     #[serde(default)]
     pub new: bool,
 }
 
-/// What would become of one deployment.
+/// The result of checking one deployment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Fit {
-    /// Whether its name can be had.
+    /// Whether the name is available.
     pub name: NameIs,
-    /// Its name if that is free, or else a similar one that is.
+    /// The requested name if it is available, otherwise a similar name that is.
     pub free_name: String,
-    /// Why it would be refused, apart from its name and its secrets.
+    /// The reason why the deployment would be rejected, apart from its name and secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_i18n: Option<MessageId>,
-    /// The secrets that it names and its namespace lacks.
+    /// The secrets that the function uses but that do not exist in its namespace.
     pub missing_secrets: Vec<String>,
-    /// The room for its replicas; absent where it cannot be read.
+    /// The capacity for its replicas. Omitted if the deployment cannot be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room: Option<Room>,
 }
 
-/// Whether a name can be had.
+/// Whether a function name is available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NameIs {
-    /// No function of the namespace has it.
+    /// The name is available.
     Free,
-    /// A function of the namespace has it.
+    /// Another function in the namespace has this name.
     Taken,
-    /// No function can have it.
+    /// The name is not valid.
     Invalid,
 }
 
-/// The room for the replicas of a function.
+/// The capacity for a function's replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Room {
-    /// The replicas that it would have.
+    /// The number of replicas that the function would have.
     pub replicas: u64,
-    /// The most that it can have, with those that it has.
+    /// The maximum number of replicas, including existing ones.
     pub most: u32,
-    /// What allows no more.
+    /// The limiting factor.
     pub limit: RoomLimit,
-    /// Bytes of memory that each replica requests.
+    /// The memory request of each replica, in bytes.
     pub memory_bytes: u64,
-    /// Whether the bramble knows its image. If not, the image is taken to suit every node; no registry is asked.
+    /// Whether the bramble knows the image. An unknown image is assumed to run on every node; no registry is contacted.
     pub image_known: bool,
-    /// Every node, by name.
+    /// The capacity of each node, sorted by name.
     pub nodes: Vec<NodeRoom>,
 }
 
-/// What limits the replicas of a function.
+/// The factor that limits the number of replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RoomLimit {
-    /// The nodes.
+    /// The capacity of the nodes.
     Nodes,
-    /// The quota of its namespace.
+    /// The namespace's quota.
     Quota,
-    /// Its label `com.openfaas.scale.max`.
+    /// The function's `com.openfaas.scale.max` label.
     Maximum,
 }
 
-/// The room for a function on one node.
+/// The capacity for a function on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeRoom {
     /// The node's name.
     pub name: String,
-    /// The most replicas of the function there, with those that it has.
+    /// The maximum number of replicas on this node, including existing ones.
     pub most: u32,
-    /// Why that is none.
+    /// The reason why no replica fits on this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The message id of `reason`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason_i18n: Option<MessageId>,
-    /// Bytes of memory that are free, where the reason is that these are too few.
+    /// Free memory in bytes. Present only if the node has too little.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! Settings of all gateways of a bramble: time limits, and how people elsewhere reach it.
+//! Settings shared by all gateways: timeouts and access from outside.
 
 use std::{
     collections::BTreeSet,
@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::namespaces::Network;
 
-/// The label that says whether a function is served at [`GatewaySettings::public_port`].
+/// The label that makes a function available on [`GatewaySettings::public_port`].
 pub const PUBLIC: &str = "bramble.public";
 
-/// Longest time limit: a day.
+/// The maximum timeout: one day.
 pub const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
 /// Ports that a node uses itself.
 const OWN_PORTS: [u16; 5] = [80, 443, 7443, 8080, 8082];
 
-/// What the addresses of a bramble's own pages and APIs begin with, after the slash.
+/// The first path segments of Bramble's own pages and APIs.
 pub const OWN_PATHS: [&str; 14] = [
     "api",
     "async-function",
@@ -38,26 +38,26 @@ pub const OWN_PATHS: [&str; 14] = [
     "ui",
 ];
 
-/// Settings of the gateways. Each of them is optional.
+/// Gateway settings. All are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct GatewaySettings {
-    /// How many seconds an invocation waits for a ready replica, and then for the beginning of its answer.
+    /// How long an invocation waits for a ready replica, and then for the response to start, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upstream_timeout_s: Option<u32>,
-    /// Reverse proxies: what they say of a request in `X-Forwarded-…` counts.
+    /// Addresses or networks of reverse proxies whose `X-Forwarded-*` headers are trusted.
     #[serde(with = "as_text", skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(with = "BTreeSet<String>")]
     pub trusted_proxies: BTreeSet<Network>,
-    /// The port of every node that serves only functions with the label [`PUBLIC`].
+    /// An additional port on every node that serves only functions with the `bramble.public` label.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_port: Option<u16>,
-    /// The path below which a proxy serves the bramble: `/bramble`.
+    /// The path prefix under which a reverse proxy serves the bramble, such as `/bramble`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base_path: Option<String>,
 }
 
-/// A setting that makes no sense.
+/// An invalid gateway setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GatewaySettingsError {
     /// A trusted proxy.
@@ -85,10 +85,10 @@ impl GatewaySettings {
         *self == Self::default()
     }
 
-    /// Checks what somebody wants to set.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// [`GatewaySettingsError`] says what has to be different.
+    /// Returns the first invalid setting.
     pub fn check(&self) -> Result<(), GatewaySettingsError> {
         let longest = LONGEST.as_secs();
         if self
@@ -109,7 +109,7 @@ impl GatewaySettings {
         }
     }
 
-    /// How long an invocation waits for a replica, and then for its answer, if that is set.
+    /// Returns how long an invocation waits for a replica, and then for the response, if configured.
     pub fn upstream_timeout(&self) -> Option<Duration> {
         self.upstream_timeout_s
             .map(|limit| Duration::from_secs(limit.into()))
@@ -122,8 +122,8 @@ impl GatewaySettings {
         networks.any(|network| network.contains(address))
     }
 
-    /// Who made a request that came from `client`: behind trusted proxies, the last address in their `X-Forwarded-For` that is none
-    /// of theirs.
+    /// Returns the address of the original client. If `client` is a trusted proxy, this is the last untrusted address
+    /// in `X-Forwarded-For`.
     pub fn visitor(&self, client: IpAddr, forwarded_for: &str) -> IpAddr {
         let mut visitor = client;
         for address in forwarded_for.rsplit(',').map(str::trim) {
@@ -136,7 +136,7 @@ impl GatewaySettings {
         visitor
     }
 
-    /// What is left of `path` below the base path: `/ui/` of `/bramble/ui/`. `None` for any other path.
+    /// Strips the base path from `path`, so `/bramble/ui/` becomes `/ui/`. Returns `None` for paths outside it.
     pub fn below_base_path<'a>(&self, path: &'a str) -> Option<&'a str> {
         let rest = path.strip_prefix(self.base_path.as_deref()?)?;
         match rest {
@@ -160,7 +160,7 @@ pub fn proxies<'a>(
     proxies.collect()
 }
 
-/// Networks, as people write them.
+/// Serialises networks as strings.
 mod as_text {
     use std::collections::BTreeSet;
 

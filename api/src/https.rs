@@ -1,4 +1,4 @@
-//! HTTPS for people and programs: what the API says of it, and how a node gets its certificates (docs/operating/https.md).
+//! HTTPS for browsers and API clients: the API types, and how nodes get their certificates (docs/operating/https.md).
 //!
 //! Not here: the TLS between nodes (`transport`).
 
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{secrets::SecretBytes, versioned::Versioned};
 
-/// The usual port.
+/// The default port.
 pub const PORT: u16 = 443;
 
-/// Path on the node-to-node port at which a controller takes a [`CertificatesRequest`].
+/// Path on the node-to-node port where a controller takes a [`CertificatesRequest`].
 pub const CERTIFICATES_PATH: &str = "/v1/certificates";
 
-/// A node's request for what it serves HTTPS with.
+/// A node's request for its HTTPS certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificatesRequest {
     /// The names and addresses at which people reach the node.
@@ -27,7 +27,7 @@ impl Versioned for CertificatesRequest {
     const VERSION: u32 = 1;
 }
 
-/// What a node serves HTTPS with.
+/// The certificates and settings with which a node serves HTTPS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificates {
     /// The [`Routes::https`](crate::sync::Routes::https) that this belongs to.
@@ -39,7 +39,7 @@ pub struct Certificates {
     pub names: BTreeSet<String>,
     /// The certificate from the bramble's own authority.
     pub own: KeyedChain,
-    /// The certificate that a user gave.
+    /// The certificate that a user uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given: Option<KeyedChain>,
 }
@@ -52,36 +52,37 @@ impl Versioned for Certificates {
 /// A certificate with its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedChain {
-    /// The certificate, and behind it those of its issuers, PEM.
+    /// The certificate followed by its issuers' certificates, in PEM format.
     pub chain: String,
     /// The private key, PEM.
     pub key: SecretBytes,
 }
 
-/// How a bramble serves HTTPS.
+/// The bramble's HTTPS configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Https {
     /// Whether plain HTTP is redirected or refused.
     pub only: bool,
-    /// SHA-256 of the certificate of the bramble's own authority, as browsers show it; absent while the bramble cannot make one.
+    /// The SHA-256 fingerprint of the bramble's certificate authority, as browsers display it. Omitted if the authority
+    /// cannot be created yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
-    /// The certificate that a user gave.
+    /// The certificate that a user uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<GivenCertificate>,
-    /// The port for HTTPS of the node that was asked; absent if it has none.
+    /// The HTTPS port of the node that handled the request. Omitted if it does not serve HTTPS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
 }
 
-/// What a certificate says of itself.
+/// The details of an uploaded certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GivenCertificate {
-    /// The names for which it is used.
+    /// The host names that the certificate is served for.
     pub names: Vec<String>,
-    /// Who signed it.
+    /// The issuer.
     pub issuer: String,
-    /// When it ends, in RFC 3339.
+    /// The expiry time, in RFC 3339 format.
     pub expires: String,
 }
 
@@ -89,17 +90,17 @@ pub struct GivenCertificate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpsOnly {
-    /// Can be switched on only by a request that comes over HTTPS.
+    /// Can be enabled only by a request made over HTTPS.
     pub only: bool,
 }
 
-/// A certificate that a user gives.
+/// A certificate to upload.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewCertificate {
-    /// The certificate, and behind it those of its issuers, PEM.
+    /// The certificate followed by its issuers' certificates, in PEM format.
     pub chain: String,
-    /// Its private key, PEM, without a passphrase. It is never returned.
+    /// The unencrypted private key, in PEM format. The API never returns it.
     pub key: String,
 }
 

@@ -54,8 +54,8 @@ impl NodeId {
 
 written_in_hexadecimal!(NodeId, 16, "a node id");
 
-/// A session of the portal: the first 16 bytes of the SHA-256 of the token in the browser's cookie, so that the id
-/// does not allow taking the session over.
+/// Id of a portal session: the first 16 bytes of the SHA-256 of the token in the browser's cookie. Knowing the id is
+/// not enough to take over the session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId([u8; 16]);
 

@@ -1,4 +1,4 @@
-//! Data on container images: their names, the images on a node, and the results of look-ups.
+//! Container images: their names, the images that a node holds, and the results of looking them up.
 //!
 //! One image has several ids: an engine identifies it by the digest of its configuration or of its manifest,
 //! depending on how it stores images, and a registry by the digest of its manifest or of a list of manifests.
@@ -16,30 +16,30 @@ use crate::{Message, MessageId, node::Platform, units::Timestamp, versioned::Ver
 
 pub use reference::{Reference, ReferenceError};
 
-/// Path on the node-to-node port at which a node exports one of its images: `?image=ID&offset=N&prefix=SHA256`.
+/// Path on the node-to-node port where a node exports one of its images: `?image=ID&offset=N&prefix=SHA256`.
 pub const EXPORT_PATH: &str = "/v1/images/export";
 
-/// Path on the node-to-node port at which a node loads an archive of images into its engine.
+/// Path on the node-to-node port where a node loads an archive of images into its engine.
 pub const LOAD_PATH: &str = "/v1/images/load";
 
-/// Path on the node-to-node port at which a node removes an image: `?id=ID`, the id used by its engine.
+/// Path on the node-to-node port where a node removes an image: `?id=ID`, the id used by its engine.
 pub const REMOVE_PATH: &str = "/v1/images/remove";
 
-/// Path on the node-to-node port at which a node lists its images anew; the answer is complete [`Holdings`].
+/// Path on the node-to-node port where a node refreshes its list of images and returns complete [`Holdings`].
 pub const HELD_PATH: &str = "/v1/images/held";
 
-/// Path on the node-to-node port at which a controller lists the images that functions use.
+/// Path on the node-to-node port where a controller lists the images that functions use.
 pub const USED_PATH: &str = "/v1/images/used";
 
-/// Path on the node-to-node port at which a controller is told which images a node removed to free space.
+/// Path on the node-to-node port where a node reports the images that it removed to free space.
 pub const CLEANED_PATH: &str = "/v1/images/cleaned";
 
-/// Path on the node-to-node port at which a node that has to fetch an image gets the credentials for its registry:
+/// Path on the node-to-node port where a node that has to fetch an image gets the credentials for its registry:
 /// `?name=FUNCTION&namespace=NAMESPACE`.
 pub const CREDENTIALS_PATH: &str = "/v1/images/credentials";
 
-/// The free disk space that a node needs to load an archive of `bytes`: its engine unpacks it beside the image that it
-/// makes of it.
+/// Returns the free disk space needed to load an archive of `bytes`. The engine holds the unpacked archive and the
+/// resulting image at the same time.
 pub fn space_to_load(bytes: u64) -> u64 {
     const SPARE: u64 = 256 << 20;
     bytes.saturating_mul(2).saturating_add(SPARE)
@@ -69,7 +69,7 @@ pub struct ImageFacts {
     pub variants: BTreeMap<Platform, ImageVariant>,
     /// When it was looked up.
     pub resolved_at: Timestamp,
-    /// Why it was not found, as a sentence with the remedy.
+    /// The reason why the image was not found, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.
@@ -77,8 +77,8 @@ pub struct ImageFacts {
     pub problem_i18n: Option<MessageId>,
 }
 
-/// Where an image was found. From a place that only a newer version knows, a node gets it as from a registry: from another
-/// node, if one has it.
+/// Where an image was found. A source from a newer version is treated like a registry, so the node copies the image
+/// from another node if it can.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImageSource {
@@ -101,7 +101,7 @@ pub struct ImageVariant {
     /// [`HeldImage::content`], once a node has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
-    /// Its size in bytes, as far as known: the sum of its layers, compressed if it comes from a registry.
+    /// The total size of its layers in bytes, if known. Sizes from a registry are compressed.
     pub size_bytes: u64,
     /// Largest memory pages that its program supports, in bytes, once a node has checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -262,7 +262,7 @@ impl std::fmt::Debug for RegistryCredentials {
     }
 }
 
-/// Answer of [`CREDENTIALS_PATH`].
+/// Response to [`CREDENTIALS_PATH`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialsAnswer {
     /// `None` if there are none for this registry.

@@ -1,7 +1,7 @@
 //! The announcements by which nodes find each other before they form a bramble.
 //!
-//! They are sent to anyone who listens, so they contain no secret and prove nothing: they only tell where to send a
-//! join request. The join protocol (the `transport` crate) proves what a node may rely on.
+//! Anyone on the network can receive them, so they contain no secrets and prove nothing. They only indicate where to
+//! send a join request. Authentication is done by the join protocol (the `transport` crate).
 
 use std::net::SocketAddr;
 
@@ -27,8 +27,8 @@ impl BrambleId {
 
 written_in_hexadecimal!(BrambleId, 16, "the identity of a bramble");
 
-/// A tag by which holders of the same join key recognise each other's announcements: eight bytes derived from the
-/// stretched key. Two keys with the same tag are told apart by the proof.
+/// A tag that lets nodes with the same join key recognise each other's announcements: eight bytes derived from the
+/// stretched key. If two keys have the same tag, the proof distinguishes them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyTag([u8; 8]);
 
@@ -54,11 +54,11 @@ pub enum Role {
     Node,
 }
 
-/// Whether a node is part of a bramble. There is no stand-in for an unknown standing: such a node is not in sight.
+/// Whether a node is part of a bramble. There is no default, so an announcement with an unknown value is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Standing {
-    /// It is part of no bramble.
+    /// The node is not part of a bramble.
     Candidate {
         /// The join key that it holds; a node without one waits for admission by a user.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,7 +87,7 @@ pub struct Announcement {
     pub node: NodeId,
     /// Whether it is part of a bramble.
     pub standing: Standing,
-    /// Its board, in plain words.
+    /// The board's model name.
     pub board: String,
     /// Its memory.
     pub memory: Memory,
@@ -100,7 +100,7 @@ impl Versioned for Announcement {
     const VERSION: u32 = 1;
 }
 
-/// A node in sight.
+/// A discovered node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sighting {
     /// Its announcement.

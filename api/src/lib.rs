@@ -1,19 +1,18 @@
 //! The types shared by both sides of every protocol.
 //!
-//! Here: ids and units, the checked [`FunctionSpec`], a node's report on itself ([`node`]) and its announcement
-//! before it joins ([`join`]), the sync protocol between agent and leader ([`sync`], [`totals`]), the OpenFaaS JSON
-//! as clients write it ([`openfaas`]) and how it is read ([`any_case`]), Bramble's own `/api/v1/` JSON ([`v1`]), the
-//! function store ([`store`]), replicas' logs ([`logs`]), secrets ([`secrets`]), source code in place of images
-//! ([`source`]), templates for new functions ([`templates`]), builds of images ([`builds`]), devices for functions
-//! ([`devices`]), the limits of namespaces ([`namespaces`]), settings of all gateways ([`gateway`]), orders to machines ([`power`]),
-//! backups ([`backup`]), updates ([`updates`]), schedules and MQTT filters ([`schedule`], [`topic`]),
-//! stack files ([`stack`], [`yaml`]), the question whether a deployment fits ([`fit`]), names that were probably meant ([`suggest`]),
-//! text files in any encoding ([`text`]), their checksums on a card ([`checksum`]), and the envelope that gives every stored or sent
-//! value a version ([`versioned`]).
+//! | Area | Modules |
+//! | --- | --- |
+//! | Basics | [`ids`], [`units`], [`mod@message`], [`words`], [`suggest`] |
+//! | HTTP API | [`openfaas`], [`v1`], [`fit`], [`store`], [`portal`], [`gateway`], [`https`], [`logs`] |
+//! | Functions | [`spec`], [`source`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
+//! | Projects | [`stack`], [`templates`] |
+//! | Namespaces | [`namespaces`], [`shares`] |
+//! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`] |
+//! | Between nodes | [`join`], [`sync`], [`totals`], [`updates`], [`backup`] |
+//! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
 //!
-//! May touch: nothing. No I/O, no clock, no randomness, so that every other crate can depend on it.
-//!
-//! Not here: decisions about any of it (the `cluster` crate).
+//! This crate has no I/O, clock or randomness, so that every other crate can depend on it. Decisions belong in the
+//! `cluster` crate.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

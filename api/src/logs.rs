@@ -1,4 +1,4 @@
-//! Logs of replicas: the request between nodes and the lines of the answer.
+//! Replica logs: the request between nodes and the lines of the response.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{
     versioned::Versioned,
 };
 
-/// Path on the node-to-node port at which a node takes a [`LogsRequest`]. The answer is one [`LogLine`] as JSON per
+/// Path on the node-to-node port where a node takes a [`LogsRequest`]. The response is one [`LogLine`] as JSON per
 /// line.
 pub const LOGS_PATH: &str = "/v1/logs";
 
@@ -45,7 +45,7 @@ impl Versioned for LogsRequest {
     const VERSION: u32 = 1;
 }
 
-/// One line, as OpenFaaS clients want it (docs/reference/openfaas.md).
+/// One log line in the OpenFaaS format (docs/reference/openfaas.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogLine {
     /// The function's name.

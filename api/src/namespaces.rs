@@ -1,6 +1,7 @@
-//! Namespaces: what their functions may take together ([`Quota`]), and what they reach ([`Egress`]).
+//! Namespace limits: the resources that functions may use ([`Quota`]) and the addresses that they may connect to
+//! ([`Egress`]).
 //!
-//! Not here: the namespaces themselves, and who may change what in them (`cluster`); the rules on each node (`agent`).
+//! Not here: namespaces themselves and their permissions (`cluster`), and enforcement on each node (`agent`).
 
 use std::{
     collections::BTreeSet,
@@ -13,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::units::{Cpu, Memory};
 
-/// The annotation by which a function asks for other addresses than its namespace gives it: the text of an [`Egress`].
+/// The annotation with which a function overrides its namespace's default [`Egress`].
 pub const ANNOTATION: &str = "bramble.egress";
 
-/// Limits on what the functions of a namespace take together; `None` is no limit.
+/// Limits on the total resources of a namespace's functions. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     /// Number of functions.
@@ -33,13 +34,13 @@ pub struct Quota {
     pub cpu: Option<Cpu>,
 }
 
-/// What functions reach besides the gateway. Written `none`, or words and networks with commas between: `internet`, `lan`,
-/// `192.168.1.20`, `10.0.0.0/24`.
+/// The addresses that functions can connect to, apart from the gateway. Written as `none`, or as a comma-separated list
+/// of `internet`, `lan`, addresses and networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Egress {
     /// Addresses elsewhere on the Internet.
     pub internet: bool,
-    /// Everything in the local network, also the nodes themselves.
+    /// The whole local network, including the nodes.
     pub lan: bool,
     /// These addresses, wherever they are.
     pub networks: BTreeSet<Network>,
@@ -65,7 +66,7 @@ impl Egress {
         self.internet && self.lan
     }
 
-    /// Whether all that `other` reaches is part of this.
+    /// Whether `other` is a subset of this.
     pub fn allows(&self, other: &Self) -> bool {
         (self.internet || !other.internet)
             && (self.lan || !other.lan)
@@ -75,7 +76,7 @@ impl Egress {
     /// Whether it reaches all addresses of `network`.
     pub fn covers(&self, network: Network) -> bool {
         let is_local = || LOCAL_NETWORKS.iter().any(|local| local.contains(network));
-        // Devices at home may have public addresses of IPv6.
+        // Devices on a home network may have public IPv6 addresses.
         let is_elsewhere = || {
             let overlaps = |local: &Network| local.contains(network) || network.contains(*local);
             network.first.is_ipv4() && !LOCAL_NETWORKS.iter().any(overlaps)
@@ -86,7 +87,7 @@ impl Egress {
             || (self.internet && is_elsewhere())
     }
 
-    /// What one of the two reaches.
+    /// Returns the union.
     #[must_use]
     pub fn either(&self, other: &Self) -> Self {
         Self {
@@ -96,7 +97,7 @@ impl Egress {
         }
     }
 
-    /// What both reach.
+    /// Returns the intersection.
     #[must_use]
     pub fn both(&self, other: &Self) -> Self {
         let own = self.networks.iter().filter(|network| other.covers(**network));
@@ -109,7 +110,7 @@ impl Egress {
     }
 }
 
-/// Text that names nothing a function could reach.
+/// An invalid egress destination.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is nothing that functions could reach; write none, or with commas between: internet, lan, an address such as \
@@ -153,7 +154,7 @@ impl fmt::Display for Egress {
 
 travels_as_string!(Egress);
 
-/// An address, or all that begin with the same bits.
+/// An IP address or a CIDR network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Network {
     first: IpAddr,

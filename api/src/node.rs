@@ -1,5 +1,5 @@
-//! A node's report on itself: facts, which change seldom and are replicated, and vitals, which change all the time
-//! and are only in the leader's memory.
+//! A node's report on itself. Facts rarely change and are replicated. Vitals change constantly and exist only in the
+//! leader's memory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -96,7 +96,7 @@ impl<'de> Deserialize<'de> for Platform {
 pub struct NodeFacts {
     /// The node's name: board and end of its id, such as `pi-3b-plus-7f2a`.
     pub name: String,
-    /// The board, in plain words: `Raspberry Pi 3 Model B Plus`, or the kind of machine if it is no Pi.
+    /// The board's model name, such as `Raspberry Pi 3 Model B Plus`, or the kind of machine if it is not a Pi.
     pub board: String,
     /// Address of this node's mutual-TLS port, as the node sees itself.
     pub address: SocketAddr,
@@ -106,7 +106,7 @@ pub struct NodeFacts {
     pub cpu: Cpu,
     /// Platforms whose images this node can run, the best first.
     pub platforms: Vec<Platform>,
-    /// The operating system, in plain words: `Debian GNU/Linux 12 (bookworm)`.
+    /// The name of the operating system: `Debian GNU/Linux 12 (bookworm)`.
     pub os: String,
     /// Size of a memory page, in bytes; some images need 4096.
     pub page_bytes: u32,
@@ -115,7 +115,7 @@ pub struct NodeFacts {
     pub engine: EngineKind,
     /// Version of the program that this node runs.
     pub version: String,
-    /// The board's serial number, if it has one: identifies a board whose card was flashed anew.
+    /// The board's serial number, if it has one. It identifies a board whose card was reflashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
     /// Devices that it offers to functions.
@@ -126,21 +126,20 @@ pub struct NodeFacts {
     pub details: BoardDetails,
 }
 
-/// Facts about a board besides its name, for display: no decision depends on them. Absent if the board does not
-/// report them.
+/// Details about a board, for information only. Fields are omitted if the board does not report them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BoardDetails {
-    /// The revision code in hexadecimal, as tables print it: `a020d3`.
+    /// The revision code in hexadecimal, such as `a020d3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
-    /// Version of the board, taken from the code: `1.3`.
+    /// The board's version, decoded from the revision code, such as `1.3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The system on a chip: `BCM2837`.
+    /// The system on a chip, such as `BCM2837`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub processor: Option<String>,
-    /// Installed memory; the operating system sees less.
+    /// Installed memory. The operating system sees slightly less.
     #[serde(rename = "memory_fitted_bytes", skip_serializing_if = "Option::is_none")]
     pub memory_fitted: Option<Memory>,
 }
@@ -182,7 +181,7 @@ pub enum Shortage {
     /// It has enough.
     #[default]
     None,
-    /// It stops replicas that nobody calls.
+    /// It is stopping idle replicas.
     Short,
     /// It also takes no new replicas, since it has been short for a while.
     Lasting,
@@ -195,7 +194,7 @@ impl Shortage {
     }
 }
 
-/// How much of the `memory` that an operating system sees is for replicas.
+/// Returns how much of the operating system's `memory` is available to replicas.
 ///
 /// The system, the engine and this program take about 150 MiB where the system is trimmed for a board with 512 MB,
 /// 200 MiB on boards with 1 GB; larger boards get a tenth, at least 256 MiB, because they run more at a time.
@@ -212,7 +211,7 @@ pub fn memory_for_replicas(memory: Memory) -> Memory {
     memory.saturating_sub(reserve)
 }
 
-/// The present condition of a node. Fields are absent if the machine cannot measure them.
+/// The current condition of a node. Fields are absent if the machine cannot measure them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeVitals {
     /// Time since the machine started, in seconds.
@@ -230,7 +229,7 @@ pub struct NodeVitals {
     pub disk_free_bytes: u64,
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
-    /// Problems of the replicas and programs on this node, in plain sentences, each with its remedy.
+    /// Problems with the replicas and software on this node, each with its fix.
     pub warnings: BTreeSet<String>,
     /// The message ids of `warnings`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

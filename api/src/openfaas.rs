@@ -34,26 +34,26 @@ pub struct FunctionDeployment {
     /// The container image.
     #[serde(default, deserialize_with = "null_as_default")]
     pub image: String,
-    /// Source code in place of the image: an extension of ours (docs/reference/openfaas.md).
+    /// Source code to run instead of an image. This is a Bramble extension.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
-    /// The namespace; the default one when empty.
+    /// The namespace. If empty, the default namespace is used.
     #[serde(
         default,
         deserialize_with = "null_as_default",
         skip_serializing_if = "String::is_empty"
     )]
     pub namespace: String,
-    /// Becomes the environment variable `fprocess`.
+    /// The command that the watchdog runs. Sets the `fprocess` environment variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_process: Option<String>,
-    /// Environment of the replicas.
+    /// Environment variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_vars: Option<BTreeMap<String, String>>,
-    /// Constraints on the nodes that may run it: `key=value`.
+    /// Placement constraints, each as `key=value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub constraints: Option<Vec<String>>,
-    /// Names of secrets.
+    /// The names of the secrets that the function can read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets: Option<Vec<String>>,
     /// Labels.
@@ -62,13 +62,13 @@ pub struct FunctionDeployment {
     /// Annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub annotations: Option<BTreeMap<String, String>>,
-    /// Limits of a replica.
+    /// Resource limits for each replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<FunctionResources>,
-    /// Requests, by which a replica is placed.
+    /// Resource requests for each replica, used for placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<FunctionResources>,
-    /// Whether the replica may write only to `/tmp`.
+    /// Whether the file system is read-only, except for `/tmp`.
     #[serde(
         default,
         deserialize_with = "null_as_default",
@@ -77,24 +77,24 @@ pub struct FunctionDeployment {
     pub read_only_root_filesystem: bool,
 }
 
-/// Amounts as strings (`128Mi`, `100m`).
+/// Amounts of memory and CPU, as Kubernetes quantities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionResources {
-    /// Memory.
+    /// Memory, such as `128Mi`.
     #[serde(
         default,
         deserialize_with = "null_as_default",
         skip_serializing_if = "String::is_empty"
     )]
     pub memory: String,
-    /// CPU.
+    /// CPU, such as `100m`.
     #[serde(
         default,
         deserialize_with = "null_as_default",
         skip_serializing_if = "String::is_empty"
     )]
     pub cpu: String,
-    /// GPUs of three makers, which no Raspberry Pi has.
+    /// NVIDIA GPUs. Not supported, so only `0` is accepted.
     #[serde(
         rename = "nvidia.com/gpu",
         default,
@@ -102,7 +102,7 @@ pub struct FunctionResources {
         skip_serializing
     )]
     pub nvidia_gpu: String,
-    /// See above.
+    /// AMD GPUs. Not supported, so only `0` is accepted.
     #[serde(
         rename = "amd.com/gpu",
         default,
@@ -110,7 +110,7 @@ pub struct FunctionResources {
         skip_serializing
     )]
     pub amd_gpu: String,
-    /// See above.
+    /// Intel GPUs. Not supported, so only `0` is accepted.
     #[serde(
         rename = "intel.com/gpu",
         default,
@@ -127,8 +127,8 @@ const LEAST_MEMORY: Memory = Memory::from_mib(1);
 const MEMORY_UNITS: [&str; 9] = ["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 const CPU_UNITS: [&str; 2] = ["", "m"];
 
-/// An amount as written; `None` where it is empty. One in another unit, or with an exponent, is written anew: nodes of earlier
-/// versions receive it, too.
+/// Parses an amount, or returns `None` if it is empty. An amount with another unit or an exponent is reformatted, so
+/// that nodes running older versions can read it.
 fn amount<T>(text: &str, units: &[&str]) -> Result<Option<Written<T>>, QuantityError>
 where
     T: FromStr<Err = QuantityError>,
@@ -176,7 +176,8 @@ impl FunctionResources {
                 least: LEAST_MEMORY,
             });
         }
-        // As for Docker, 0 is no limit. Engines would take it for one that lifts the node's own, or that nothing fits into.
+        // As in Docker, 0 means no limit. Passed on, it would either lift the node's default limit or leave no room at
+        // all.
         let resources = Resources {
             memory: memory.filter(|memory| !is_limit || memory.value > Memory::ZERO),
             cpu: cpu.filter(|cpu| !is_limit || cpu.value > Cpu::ZERO),
@@ -216,49 +217,49 @@ pub struct FunctionStatus {
     /// The command that the watchdog runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_process: Option<String>,
-    /// Environment as it was deployed.
+    /// Environment variables, as deployed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env_vars: BTreeMap<String, String>,
-    /// Constraints as they were written.
+    /// Placement constraints, as deployed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub constraints: Vec<String>,
-    /// Names of the secrets that it reads.
+    /// The names of the secrets that the function can read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
-    /// Labels: present even when empty, since clients dereference the pointer.
+    /// Labels. Always present, even if empty.
     pub labels: BTreeMap<String, String>,
-    /// Annotations: present even when empty.
+    /// Annotations. Always present, even if empty.
     pub annotations: BTreeMap<String, String>,
-    /// Limits as they were written.
+    /// Resource limits, as deployed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<FunctionResources>,
-    /// Requests as they were written.
+    /// Resource requests, as deployed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<FunctionResources>,
-    /// Whether the replicas may write only to `/tmp`.
+    /// Whether the file system is read-only, except for `/tmp`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only_root_filesystem: bool,
-    /// Number of invocations ever counted.
+    /// The total number of invocations.
     #[serde(default, skip_serializing_if = "is_zero_f64")]
     pub invocation_count: f64,
-    /// Wanted number of replicas.
+    /// The desired number of replicas.
     #[serde(default, skip_serializing_if = "is_zero_u32")]
     pub replicas: u32,
-    /// Number of ready replicas.
+    /// The number of ready replicas.
     #[serde(default, skip_serializing_if = "is_zero_u32")]
     pub available_replicas: u32,
-    /// When it was deployed first, RFC 3339.
+    /// The time of the first deployment, in RFC 3339 format.
     pub created_at: String,
-    /// What it uses at present, for clients that ask for it.
+    /// Current resource usage, if the client asked for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<FunctionUsage>,
 }
 
-/// What all replicas of a function together use at present.
+/// The current resource usage of all of a function's replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FunctionUsage {
-    /// Processor, in thousandths of a core.
+    /// CPU, in thousandths of a core.
     pub cpu: f64,
     /// Memory, in bytes.
     pub total_memory_bytes: f64,
@@ -285,7 +286,7 @@ fn is_zero_u32(number: &u32) -> bool {
 /// Counts of a function, for [`FunctionStatus::new`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FunctionNumbers {
-    /// Wanted number of replicas.
+    /// Desired number of replicas.
     pub wanted: u32,
     /// Number of ready replicas.
     pub ready: u32,
@@ -329,7 +330,7 @@ pub struct DeleteFunctionRequest {
     /// The function's name.
     #[serde(default, deserialize_with = "null_as_default")]
     pub function_name: String,
-    /// The namespace; the default one when empty.
+    /// The namespace. If empty, the default namespace is used.
     #[serde(
         default,
         deserialize_with = "null_as_default",
@@ -342,10 +343,10 @@ pub struct DeleteFunctionRequest {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Secret {
-    /// Its name.
+    /// The secret's name.
     #[serde(default, deserialize_with = "null_as_default")]
     pub name: String,
-    /// The namespace; the default one when empty.
+    /// The namespace. If empty, the default namespace is used.
     #[serde(default, deserialize_with = "null_as_default")]
     pub namespace: String,
     /// The value, if it is text.
@@ -355,7 +356,7 @@ pub struct Secret {
         skip_serializing_if = "String::is_empty"
     )]
     pub value: String,
-    /// The value in base64; takes precedence if both are given.
+    /// The value in base64. Takes precedence over `value`.
     #[serde(
         default,
         deserialize_with = "null_as_default",
@@ -374,16 +375,16 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Body of POST `/system/scale-function/{name}`; the name in the path is the one that counts.
+/// Body of POST `/system/scale-function/{name}`. The name in the path takes precedence over `serviceName`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScaleServiceRequest {
     /// The function's name.
     #[serde(default, deserialize_with = "null_as_default")]
     pub service_name: String,
-    /// Wanted number of replicas.
+    /// The desired number of replicas.
     pub replicas: u64,
-    /// The namespace; the default one when empty.
+    /// The namespace. If empty, the default namespace is used.
     #[serde(
         default,
         deserialize_with = "null_as_default",
@@ -392,36 +393,36 @@ pub struct ScaleServiceRequest {
     pub namespace: String,
 }
 
-/// Answer of GET `/system/info`.
+/// Response to GET `/system/info`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GatewayInfo {
     /// The provider that runs the functions.
     pub provider: ProviderInfo,
-    /// Version of the gateway.
+    /// The gateway's version.
     pub version: VersionInfo,
-    /// Architecture of the answering node.
+    /// The architecture of the node that handled the request.
     pub arch: String,
 }
 
-/// The provider that runs the functions, within [`GatewayInfo`].
+/// The provider that runs the functions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProviderInfo {
-    /// Its name.
+    /// The provider's name.
     pub provider: String,
-    /// Its version.
+    /// The provider's version.
     pub version: VersionInfo,
-    /// Its orchestrator of containers.
+    /// The container orchestrator.
     pub orchestration: String,
 }
 
-/// A version; none of the fields may be missing, because `faas-cli version` dereferences them.
+/// Version information. All fields are always present, because `faas-cli version` requires them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct VersionInfo {
-    /// Subject of the commit it was built from.
+    /// The subject of the commit that was built.
     pub commit_message: String,
-    /// The commit it was built from.
+    /// The hash of the commit that was built.
     pub sha: String,
-    /// The released version.
+    /// The version number.
     pub release: String,
 }
 

@@ -1,4 +1,4 @@
-//! Settings of a whole bramble that are one line each: the portal's name, the time zone, the MQTT broker.
+//! Small bramble-wide settings: the portal's name, the time zone and the MQTT broker.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,23 +12,23 @@ pub const MAX_NAME: usize = 40;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PortalName {
-    /// The name that was set, such as `Class 4b`; absent for the usual one.
+    /// The configured name, such as `Class 4b`. Omit it to use the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The name that counts if none is set: that on the cards. Only in answers.
+    /// The default name, taken from the SD cards. Only in responses.
     pub usual: String,
 }
 
-/// The time zone of quiet hours, and of schedules that name none.
+/// The time zone for quiet hours and for schedules that do not specify one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TimeZone {
-    /// The zone that was set, such as `Europe/Berlin`; absent for the usual one.
+    /// The configured zone, such as `Europe/Berlin`. Omit it to use the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The zone that counts if none is set: that of the leader's card. Only in answers.
+    /// The default zone, taken from the leader's SD card. Only in responses.
     pub usual: String,
-    /// The bramble's date and time there, such as `2026-11-21 08:30`. Only in answers.
+    /// The bramble's local date and time, such as `2026-11-21 08:30`. Only in responses.
     pub now: String,
 }
 
@@ -36,14 +36,14 @@ pub struct TimeZone {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Mqtt {
-    /// Whether the secret `mqtt-broker` is there.
+    /// Whether the secret `mqtt-broker` exists.
     pub is_set: bool,
-    /// Host and port of the broker, without user and password.
+    /// The broker's host and port, without credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<String>,
-    /// Whether the leader is connected to it. It connects while a function has a topic.
+    /// Whether the leader is connected to the broker. It connects only while a function has a topic.
     pub is_connected: bool,
-    /// Why it is not.
+    /// The reason why it is not connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.

@@ -1,23 +1,24 @@
-//! Orders to the machines of nodes.
+//! Shutting down and rebooting nodes.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a machine is to do.
+/// A power action for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PowerAction {
-    /// Shut down: it starts again when its power was away.
+    /// Shut down. The node starts again after its power is disconnected and reconnected.
     Shutdown,
     /// Reboot.
     Reboot,
 }
 
 impl PowerAction {
-    /// The exit code with which a node's program asks for this. It has no right to do it, so whoever started it does:
-    /// `bramble.service` to the machine, `bramble demo` to a virtual Pi. Anywhere else, only the program ends.
+    /// Returns the exit code that requests this action. The node lacks the privileges to perform it, so its supervisor
+    /// does: `bramble.service` on a real machine, `bramble demo` for a virtual Pi. Without a supervisor, the process
+    /// just exits.
     pub const fn exit_code(self) -> u8 {
         match self {
             Self::Shutdown => 10,
@@ -25,7 +26,7 @@ impl PowerAction {
         }
     }
 
-    /// What a node's program asks for with this exit code, if anything.
+    /// Returns the action that an exit code requests, if any.
     pub fn of_exit_code(code: i32) -> Option<Self> {
         let all = [Self::Shutdown, Self::Reboot];
         all.into_iter()

@@ -1,7 +1,7 @@
-//! When a function runs by itself: the annotation `schedule` of OpenFaaS's cron connector (docs/functions/triggers.md).
+//! Parses the `schedule` annotation of OpenFaaS's cron connector (docs/functions/triggers.md).
 //!
-//! Five fields as in a crontab, with a time zone behind them if it is not the bramble's own, or in front as the connector
-//! wants it (`CRON_TZ=Asia/Tokyo`); `@hourly` and its relatives; `@every 90s`. Semicolons separate several.
+//! A rule is five crontab fields, a name such as `@hourly`, or an interval such as `@every 90s`. A time zone may follow
+//! the fields, or precede them in the connector's style (`CRON_TZ=Asia/Tokyo`). Rules are separated by semicolons.
 
 mod crontab;
 
@@ -16,7 +16,7 @@ use crontab::Crontab;
 /// The annotation with the schedule.
 pub const ANNOTATION: &str = "schedule";
 
-/// The annotation that says whether to catch up on missed runs: `once` or `skip`.
+/// The annotation that controls whether missed runs are made up: `once` or `skip`.
 pub const MISSED_RUNS: &str = "bramble.missed-runs";
 
 /// The annotation that names a function's events.
@@ -72,10 +72,10 @@ enum Rule {
 }
 
 impl Schedule {
-    /// Reads an annotation.
+    /// Parses an annotation.
     ///
     /// # Errors
-    /// [`ScheduleError`] with the part that is none.
+    /// Returns the first rule that is invalid.
     pub fn parse(text: &str) -> Result<Self, ScheduleError> {
         let rules: Vec<Rule> = rules(text).map(Rule::parse).collect::<Result<_, _>>()?;
         match rules.is_empty() {
@@ -98,9 +98,9 @@ impl Schedule {
         Ok(())
     }
 
-    /// The first time after `after`, and after the `last` run for rules that count from it. Without `after`, nobody knows the
-    /// time of the day, and only the latter count. `zone` is the time zone of schedules that name none, such as
-    /// `Europe/Berlin`.
+    /// Returns the next run: after `after` for crontab rules, and one interval after `last` for `@every` rules. If
+    /// `after` is `None`, the time of day is unknown and only `@every` rules apply. `zone`, such as `Europe/Berlin`,
+    /// applies to rules without a time zone.
     pub fn next_after(&self, last: Timestamp, after: Option<Timestamp>, zone: &str) -> Option<Timestamp> {
         let times = self.0.iter().filter_map(|rule| match rule {
             Rule::Every(every) => Some(last.after(*every)),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{ids::FunctionName, versioned::Versioned};
 
-/// Path on the node-to-node port at which the leader takes a [`SecretsRequest`].
+/// Path on the node-to-node port where the leader takes a [`SecretsRequest`].
 pub const SECRETS_PATH: &str = "/v1/secrets";
 
 /// Longest value, in bytes.
@@ -55,12 +55,12 @@ pub fn check_name(name: &str) -> Result<(), SecretError> {
         .ok_or_else(|| SecretError::Name(name.to_owned()))
 }
 
-/// The part of a sent value that is stored, which is every byte: it may be a key, or a picture. The only exception is
-/// what an editor saved as marked text or as UTF-16: it is stored as UTF-8 without the mark, and a single line, which is
-/// a password, without its end. Without a mark, UTF-16 is only a guess: it is refused and not changed.
+/// Returns the value to store. Bytes are normally stored unchanged, because they may be a key or a picture. Text with a
+/// byte order mark is converted to UTF-8 without the mark, and if it is a single line, such as a password, the line
+/// ending is removed. Apparent UTF-16 without a mark is rejected, because converting it would be a guess.
 ///
 /// # Errors
-/// [`SecretError`], but for [`SecretError::Name`].
+/// Any [`SecretError`] except [`SecretError::Name`].
 pub fn kept(sent: Vec<u8>) -> Result<Vec<u8>, SecretError> {
     let value = match text::marked(&sent) {
         Some(text) => {
@@ -78,27 +78,27 @@ pub fn kept(sent: Vec<u8>) -> Result<Vec<u8>, SecretError> {
     }
 }
 
-/// A secret as clients see it: never its value.
+/// A secret, without its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretListing {
-    /// Its name.
+    /// The secret's name.
     pub name: String,
-    /// Its namespace.
+    /// The namespace.
     pub namespace: String,
 }
 
-/// A secret with the functions that use it: `/api/v1/secrets`.
+/// One secret in GET `/api/v1/secrets`, with the functions that use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretInUse {
-    /// Its name.
+    /// The secret's name.
     pub name: String,
-    /// Its namespace.
+    /// The namespace.
     pub namespace: String,
-    /// Whether functions still name it, though it was removed.
+    /// Whether the secret was deleted although functions still use it.
     pub missing: bool,
     /// The functions that use it, each as `name.namespace`.
     pub used_by: Vec<String>,
-    /// Whether the user who asks may change it.
+    /// Whether the current user may change it.
     pub may_change: bool,
 }
 
@@ -126,10 +126,10 @@ impl Versioned for SecretsAnswer {
     const VERSION: u32 = 1;
 }
 
-/// Path on the node-to-node port at which the leader takes a [`KeyRequest`].
+/// Path on the node-to-node port where the leader takes a [`KeyRequest`].
 pub const KEY_PATH: &str = "/v1/key";
 
-/// A controller's request for the key that secrets are sealed with. Answered only for a controller.
+/// A controller's request for the key that encrypts secrets. Only controllers receive it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRequest {}
 
@@ -138,7 +138,7 @@ impl Versioned for KeyRequest {
     const VERSION: u32 = 1;
 }
 
-/// The key that secrets are sealed with, for a controller that lacks it.
+/// The key that encrypts secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyAnswer {
     /// Id of the key.

@@ -1,4 +1,4 @@
-//! Sensor readings and warnings of a machine.
+//! A node's sensor readings and hardware warnings.
 //!
 //! Not here: reading and evaluating sensors (`hardware`).
 
@@ -9,33 +9,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId, ToMessage, light::LightSignal};
 
-/// Sensor readings besides load and memory. Fields are absent if the machine cannot measure them.
+/// Sensor readings other than load and memory. Fields are omitted if the node cannot measure them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Sensors {
-    /// Clock rate of the first core, in MHz.
+    /// The clock speed of the first core, in MHz.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub frequency_mhz: Option<u32>,
-    /// Whether the voltage is too low at this moment.
+    /// Whether the supply voltage is currently too low.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub under_voltage: Option<bool>,
-    /// Seconds since the voltage was last too low, as far as this node's program has observed.
+    /// Seconds since Bramble last observed undervoltage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub under_voltage_ago_s: Option<u64>,
-    /// Whether the voltage was too low at some time between the machine's start and the first reading, and not since.
+    /// Whether undervoltage occurred between boot and the first reading, but not since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub under_voltage_before: bool,
-    /// Whether the cores are throttled at this moment, because of low voltage or heat.
+    /// Whether the CPU is currently throttled because of undervoltage or heat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttled: Option<bool>,
-    /// Seconds since the cores were last throttled, as far as this node's program has observed.
+    /// Seconds since Bramble last observed throttling.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttled_ago_s: Option<u64>,
-    /// Whether the cores were throttled at some time between the machine's start and the first reading, and not
-    /// since.
+    /// Whether the CPU was throttled between boot and the first reading, but not since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub throttled_before: bool,
-    /// Share of the last minute in which some program waited for memory, in percent.
+    /// The percentage of the last minute during which at least one process was waiting for memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_pressure_percent: Option<f64>,
     /// Whether memory limits of functions are enforced.
@@ -47,7 +46,7 @@ pub struct Sensors {
     /// Network interfaces.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
-    /// Whether the time of day is known.
+    /// Whether the clock is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_set: Option<bool>,
     /// Whether the root file system is read-only.
@@ -71,34 +70,34 @@ impl Sensors {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Card {
-    /// The kernel's name for it: `mmcblk0`.
+    /// The kernel's device name, such as `mmcblk0`.
     pub device: String,
-    /// Its kind.
+    /// The type of storage.
     pub kind: CardKind,
-    /// The name that it reports.
+    /// The product name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its manufacturer, where known.
+    /// The manufacturer, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maker: Option<String>,
     /// Month and year of manufacture: `09/2023`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub made: Option<String>,
-    /// Its serial number.
+    /// The serial number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
-    /// Its size, in bytes.
+    /// The size, in bytes.
     pub size_bytes: u64,
-    /// Bytes written to it since the machine started.
+    /// Bytes written since boot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_since_boot_bytes: Option<u64>,
-    /// Bytes ever written to its file system.
+    /// Bytes written over the lifetime of the file system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_ever_bytes: Option<u64>,
-    /// Median time until a small write is durable, in microseconds.
+    /// The median latency of a small synchronous write, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write_p50_us: Option<u64>,
-    /// The same: all but one in a hundred take no longer.
+    /// The 99th percentile latency of a small synchronous write, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write_p99_us: Option<u64>,
 }
@@ -120,35 +119,35 @@ pub enum CardKind {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Link {
-    /// The kernel's name for it: `eth0`.
+    /// The interface name, such as `eth0`.
     pub name: String,
     /// Whether it is connected.
     pub up: bool,
     /// Whether it is wireless.
     pub wireless: bool,
-    /// Speed of a cable, in Mbit/s.
+    /// The speed of a wired link, in Mbit/s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub speed_mbit: Option<u32>,
-    /// Signal strength of a radio, in dBm.
+    /// The signal strength of a wireless link, in dBm.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signal_dbm: Option<i32>,
 }
 
-/// The [`Warning::code`] of a node whose controller should run and does not.
+/// The [`Warning::code`] of a node whose controller has stopped unexpectedly.
 pub const CONTROLLER_STOPPED: &str = "controller-stopped";
 
-/// The [`Warning::code`] of a node that takes no new replicas for want of memory.
+/// The [`Warning::code`] of a node that has too little memory to accept new replicas.
 pub const MEMORY_SHORT: &str = "memory-short";
 
-/// The [`Warning::code`] of a node on whose card nothing can be written any more.
+/// The [`Warning::code`] of a node whose card has become read-only.
 pub const CARD_READ_ONLY: &str = "card-read-only";
 
-/// A problem of a machine.
+/// A problem with a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
-    /// Its identifier, which never changes: `power-low`.
+    /// A stable identifier, such as `power-low`.
     pub code: String,
-    /// Its severity.
+    /// The severity.
     #[serde(default)]
     pub severity: Severity,
     /// The problem, in one sentence.
@@ -156,12 +155,12 @@ pub struct Warning {
     /// The message id of `sentence`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence_i18n: Option<MessageId>,
-    /// The remedy.
+    /// How to fix it.
     pub cure: String,
     /// The message id of `cure`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cure_i18n: Option<MessageId>,
-    /// The light signal for it; absent if it need not be seen from afar.
+    /// The signal that the status light shows for this problem, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub light: Option<LightSignal>,
 }
@@ -198,7 +197,7 @@ impl fmt::Display for Warning {
     }
 }
 
-/// The severity of a warning. One that only a newer version knows needs attention.
+/// The severity of a warning. An unknown severity is treated as `warning`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -207,6 +206,6 @@ pub enum Severity {
     /// Needs attention.
     #[default]
     Warning,
-    /// Something fails, or is about to.
+    /// Something has failed or is about to.
     Serious,
 }

@@ -1,10 +1,9 @@
-//! Parses `bramble.toml`, the settings that a user may write on a card before its first start. Text in, settings and
-//! problems out.
+//! Parses `bramble.toml`, the settings file that users can put on a card before its first boot.
 //!
-//! No mistake in it stops a node: each is reported with its line and its remedy, and everything else takes effect.
-//! All keys are optional. docs/reference/bramble.toml is the documented example, and tested.
+//! A mistake never stops the node. Each is reported with its line number and a fix, and the remaining settings apply.
+//! All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
 //!
-//! Not here: finding and reading the file (`cli`), writing it onto cards (`image-builder`).
+//! Not here: finding and reading the file (`node`), and writing it to cards (`image-builder`).
 
 use std::{fmt, net::SocketAddr};
 
@@ -45,7 +44,7 @@ pub const SHORTEST_JOIN_KEY: usize = 16;
 /// Longest join key, in characters: a longer one is probably a file that was pasted by mistake.
 pub const LONGEST_JOIN_KEY: usize = 256;
 
-/// A text on a card and its line, so that problems can be reported with the line.
+/// A string from the file with its line number, for reporting problems later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
     /// The line, counted from 1.
@@ -69,7 +68,7 @@ pub struct Settings {
     pub first_visit_code: Option<String>,
     /// Hash of the admin password, if it was chosen beforehand.
     pub admin_password_hash: Option<String>,
-    /// A new admin password, for people who forgot theirs. It counts once in the life of a bramble.
+    /// A new admin password, for users who have forgotten theirs. Each one works only once.
     pub admin_password: Option<String>,
     /// Network interfaces on which nodes look for each other; if empty, all physical ones.
     pub interfaces: Vec<Written>,
@@ -120,7 +119,7 @@ impl Peer {
     /// Parses `192.168.1.20`, `192.168.1.20:7443`, `[fe80::1%eth0]:7443` or `pi-4b-7f2a.local`.
     ///
     /// # Errors
-    /// The problem, in plain words.
+    /// Returns a message that explains why `text` is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(address) = text.parse::<SocketAddr>().ok().filter(|it| it.port() > 0) {
             return Ok(address.into());
@@ -131,7 +130,7 @@ impl Peer {
                 port,
             });
         }
-        // A text with brackets or an interface is an invalid address, not a name.
+        // Brackets or an interface suffix indicate a malformed address rather than a host name.
         if text.contains(['[', ']', '%']) {
             return Err(no_place(text));
         }
@@ -149,7 +148,7 @@ impl Peer {
                     .bytes()
                     .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         };
-        // A text of digits and points only is an invalid address, too.
+        // So does a string of only digits and dots.
         let is_name = name.contains(|c: char| !c.is_ascii_digit() && c != '.');
         match is_name && name.split('.').all(is_label) && port > 0 {
             true => Ok(Self {
@@ -191,7 +190,7 @@ fn ip_and_port(text: &str) -> Option<(&str, u16)> {
 pub struct SettingsProblem {
     /// The line, counted from 1.
     pub line: usize,
-    /// The problem and its remedy: a sentence without a full stop.
+    /// The problem and its fix, as a clause without a full stop.
     pub words: String,
 }
 
@@ -348,7 +347,7 @@ impl Reader<'_> {
         );
     }
 
-    /// The texts of a list; other values are reported, and the texts take effect.
+    /// Returns the strings in a list, and reports any other items.
     fn list(&mut self, key: &str, value: &Spanned<DeValue<'_>>) -> Result<Vec<Written>, String> {
         let items = match value.get_ref() {
             DeValue::Array(items) => items.iter().collect(),

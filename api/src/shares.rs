@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::units::Memory;
 
-/// The label by which the leader tells an agent the [`Resource::Logs`] share of a replica's namespace.
+/// The label that passes the [`Resource::Logs`] share of a replica's namespace from the leader to the agent.
 pub const LOG_SHARE_LABEL: &str = "bramble.log-share";
 
 /// Bytes per second that all namespaces other than `openfaas-fn` may log together on one node.
@@ -19,11 +19,11 @@ pub const LOG_POOL: u64 = 2 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Resource {
-    /// Number of queued calls, including those that were given up.
+    /// The number of queued calls, including dead letters.
     QueuedCalls,
-    /// Bytes in the requests of queued calls.
+    /// The total size of queued requests, in bytes.
     QueuedBytes,
-    /// Results that are being sent to callback URLs at the same time.
+    /// The number of concurrent deliveries to callback URLs.
     Callbacks,
     /// Bytes in the key-value store.
     KeyValue,
@@ -94,7 +94,7 @@ impl FromStr for Resource {
 pub enum Amount {
     /// A count, or a number of bytes.
     Number(u64),
-    /// The same as text, optionally with a unit: `4Mi`.
+    /// A number as a string, optionally with a unit, such as `4Mi`.
     Text(String),
 }
 

@@ -1,7 +1,7 @@
 //! Source code that users deploy in place of an image: text files that one of the built-in runtimes runs.
 //!
-//! The replicated state keeps them by function and version; nodes fetch what their replicas need ([`SourceRequest`]), and a
-//! running replica takes a new version without being replaced.
+//! The replicated state stores them by function and version. Nodes fetch what their replicas need ([`SourceRequest`]),
+//! and a running replica picks up a new version without being replaced.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -10,25 +10,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ids::FunctionName, images::built_in, versioned::Versioned};
 
-/// Most bytes of all files of a function together, with their names.
+/// The maximum total size of a function's files, including their names, in bytes.
 pub const MAX_SOURCE_BYTES: usize = 256 << 10;
 
-/// Most files of a function.
+/// The maximum number of files per function.
 const MAX_FILES: usize = 64;
 
-/// Longest name of a file, with its folders.
+/// The maximum length of a file's path.
 const MAX_NAME: usize = 100;
 
-/// Path on the node-to-node port at which the leader takes a [`SourceRequest`].
+/// Path on the node-to-node port where the leader takes a [`SourceRequest`].
 pub const SOURCE_PATH: &str = "/v1/source";
 
 /// A language that functions can be written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Runtime {
-    /// CPython with its standard library.
+    /// CPython with the standard library.
     Python,
-    /// JavaScript in a small engine, without Node.js's modules.
+    /// JavaScript in a lightweight engine, without Node.js modules.
     JavaScript,
     /// A POSIX shell with the built-in tools.
     Shell,
@@ -64,7 +64,7 @@ impl Runtime {
         }
     }
 
-    /// Memory request of a replica whose function sets none: what it uses between calls, and as much again.
+    /// Returns the default memory request of a replica: twice its idle usage.
     pub fn memory_request(self) -> &'static str {
         match self {
             Self::Python => "24Mi",
@@ -88,7 +88,7 @@ impl fmt::Display for Runtime {
 pub struct Source {
     /// The language.
     pub runtime: Runtime,
-    /// The text of each file, by name; folders are separated by `/`.
+    /// The contents of each file, by path. Folders are separated by `/`.
     pub files: BTreeMap<String, String>,
 }
 
@@ -155,7 +155,7 @@ impl Source {
     }
 }
 
-/// Whether an editor would show `text`. Other characters are six times as long where the text is stored and sent.
+/// Whether `text` is free of control characters, which take six bytes each in JSON.
 fn is_text(text: &str) -> bool {
     !text
         .chars()
@@ -189,7 +189,7 @@ impl Versioned for SourceRequest {
     const VERSION: u32 = 1;
 }
 
-/// The answer to a [`SourceRequest`].
+/// The response to a [`SourceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceAnswer {
     /// Version of the source code.

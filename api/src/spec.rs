@@ -1,4 +1,4 @@
-//! The checked form of a deployment: the meaning of the JSON in [`crate::openfaas`].
+//! The validated form of a deployment, parsed from the JSON in [`crate::openfaas`].
 //!
 //! Strings that clients expect back exactly as they wrote them are kept beside their meaning.
 
@@ -31,19 +31,19 @@ pub use constraint::{Constraint, ConstraintKey};
 pub use error::SpecError;
 pub use probe::Probe;
 
-/// The label that says whether a function may sleep.
+/// The label that allows a function to sleep.
 const ZERO: &str = "com.openfaas.scale.zero";
 
-/// The label that says how long nobody has to have called a function that may sleep.
+/// The label that sets how long a function must be idle before it sleeps.
 const ZERO_DURATION: &str = "com.openfaas.scale.zero-duration";
 
-/// That time without the label.
+/// The default for [`ZERO_DURATION`].
 const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// The annotation that names the user of the program, by number.
 const USER: &str = "com.openfaas.uid";
 
-/// The label that says how many calls each replica takes at once.
+/// The label that limits concurrent calls per replica.
 const MAX_INFLIGHT: &str = "bramble.max-inflight";
 
 /// Memory request of a replica whose function sets no `requests` (and no `limits`).
@@ -64,10 +64,10 @@ const SOURCE_MEMORY_LIMIT: &str = "128Mi";
 /// More replicas than any bramble can run: certainly a typing error.
 pub const MAX_REPLICAS: u32 = 10_000;
 
-/// Each time limit of a watchdog that nobody sets.
+/// The default for each of the watchdog's timeouts.
 const USUAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The limits for requests and answers that go with a longer one for calls: at least so much, and by so much more than that.
+/// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by `TO_SPARE`.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(600);
 const TO_SPARE: Duration = Duration::from_secs(5);
 
@@ -174,7 +174,7 @@ impl FunctionSpec {
                 *text = duration::for_go(text).ok_or_else(|| SpecError::Duration(name, text.clone()))?;
             }
         }
-        // With anything but a number, they set no limit.
+        // Watchdogs treat a non-numeric value as no limit.
         let max_inflight = env.get("max_inflight").map(|text| text.trim());
         if let Some(text) = max_inflight.filter(|text| !text.is_empty() && text.parse::<u32>().is_err()) {
             return Err(SpecError::MaxInflight(text.to_owned()));
@@ -296,7 +296,7 @@ impl FunctionSpec {
         self.annotations.get(namespaces::ANNOTATION).map(String::as_str)
     }
 
-    /// What it asks to reach besides the gateway; `None` leaves that to its namespace.
+    /// Returns the requested egress, or `None` to use the namespace's default.
     pub fn egress(&self) -> Option<Egress> {
         self.asked_egress()?.parse().ok()
     }
@@ -317,8 +317,8 @@ impl FunctionSpec {
         self.scale_label("max")
     }
 
-    /// How long nobody has to have called it until its replicas are taken away; `None` where they stay. `unlabelled` counts
-    /// where its labels do not say whether it may sleep.
+    /// Returns how long the function must be idle before it sleeps, or `None` if it never sleeps. `unlabelled` applies
+    /// if its labels do not specify whether it may sleep.
     pub fn idle_limit(&self, unlabelled: Option<Duration>) -> Option<Duration> {
         let label = |key: &str| self.labels.get(key).map(|text| text.trim());
         let usual = match label(ZERO) {
@@ -329,7 +329,7 @@ impl FunctionSpec {
         usual.map(|usual| limit.filter(|limit| !limit.is_zero()).unwrap_or(usual))
     }
 
-    /// Lets it sleep, unless its labels say something else.
+    /// Allows the function to sleep, unless its labels forbid it.
     pub fn let_sleep(&mut self) {
         self.labels
             .entry(ZERO.to_owned())
@@ -369,7 +369,7 @@ impl FunctionSpec {
         self.env.get(name).and_then(|text| duration::parse(text))
     }
 
-    /// How long a call may take, if its user has set that for the watchdog; at most a day, which also stands for no limit.
+    /// Returns the watchdog's `exec_timeout`, if set. It is capped at one day, which also represents no limit.
     pub fn exec_timeout(&self) -> Option<Duration> {
         let limit = self.variable("exec_timeout")?;
         Some(if limit.is_zero() {
@@ -379,10 +379,10 @@ impl FunctionSpec {
         })
     }
 
-    /// Variables for its watchdog besides those of its user, which count more.
+    /// Returns default variables for the watchdog. The user's own variables override them.
     ///
-    /// Nobody calls a replica any more when it is told to end, so it need not go on as if. And where a call may take long, one
-    /// variable says so: the watchdog's other limits would cut it.
+    /// A replica receives no more calls once it is asked to stop, so the watchdog need not wait for traffic to drain.
+    /// If `exec_timeout` is long, the read and write timeouts are raised so that they do not cut calls short.
     pub fn watchdog_env(&self) -> impl Iterator<Item = (&'static str, String)> {
         let limit = self.exec_timeout().filter(|limit| *limit > USUAL_TIMEOUT);
         let limit = limit.map(|limit| format!("{}s", (limit + TO_SPARE).max(LEAST_TIMEOUT).as_secs()));
@@ -406,7 +406,8 @@ impl FunctionSpec {
     }
 }
 
-/// Sets the amounts of memory that the user of a function with source code left open, within those that are set.
+/// Fills in the default memory limit and request for a source code function, keeping them consistent with explicit
+/// values.
 fn set_memory(runtime: Runtime, limits: &mut Option<Resources>, requests: &mut Option<Resources>) {
     let set = |amounts: &Option<Resources>| amounts.as_ref().and_then(|amounts| amounts.memory.clone());
     let (limit, request) = (set(limits), set(requests));

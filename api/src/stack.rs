@@ -1,4 +1,4 @@
-//! `stack.yaml`: the functions of a project, as `faas-cli` reads it, for the commands and the portal alike.
+//! Parses `stack.yaml` the way `faas-cli` does, for both the command line and the portal.
 //!
 //! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. Unknown keys are skipped,
 //! and [`unused_keys`] reports them.
@@ -23,7 +23,7 @@ use crate::{
 pub use listing::{ListedFunction, MAX_STACK_BYTES, StackListing};
 pub use unused::unused_keys;
 
-/// What is said of a stack file without functions.
+/// The error for a stack file without functions.
 pub const NO_FUNCTIONS: &str = "the stack file has no functions";
 
 /// A stack file as written.
@@ -69,7 +69,7 @@ struct Provider {
     gateway: Option<String>,
 }
 
-/// A map whose values are texts; nothing is the empty text.
+/// A map of strings, in which a missing value means the empty string.
 pub type Texts = BTreeMap<String, Option<String>>;
 
 /// One function of a stack file as written.
@@ -81,7 +81,7 @@ pub struct StackFunction {
     /// The folder with its files.
     #[serde(default, alias = "Handler")]
     pub handler: Option<String>,
-    /// Whether somebody else builds its image.
+    /// Whether the image is built elsewhere.
     #[serde(default)]
     pub skip_build: Option<bool>,
     /// Values for the arguments of its Dockerfile.
@@ -108,7 +108,7 @@ pub struct StackFunction {
     /// Its environment.
     #[serde(default, alias = "Environment")]
     pub environment: Option<Texts>,
-    /// Files with more of it, which count more.
+    /// Files with further variables, which override `environment`.
     #[serde(default)]
     pub environment_file: Option<Vec<String>>,
     /// Names of secrets.
@@ -123,10 +123,10 @@ pub struct StackFunction {
     /// Annotations.
     #[serde(default, alias = "Annotations")]
     pub annotations: Option<Texts>,
-    /// Most that a replica may use.
+    /// Resource limits for each replica.
     #[serde(default, alias = "Limits")]
     pub limits: Option<StackResources>,
-    /// What a replica is placed by.
+    /// Resource requests for each replica.
     #[serde(default, alias = "Requests")]
     pub requests: Option<StackResources>,
     /// Whether a replica may write only to `/tmp`.
@@ -135,7 +135,7 @@ pub struct StackFunction {
 }
 
 impl StackFunction {
-    /// What is sent to deploy it as `name`.
+    /// Returns the request that deploys this function as `name`.
     pub fn deployment(self, name: &str) -> FunctionDeployment {
         let environment = texts(self.environment);
         FunctionDeployment {
@@ -221,10 +221,10 @@ pub struct BuildOption {
 }
 
 impl Stack {
-    /// Reads the text of a stack file; `environment` says what `${…}` stand for, unless they shall stay.
+    /// Parses a stack file. `environment` supplies the values for `${…}`; without it, nothing is substituted.
     ///
     /// # Errors
-    /// The problem with its line, as a sentence.
+    /// Returns the problem, with its line number if known.
     pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, String> {
         let text = match environment {
             Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.to_string())?,

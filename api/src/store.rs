@@ -28,7 +28,7 @@ pub struct CatalogueEntry {
     pub name: String,
     /// Its title.
     pub title: String,
-    /// What it does, in a sentence.
+    /// A one-sentence description.
     pub sentence: String,
     /// Its category: `text`, `pictures`, `numbers`, `network`, `machine`, `pages`.
     #[serde(default)]
@@ -36,7 +36,7 @@ pub struct CatalogueEntry {
     /// Its icon: SVG.
     #[serde(default)]
     pub icon: String,
-    /// An example request and its answer.
+    /// An example request and its response.
     #[serde(default)]
     pub example: serde_json::Value,
     /// Its environment when deployed.
@@ -54,64 +54,64 @@ pub struct CatalogueEntry {
     /// Whether it works with a read-only root file system.
     #[serde(default)]
     pub read_only_root: bool,
-    /// Whether it is no function for people to deploy, but runs those that they write.
+    /// Whether it is a runtime for source code, which is not listed in the store.
     #[serde(default)]
     pub hidden: bool,
 }
 
-/// Answer of GET `/store.json`.
+/// Response to GET `/store.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Store {
-    /// Version of the format.
+    /// The format version.
     pub version: String,
     /// The functions.
     pub functions: Vec<StoreEntry>,
 }
 
-/// One function of a store. Fields unknown to OpenFaaS stores come last; their clients ignore them.
+/// One function in the store. OpenFaaS clients ignore `category`, `memory` and `example`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoreEntry {
-    /// Its title.
+    /// The display title.
     pub title: String,
-    /// Its name.
+    /// The function's name.
     pub name: String,
-    /// Its author.
+    /// The author.
     #[serde(default)]
     pub author: String,
-    /// What it does, in a sentence.
+    /// A one-sentence description.
     #[serde(default)]
     pub description: String,
-    /// Its image for each platform.
+    /// The image for each platform.
     pub images: BTreeMap<String, String>,
-    /// The command that the watchdog runs, if it is not the image's own.
+    /// The command that the watchdog runs, if it overrides the image's default.
     #[serde(default)]
     pub fprocess: String,
-    /// The address of its description.
+    /// The URL of the function's documentation.
     #[serde(default, rename = "repo_url")]
     pub repo_url: String,
     /// Whether it works with a read-only root file system.
     #[serde(default)]
     pub read_only_root_filesystem: bool,
-    /// Its environment when deployed.
+    /// Environment variables to deploy it with.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Its labels when deployed.
+    /// Labels to deploy it with.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Its annotations when deployed.
+    /// Annotations to deploy it with.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
-    /// The address of its icon.
+    /// The URL of the icon.
     #[serde(default)]
     pub icon: String,
-    /// Its category.
+    /// The category.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub category: String,
-    /// Memory that a replica requests, such as `16Mi`.
+    /// The memory request of each replica, such as `16Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<String>,
-    /// An example request and its answer.
+    /// An example request and response.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub example: serde_json::Value,
 }

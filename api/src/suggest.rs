@@ -1,6 +1,6 @@
-//! The name that was probably meant. Pure.
+//! Suggests the intended name for a mistyped one.
 
-/// The nearest of `names` to `typed`, if one is near enough to be a slip of the fingers or a beginning.
+/// Returns the entry of `names` that `typed` is most likely a typo or a prefix of.
 pub fn nearest<'a>(typed: &str, names: &'a [String]) -> Option<&'a str> {
     let allowed = (typed.chars().count() / 3).clamp(1, 3);
     let by_distance = names

@@ -5,9 +5,9 @@
 //! agent ◄── desired set (whole), routes (whole), light ───────────────────────────── leader
 //! ```
 //!
-//! It combines heartbeat, report and orders. The answer comes at once when there is news for this node, else after
-//! [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are left out; the others are
-//! always complete, never a difference.
+//! It combines heartbeat, report and orders. The leader responds immediately if something has changed for this node,
+//! and otherwise after [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are omitted. The
+//! others are always sent in full, never as a diff.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,47 +38,47 @@ use crate::{
     versioned::Versioned,
 };
 
-/// Path on the node-to-node port at which the leader takes a [`SyncRequest`].
+/// Path on the node-to-node port where the leader takes a [`SyncRequest`].
 pub const SYNC_PATH: &str = "/v1/sync";
 
-/// Path on the node-to-node port at which the leader returns the [`LatestRoutes`]; other nodes do not answer it.
+/// Path on the node-to-node port where the leader returns the [`LatestRoutes`]; other nodes do not answer it.
 pub const ROUTES_PATH: &str = "/v1/routes";
 
-/// Path on the node-to-node port at which every node returns, as [`LatestRoutes`], the version of the routes that it has.
+/// Path on the node-to-node port where every node returns, as [`LatestRoutes`], the version of the routes that it has.
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
-/// Path prefix on the node-to-node port at which the leader says, in plain text, why a function cannot run; its name follows.
-/// The answer is 204 if it can, and no other node answers.
+/// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. The
+/// function's name follows. The status is 204 if it can run. Only the leader responds.
 pub const PROBLEM_PREFIX: &str = "/v1/problem/";
 
 /// Longest time for which a sync request is held without news.
 pub const MAX_WAIT: Duration = Duration::from_secs(1);
 
-/// Silence after which a node counts as down for the leader, and the leader as out of reach for a node: four missed
-/// answers, and half a second for the network. Anything shorter is a blip and moves nothing.
+/// The silence after which the leader considers a node down, and a node considers the leader unreachable: four missed
+/// responses plus half a second for the network. Shorter gaps move no replicas.
 pub const SILENCE: Duration = Duration::from_millis(4500);
 
 /// Longest sync request, in bytes: a node with hundreds of replicas and functions stays far below.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
-/// The phase of a replica. In a report, one that only a newer version knows counts as starting.
+/// The phase of a replica. An unknown phase is treated as `starting`.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
-    /// Placed; its image is being fetched, or it was started and has not answered yet.
+    /// The image is being pulled, or the replica has started but is not responding yet.
     #[default]
     Starting,
-    /// Its readiness probe succeeds: takes invocations.
+    /// The readiness probe succeeds, and the replica accepts invocations.
     Ready,
-    /// Paused: keeps its memory, uses no CPU.
+    /// The replica is paused. It keeps its memory but uses no CPU.
     Frozen,
-    /// Kept but not running.
+    /// The replica exists but is not running.
     Stopped,
-    /// Cannot run, or keeps dying; the reason says why. The agent retries at growing intervals.
+    /// The replica cannot start or keeps crashing; see `reason`. It is retried at increasing intervals.
     Failing,
-    /// Finishes its invocations and is then removed.
+    /// The replica is finishing its invocations before it is removed.
     Draining,
 }
 
@@ -103,7 +103,7 @@ pub struct SyncRequest {
     pub incarnation: u64,
     /// Facts about this node.
     pub facts: NodeFacts,
-    /// Its present condition.
+    /// Its current condition.
     pub vitals: NodeVitals,
     /// The last generation that this agent applied; `None` since its start.
     pub generation: Option<Generation>,
@@ -120,10 +120,10 @@ pub struct SyncRequest {
     /// Peers that this node rejected lately.
     #[serde(rename = "strangers", default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_peers: Vec<RejectedPeer>,
-    /// What became of the last update that this node was ordered to make.
+    /// The outcome of the last update that this node was ordered to install.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateReport>,
-    /// The newest version in the update files on this node's USB sticks. A text, as in an [`UpdateOrder`].
+    /// The newest version among the update files on this node's USB sticks. A string, as in [`UpdateOrder`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_on_stick: Option<String>,
     /// The latest totals that this node received, or saved at a planned stop; sent only to a leader that has not
@@ -148,7 +148,7 @@ pub struct RejectedPeer {
     /// The purpose of its connection.
     #[serde(default)]
     pub wanted: Wanted,
-    /// The reason, as half a sentence.
+    /// The reason, as a clause.
     pub why: String,
     /// The message id of `why`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -174,7 +174,7 @@ pub struct ReplicaReport {
     /// Its phase.
     #[serde(default)]
     pub phase: Phase,
-    /// The reason, in a plain sentence; empty if the phase says it all.
+    /// The reason for the phase, or empty if none is needed.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// The message id of `reason`, for translation.
@@ -186,7 +186,7 @@ pub struct ReplicaReport {
     /// Its HTTP address, as seen from its own node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<SocketAddr>,
-    /// What it uses of its node; absent until that was measured.
+    /// Its resource usage, once measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<ReplicaUsage>,
     /// Version of the source code that its next call runs; absent without any.
@@ -194,7 +194,7 @@ pub struct ReplicaReport {
     pub source: Option<u64>,
 }
 
-/// What a replica uses of its node.
+/// The resource usage of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplicaUsage {
@@ -206,8 +206,8 @@ pub struct ReplicaUsage {
     pub memory: Memory,
 }
 
-/// A gateway's counts for one function since its process began. Totals, not differences, so that a lost message loses
-/// nothing.
+/// A gateway's counters for one function since its process started. They are totals rather than increments, so a lost
+/// message loses no data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionCounters {
     /// The function.
@@ -223,11 +223,11 @@ pub struct FunctionCounters {
     /// ones, without the zeros at the end. Empty if it comes from an older version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub durations: Vec<u64>,
-    /// Number of invocations under way at this moment.
+    /// Number of invocations in progress right now.
     pub in_flight: u32,
-    /// Number of invocations waiting for a replica at this moment.
+    /// Number of invocations waiting for a replica right now.
     pub waiting: u32,
-    /// Number of invocations under way at this moment, by replica.
+    /// Number of invocations in progress right now, by replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<ReplicaId, u32>,
     /// The last error in its source code, unless a later invocation succeeded.
@@ -235,7 +235,7 @@ pub struct FunctionCounters {
     pub error: Option<CodeError>,
 }
 
-/// What the source code of a function answered in place of a result.
+/// An error that a function's source code returned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeError {
     /// When, by the clock of the node that was asked.
@@ -257,13 +257,13 @@ impl FunctionCounters {
         failed.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
     }
 
-    /// Whether these counts belong to the function that was first deployed at `created`, as far as the gateway knows.
+    /// Whether these counters belong to the function first deployed at `created`. Assumed if the gateway does not know.
     pub fn is_since(&self, created: Timestamp) -> bool {
         self.created.is_none_or(|own| own == created)
     }
 }
 
-/// The answer to a sync request.
+/// The response to a sync request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(
@@ -310,7 +310,7 @@ pub struct Orders {
     /// The bramble has dissolved into this one: the node stops its replicas, and moves to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dissolved: Option<BrambleId>,
-    /// What this node's machine has to do now: the node ends, and asks for nothing more.
+    /// The power action to perform now. The node exits and sends no further requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerAction>,
     /// This node's name in the bramble.
@@ -340,13 +340,14 @@ pub struct DesiredReplica {
     /// Versions of its secrets, by name; their values are requested separately (`api::secrets`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, u64>,
-    /// Devices to pass to it: those that it requests, as far as an admin permitted them on this node.
+    /// The devices to pass to it: those that it requests and an admin has allowed on this node.
     #[serde(default, skip_serializing_if = "Devices::is_empty")]
     pub devices: Devices,
     /// Version of its source code, which is requested separately (`api::source`); `None` for a function without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
-    /// What it reaches besides the gateway; `None`, also from an older leader, is everything.
+    /// The addresses that it may connect to, apart from the gateway. `None`, as sent by older leaders, allows
+    /// everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
 }
@@ -366,13 +367,13 @@ pub struct Routes {
     pub controllers: BTreeSet<NodeId>,
     /// The leader.
     pub leader: Option<NodeId>,
-    /// Names of the nodes, for people who have to be told which of them answer.
+    /// The names of the nodes, for reporting which of them are reachable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<NodeId, String>,
     /// Settings of all gateways.
     #[serde(default, skip_serializing_if = "GatewaySettings::is_usual")]
     pub gateway: GatewaySettings,
-    /// Revision at which certificates or settings of HTTPS changed last; `None` until somebody has used it.
+    /// The revision at which the HTTPS certificates or settings last changed. `None` until HTTPS is first used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<u64>,
     /// All functions, including those without a ready replica.
@@ -399,10 +400,10 @@ pub struct FunctionRoute {
     pub created: Option<Timestamp>,
     /// Its ready replicas and their nodes.
     pub ready: BTreeMap<ReplicaId, NodeId>,
-    /// How many calls those of them with a limit take at once.
+    /// The concurrency limit of each ready replica that has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<ReplicaId, u32>,
-    /// How many seconds its own time limit gives a call, if it has one.
+    /// The function's own timeout in seconds, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_s: Option<u32>,
     /// Whether it is served at the port for public functions.

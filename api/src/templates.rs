@@ -1,9 +1,9 @@
-//! The templates for new functions: their files, as `faas-cli` and `bramble new` copy them.
+//! The templates for new functions, as copied by `faas-cli` and `bramble new`.
 //!
-//! They are in the folder `functions/templates/` of the repository, and a part of the program: nobody needs the Internet for them. Their
-//! images are made of built-in ones, so that a bramble builds them without it, too.
+//! They are embedded from `functions/templates/`, and their images are based on built-in ones, so neither creating nor
+//! building a function needs Internet access.
 //!
-//! Not here: the git repository that clients clone (`controller`), what is made of a folder (`cli`).
+//! Not here: the Git repository that clients clone (`controller`), and packaging a folder (`cli`).
 
 use crate::source::Runtime;
 
@@ -14,7 +14,7 @@ pub struct Template {
     pub name: &'static str,
     /// The language of its handlers.
     pub language: &'static str,
-    /// What it is for, as a sentence.
+    /// A short description.
     pub description: &'static str,
     /// The runtime that runs its handlers as source code; none if they need an image.
     pub runtime: Option<Runtime>,
@@ -28,7 +28,7 @@ macro_rules! files {
     };
 }
 
-/// All templates. Of those for one runtime, the first is the usual one.
+/// All templates. The first one for each runtime is its default.
 pub static TEMPLATES: [Template; 5] = [
     Template {
         name: "python3-http",

@@ -1,14 +1,14 @@
-//! Reads JSON of another version of this program as far as this version knows it.
+//! Deserialises JSON from another version of Bramble, skipping whatever this version does not know.
 //!
-//! | what this version does not know | what counts |
+//! | Unknown part | Result |
 //! | --- | --- |
-//! | a field | nothing: it is ignored |
-//! | the value of a field: another variant of an enum, an object without a part that is needed here | the field's default |
-//! | an item of a list, an entry of a map | the others |
-//! | what belongs to a variant that is [`other`] or has no parts here | nothing: it is ignored |
+//! | a field | It is ignored. |
+//! | a field's value: a new enum variant, or an object that lacks a required field | The field's default is used. |
+//! | a list item or map entry | It is dropped, and the others are kept. |
+//! | the content of a unit or [`other`] variant | It is ignored. |
 //!
-//! So a field whose type is an enum, here or further inside, needs a default: that is what an unknown value counts as.
-//! Text that is malformed (an address, a key) stays an error; it does not come from another version.
+//! A field that contains an enum at any depth therefore needs a default. A malformed string, such as an invalid address
+//! or key, is still an error, because no version would write one.
 //!
 //! [`other`]: https://serde.rs/variant-attrs.html#other
 
@@ -24,10 +24,11 @@ use serde::{
 };
 use serde_json::Value;
 
-/// Most different values that are left out of one message.
+/// The maximum number of distinct values to drop from one message.
 const MOST_UNREADABLE: usize = 64;
 
-/// Reads `text`. The error is that of the first thing that this version does not know, if the rest is no whole value.
+/// Deserialises `text`, skipping unknown values. If the remainder is incomplete, returns the error for the first of
+/// them.
 pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
     let error = match serde_json::from_str(text) {
         Ok(value) => return Ok(value),
@@ -36,8 +37,8 @@ pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json:
     let Ok(mut json) = serde_json::from_str::<Value>(text) else {
         return Err(error);
     };
-    // Only who has read everything before a value knows the type that it should have. So each value that cannot be read
-    // is removed, and everything is read again.
+    // A value's expected type is known only after reading everything before it. So remove each unreadable value and
+    // start again.
     for _ in 0..MOST_UNREADABLE {
         match T::deserialize(Reader(&json)) {
             Ok(value) => return Ok(value),
@@ -70,7 +71,7 @@ struct Unreadable {
     is_unknown: bool,
     /// Whether `path` leads to something that can be left out; until then it is empty.
     is_placed: bool,
-    /// The way to it, from the inside to the outside.
+    /// The path to the value, innermost step first.
     path: Vec<Step>,
 }
 
@@ -83,7 +84,7 @@ impl Unreadable {
         }
     }
 
-    /// The same, seen from the value of which this is a part; `can_go` tells whether that can do without the part.
+    /// Prepends a step from the containing value. `can_go` is whether that value is valid without this part.
     fn within(mut self, step: Step, can_go: bool) -> Self {
         if self.is_placed || can_go {
             self.is_placed = true;
@@ -121,8 +122,8 @@ impl From<serde_json::Error> for Unreadable {
     }
 }
 
-/// Removes what `path` leads to, and everything equal in the same places of other items and entries: where one replica
-/// has an unknown phase, others have it, too.
+/// Removes the value at `path`, and equal values at the same position in sibling items and entries. If one replica has
+/// an unknown phase, others probably have it too.
 fn leave_out(json: &mut Value, path: &[Step]) {
     let mut unreadable = &*json;
     for step in path.iter().rev() {
@@ -241,7 +242,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Value::Object(object) if object.len() == 1 => {
                 object.iter().next().ok_or(Unreadable::new(true))?
             }
-            // Whatever it is, it is no variant of today.
+            // This cannot be a variant that this version knows.
             _ => return Err(Unreadable::new(true)),
         };
         visitor.visit_enum(Choice { name, content })
@@ -377,7 +378,7 @@ impl<'de> Deserializer<'de> for Name<'de> {
     }
 }
 
-/// A variant, and what belongs to it.
+/// A variant and its content.
 struct Choice<'de> {
     name: &'de str,
     content: &'de Value,

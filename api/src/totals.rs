@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Number of processes of a node that are recorded separately: a message of a process that has ended may still be
-/// under way, and two incarnations do not tell which is the later. Messages live for seconds: one that arrives after
+/// in progress, and two incarnations do not tell which is the later. Messages live for seconds: one that arrives after
 /// three restarts has been lost long before.
 const PROCESSES_KEPT: usize = 3;
 
@@ -60,7 +60,7 @@ pub struct Counted {
 }
 
 impl FunctionTotals {
-    /// Whether these totals belong to the function that was first deployed at `created`, as far as is known.
+    /// Whether these totals belong to the function first deployed at `created`. Assumed if they have no date.
     pub fn is_since(&self, created: Timestamp) -> bool {
         self.created.is_none_or(|own| own == created)
     }

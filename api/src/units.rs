@@ -107,7 +107,7 @@ fn quantity(text: &str, parts: u128) -> Option<u128> {
         "Ei" => (60, 0),
         exponent => (0, exponent.strip_prefix(['e', 'E'])?.parse::<i32>().ok()?),
     };
-    // Without any digit, or with a second point, this is no number.
+    // Fails if there are no digits or there is a second decimal point.
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
     let amount = digits.checked_mul(parts)?.checked_mul(1 << binary)?;
     let decimal = decimal.checked_sub(i32::try_from(fraction.len()).ok()?)?;

@@ -1,4 +1,4 @@
-//! Updates of this program: its versions, what is in an update file, and what leader and nodes tell each other.
+//! Software updates: version numbers, the manifest of an update file, and the messages between leader and nodes.
 //!
 //! Not here: reading and checking the file (`agent`), which node gets it next (`cluster`).
 
@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{MessageId, ids::NodeId};
 
-/// Path on the node-to-node port at which a node takes an update file from a controller; the answer is the file's version.
+/// Path on the node-to-node port where a node takes an update file from a controller; the response is the file's version.
 /// Other nodes get the file there, too: a slash and the version follow.
 pub const UPDATE_PATH: &str = "/v1/update";
 
-/// Path on the node-to-node port at which a controller has a node keep the newest update on its USB stick (POST); the answer is the
-/// file's version.
+/// Path on the node-to-node port where a controller asks a node to import the newest update from its USB stick (POST).
+/// The response is the file's version.
 pub const STICK_UPDATE_PATH: &str = "/v1/stick-update";
 
-/// What the manifest in an update file begins with; the version follows. Another format has another number.
+/// The start of a manifest, followed by the version. The number identifies the format.
 const MANIFEST: &str = "bramble-update 1 ";
 
 /// A version of this program, such as `0.5.0`.
@@ -30,13 +30,13 @@ impl Version {
         Self::of(env!("CARGO_PKG_VERSION"))
     }
 
-    /// The version that `text` names, as a node reports it; 0.0.0 where it is none.
+    /// Parses a version that a node reported. Returns 0.0.0 if it is invalid.
     pub fn of(text: &str) -> Self {
         text.parse().unwrap_or_default()
     }
 }
 
-/// What is no version.
+/// A string that is not a valid version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is no version such as 0.5.0")]
 pub struct NoVersion(String);
@@ -86,7 +86,7 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Parses the lines that `make dist` writes; `None` if they are none.
+    /// Parses the manifest that `make dist` writes. Returns `None` if it is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let version = Self::version_in(lines.next()?)?;
@@ -104,7 +104,8 @@ impl Manifest {
     }
 }
 
-/// The leader's order to run another version. A text in place of a [`Version`], so that no node fails to read its orders.
+/// The leader's order to run another version. The version is a string, so that an invalid one cannot make the orders
+/// unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateOrder {
     /// Number of the update, for reports on it.
@@ -121,12 +122,12 @@ pub struct UpdateOrder {
 pub struct UpdateReport {
     /// Number of the update.
     pub number: u64,
-    /// What the node does for it, or why it gave up: half a sentence about the node.
+    /// The node's progress, or the reason for the failure, as a clause about the node.
     pub words: String,
     /// The message id of `words`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub words_i18n: Option<MessageId>,
-    /// Whether it gave up: it goes on with the version that it had.
+    /// Whether the update failed, in which case the node keeps running its previous version.
     #[serde(default)]
     pub failed: bool,
 }

@@ -40,7 +40,7 @@ pub use users::{
     CreatedToken, NewPassword, NewToken, NewUser, OpenSession, Token, User, UserChange, is_token, token,
 };
 
-/// Header of answers that are given while nobody can lead: how old they are, in seconds.
+/// The header that marks a response given while there is no leader. Its value is the age of the data in seconds.
 pub const STALE: &str = "x-bramble-stale";
 
 /// One node in GET `/api/v1/nodes`.
@@ -50,122 +50,121 @@ pub struct Node {
     pub name: String,
     /// The node's id.
     pub id: NodeId,
-    /// The board, in plain words.
+    /// The board's model name.
     pub board: String,
-    /// `up`, `down`, `joining` or `cordoned`.
+    /// The node's phase.
     pub phase: NodePhase,
-    /// Whether it leads the bramble.
+    /// Whether the node is the leader.
     pub leader: bool,
-    /// Whether it runs a controller.
+    /// Whether the node runs a controller.
     pub controller: bool,
-    /// Whether that controller has a vote. It gets one once it has caught up, unless it only keeps a copy beside a single
-    /// voter; the bramble can be changed as long as more than half of the voters are up. Absent while there is no leader that
-    /// could tell.
+    /// Whether its controller has a vote. A controller gets one after catching up, unless it is a standby for a single
+    /// voter. The bramble accepts changes while more than half of the voters are up. Omitted while there is no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub votes: Option<bool>,
-    /// Whether nothing could be changed any more if it were switched off, because too few of the voters would be left: of two
-    /// Pis, one votes alone.
+    /// Whether switching this node off would cause a loss of quorum. In a bramble of two nodes, only one votes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_on: bool,
-    /// The user's preference for it as a controller: `pinned`, `excluded` or `none`.
+    /// Whether the node should run a controller: `pinned` (always), `excluded` (never) or `none` (automatic).
     #[serde(rename = "wish", default)]
     pub controller_preference: String,
-    /// Whether it is cordoned; its phase says so only while it is up.
+    /// Whether the node is cordoned. `phase` shows this only while the node is up.
     #[serde(default)]
     pub cordoned: bool,
-    /// What its machine was told to do, if anything. While the node is up, others take over its work; once it is down, it does it.
+    /// The pending power action, if any. The node's work moves to other nodes first, and the action is performed as it
+    /// goes down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerAction>,
-    /// Memory that its operating system sees.
+    /// The memory visible to the operating system.
     pub memory_bytes: u64,
-    /// Memory requested by its replicas.
+    /// The memory requested by the node's replicas.
     pub memory_requested_bytes: u64,
-    /// Total memory that replicas may request: what the operating system sees, less the reserve.
+    /// The total memory that replicas may request, which excludes a reserve for the system.
     pub memory_for_replicas_bytes: u64,
-    /// Memory that could still be used; absent until the node has reported to this leader.
+    /// The available memory. Omitted until the node has reported to the current leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_available_bytes: Option<u64>,
-    /// Cores.
+    /// The number of CPU cores.
     pub cores: u32,
-    /// Runnable processes on average over the last minute; absent until the node has reported.
+    /// The one-minute load average. Null until the node has reported.
     pub load: Option<f64>,
     /// Temperature, in degrees Celsius.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub temperature_c: Option<f64>,
-    /// Free space on the disk with the node's state.
+    /// The free space on the disk that holds the node's state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_free_bytes: Option<u64>,
-    /// Time since the machine started.
+    /// The time since boot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uptime_seconds: Option<u64>,
-    /// The best platform that it runs.
+    /// The preferred image platform.
     pub platform: String,
-    /// All platforms that it runs.
+    /// All supported image platforms.
     pub platforms: Vec<String>,
-    /// The operating system, in plain words.
+    /// The name of the operating system.
     pub os: String,
-    /// `docker` or `process`.
+    /// The engine that runs replicas: `docker` or `process`.
     pub engine: String,
-    /// Address of its node-to-node port.
+    /// The address of the node-to-node port.
     pub address: String,
-    /// Version of the program it runs.
+    /// The version of Bramble that the node runs.
     pub version: String,
-    /// Replicas on it, in any phase.
+    /// The number of replicas on the node, in any phase.
     pub replicas: u32,
-    /// Its problems, in plain sentences, each with its remedy; the worst first.
+    /// The node's problems and how to fix them, most severe first.
     pub warnings: Vec<String>,
     /// The message ids of `warnings`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings_i18n: Vec<Option<MessageId>>,
-    /// Problems of the machine, in separate fields for programs.
+    /// The node's hardware and controller problems, in structured form.
     #[serde(default)]
     pub problems: Vec<Warning>,
-    /// Readings of its sensors; absent until the node has reported to this leader.
+    /// Sensor readings. Omitted until the node has reported to the current leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sensors: Option<Sensors>,
-    /// Name of the silent node that it seems to have been before its card was flashed anew: same board, same serial
-    /// number. POST `/api/v1/nodes/{name}/replace` makes it the replacement of that node.
+    /// The name of an unresponsive node with the same board and serial number, which suggests that its card was
+    /// reflashed. POST `/api/v1/nodes/{name}/replace` replaces that node with this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    /// The last signal sent to its light; absent while this leader has sent none.
+    /// The last state that the current leader sent to the status light, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub light: Option<Light>,
     /// The board's serial number, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
-    /// Further facts about the board.
+    /// Details about the board.
     #[serde(default, skip_serializing_if = "BoardDetails::is_empty")]
     pub details: BoardDetails,
     /// Size of a memory page, in bytes.
     #[serde(default)]
     pub page_bytes: u32,
-    /// Devices that it offers to functions.
+    /// The devices that the node offers to functions.
     #[serde(default)]
     pub devices: Devices,
-    /// Devices that an admin permitted functions to use there, whether it has them at this moment or not.
+    /// The devices that an admin has allowed functions to use on this node, whether or not they are present.
     #[serde(default)]
     pub devices_allowed: Devices,
 }
 
-/// GET `/api/v1/nodes/{name}`: a node with all known facts, in plain words.
+/// Response to GET `/api/v1/nodes/{name}`: a node with human-readable details.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeInWords {
-    /// The node, as in the list of all.
+    /// The fields from the list of nodes.
     #[serde(flatten)]
     pub node: Node,
-    /// Its board and condition, in display order.
+    /// Facts about the board and its condition, in display order.
     pub about: Vec<Fact>,
 }
 
 /// One fact about a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Fact {
-    /// The subject: `Power supply`.
+    /// The label, such as `Power supply`.
     pub title: String,
     /// The message id of `title`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title_i18n: Option<MessageId>,
-    /// The fact: `too weak 3 min ago`.
+    /// The value, as human-readable text.
     pub words: String,
     /// The message id of `words`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -176,7 +175,7 @@ pub struct Fact {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AllowDevices {
-    /// Names of all devices that functions may use on this node from now on; an empty list revokes all.
+    /// All devices that functions may use on this node. An empty list revokes all access.
     pub allow: Vec<String>,
 }
 
@@ -184,7 +183,7 @@ pub struct AllowDevices {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Power {
-    /// What the machines are to do.
+    /// The action to perform.
     pub action: PowerAction,
 }
 
@@ -192,47 +191,47 @@ pub struct Power {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Identify {
-    /// The duration, in seconds; absent is a minute, 0 ends it.
+    /// How long to blink, in seconds. Defaults to 60; 0 stops blinking.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds: Option<u32>,
 }
 
-/// One node in GET `/api/v1/waiting`: it requested to join and may be admitted.
+/// One node in GET `/api/v1/waiting`, which has asked to join and is waiting to be admitted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WaitingNode {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// The name it gives itself.
+    /// The name that the node proposes.
     pub name: String,
-    /// The board, in plain words.
+    /// The board's model name.
     pub board: String,
-    /// Memory that its operating system sees.
+    /// The memory visible to the operating system.
     pub memory_bytes: u64,
-    /// The fingerprint that a user compares with the one shown by the node: `k7q2-m9fd`.
+    /// The fingerprint to compare with the one that the node displays, such as `k7q2-m9fd`.
     pub fingerprint: String,
-    /// The address of its join request.
+    /// The address that the join request came from.
     pub address: String,
-    /// Whole minutes since its first join request.
+    /// The number of minutes since the first join request.
     pub waiting_minutes: u64,
-    /// Whether it was part of this bramble and was removed.
+    /// Whether the node was previously removed from this bramble.
     pub removed: bool,
-    /// Whether its light identifies it at this moment.
+    /// Whether the node's status light is currently showing the `identify` signal.
     #[serde(default)]
     pub identifies: bool,
-    /// Name of the node that it seems to have been before its card was flashed anew: same board, same serial number.
+    /// The name of an existing node with the same board and serial number, which suggests that its card was reflashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
 }
 
-/// One bramble in GET `/api/v1/meetings`: it has the same join key as this one, and users have modified both. Their
-/// nodes stay apart until a user dissolves one of the two.
+/// One bramble in GET `/api/v1/meetings`. It has the same join key as this one, but users have modified both, so they
+/// stay separate until a user dissolves one of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Meeting {
-    /// Its id.
+    /// The other bramble's id.
     pub bramble: BrambleId,
-    /// Boards of its nodes in sight, in plain words, in the order of their addresses.
+    /// The model names of its discovered nodes, sorted by address.
     pub boards: Vec<String>,
-    /// Address of its portal: one of its nodes.
+    /// The address of one of its nodes, for opening its portal.
     pub address: String,
 }
 
@@ -248,7 +247,7 @@ pub struct Dissolve {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Recover {
-    /// Name of the bramble, typed by the user who is sure.
+    /// The bramble's name, as confirmation.
     pub bramble: String,
 }
 
@@ -258,7 +257,7 @@ pub struct Recover {
 pub struct NewLights {
     /// Brightness, in percent.
     pub brightness: u8,
-    /// Hours of every day in which lights stay dark.
+    /// The daily period during which the lights stay off, such as `22:00-07:00`.
     #[serde(default)]
     pub quiet: Option<QuietHours>,
 }
@@ -277,21 +276,21 @@ pub struct NewName {
     pub name: String,
 }
 
-/// Answer of GET and body of PUT `/api/v1/controllers`.
+/// Response to GET and body of PUT `/api/v1/controllers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Controllers {
-    /// Number of controllers: 1, 3 or 5; if absent, it depends on the number of nodes.
+    /// The number of controllers: 1, 3 or 5. If omitted, it depends on the number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u8>,
 }
 
-/// Answer of GET and body of PUT `/api/v1/sleep`.
+/// Response to GET and body of PUT `/api/v1/sleep`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Sleep {
-    /// How many seconds nobody has to have called a function until its replicas are removed, if its labels do not say
-    /// whether it may sleep; if absent, it stays.
+    /// The idle time in seconds after which a function sleeps, unless its labels specify otherwise. If omitted, such
+    /// functions never sleep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_seconds: Option<u32>,
 }
@@ -301,7 +300,7 @@ pub struct Sleep {
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "ControllerWish")]
 pub struct NewControllerPreference {
-    /// `pinned`, `excluded` or `none`.
+    /// `pinned` (always a controller), `excluded` (never) or `none` (automatic).
     #[serde(rename = "wish")]
     pub preference: String,
 }
@@ -310,9 +309,9 @@ pub struct NewControllerPreference {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FirstVisit {
-    /// The code that each node shows.
+    /// The first-visit code that each node displays.
     pub code: String,
-    /// The chosen admin password.
+    /// The new admin password.
     pub password: String,
 }
 
@@ -327,67 +326,67 @@ impl std::fmt::Debug for FirstVisit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodePhase {
-    /// It reports, and takes replicas.
+    /// The node is reporting and accepts replicas.
     Up,
-    /// It has not reported for some seconds; its replicas run elsewhere.
+    /// The node has not reported for several seconds. Its replicas run on other nodes.
     Down,
-    /// Admitted, and has not reported yet.
+    /// The node has been admitted but has not reported yet.
     Joining,
-    /// Keeps its replicas and takes no new ones.
+    /// The node keeps its replicas but accepts no new ones.
     Cordoned,
 }
 
-/// Answer of GET `/api/v1/functions/{namespace}/{name}`.
+/// Response to GET `/api/v1/functions/{namespace}/{name}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Function {
-    /// The part that OpenFaaS clients see.
+    /// The OpenFaaS fields.
     #[serde(flatten)]
     pub status: FunctionStatus,
-    /// Its version: replicas of an earlier one are being replaced. Zero from a bramble before 0.4.
+    /// The function's version. Replicas of older versions are replaced. Bramble versions before 0.4 report 0.
     #[serde(default)]
     pub version: u64,
-    /// The placements of its replicas.
+    /// The replicas and their nodes.
     pub placements: Vec<Placement>,
-    /// Why more replicas cannot be placed, node by node; empty if none is refused.
+    /// The reason why each node cannot take another replica. Empty if all replicas can be placed.
     pub refusals: Vec<Refusal>,
-    /// Its status, in sentences: "2 of 6 replicas are ready."
+    /// The status in human-readable sentences.
     pub sentences: Vec<String>,
     /// The message ids of `sentences`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sentences_i18n: Vec<Option<MessageId>>,
-    /// The reasons for its status, in sentences, with remedies; the same as `sentences` and more.
+    /// A detailed explanation of the status with suggested fixes. Includes `sentences`.
     pub why: Vec<String>,
     /// The message ids of `why`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub why_i18n: Vec<Option<MessageId>>,
-    /// Its latest events, newest first.
+    /// Recent events, newest first.
     pub events: Vec<Event>,
-    /// Number of invocations that ended, by HTTP status, since the leader began to count.
+    /// The number of completed invocations by HTTP status, since the leader started counting.
     #[schemars(with = "BTreeMap<String, u64>")]
     pub invocations_by_code: BTreeMap<u16, u64>,
-    /// What it runs by, besides invocations.
+    /// The function's schedule and topics, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// Its source code, if it has that in place of an image.
+    /// The source code in use, if the function is deployed from source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceInUse>,
 }
 
-/// What makes a function run by itself.
+/// The schedule and topics that invoke a function automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trigger {
-    /// `the schedule */5 * * * *`, `the MQTT topic garden/#`, or both, separated by `, and by`.
+    /// A human-readable description of the schedule and topics.
     pub by: String,
     /// The message id of `by`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_i18n: Option<MessageId>,
-    /// The last run; absent before the first.
+    /// The time of the last run. Omitted before the first run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
-    /// The next run, if it is known.
+    /// The time of the next run, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// Why it does not run as its annotations say. Several problems are separated by a full stop.
+    /// Problems that prevent the function from running as configured, separated by full stops.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.
@@ -399,7 +398,7 @@ pub struct Trigger {
     /// The message id of `notice`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice_i18n: Option<MessageId>,
-    /// The runs that could not be queued since the current leader took over; absent if there are none.
+    /// The runs that could not be queued since the current leader took over, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<DroppedRuns>,
 }
@@ -407,11 +406,11 @@ pub struct Trigger {
 /// Scheduled runs and MQTT messages for which no call was queued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DroppedRuns {
-    /// How many.
+    /// The number of dropped runs.
     pub count: u64,
-    /// When the last one was dropped.
+    /// The time of the last dropped run.
     pub last: String,
-    /// Why the last one was dropped.
+    /// The reason why the last run was dropped.
     pub reason: String,
     /// The message id of `reason`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -421,57 +420,57 @@ pub struct DroppedRuns {
 /// One function in GET `/api/v1/functions`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionSummary {
-    /// The part that OpenFaaS clients see.
+    /// The OpenFaaS fields.
     #[serde(flatten)]
     pub function: FunctionStatus,
-    /// Its status, in a word.
+    /// The function's status.
     pub status: FunctionPhase,
-    /// Its status, in a sentence.
+    /// The status as a human-readable sentence.
     pub sentence: String,
     /// The message id of `sentence`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence_i18n: Option<MessageId>,
-    /// Replicas that take invocations.
+    /// The number of ready replicas.
     pub ready: u32,
-    /// Names of the nodes that run it, once for each replica.
+    /// The name of each replica's node.
     pub nodes: Vec<String>,
-    /// Its replicas, for clients that draw each one.
+    /// The node and phase of each replica.
     pub placements: Vec<ReplicaAt>,
-    /// Invocations that ended per second, over the last seconds.
+    /// Completed invocations per second, averaged over the last few seconds.
     pub rate: f64,
-    /// What its source code last failed with, unless an invocation has succeeded since.
+    /// The last error from the source code, unless an invocation has succeeded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The pupil whose function it is, in a lesson.
+    /// The pupil who owns the function, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
 }
 
-/// Summary of one replica.
+/// A summary of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReplicaAt {
-    /// Name of its node.
+    /// The name of the replica's node.
     pub node: String,
-    /// Its phase.
+    /// The replica's phase.
     pub phase: Phase,
 }
 
-/// One call in GET `/api/v1/calls`: it runs later, or was given up.
+/// One queued call or dead letter in GET `/api/v1/calls`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueuedCall {
-    /// Its number in the queue.
+    /// The call's number in the queue.
     pub number: u64,
-    /// Its `X-Call-Id`.
+    /// The call's `X-Call-Id`.
     pub id: String,
-    /// Name and namespace of the function.
+    /// The function, as `name.namespace`.
     pub function: String,
-    /// When it was accepted.
+    /// The time when the call was accepted.
     pub queued_at: String,
-    /// What is going on with it.
+    /// The call's state.
     pub state: CallState,
-    /// How often the leader has tried it.
+    /// The number of attempts so far.
     pub attempts: u32,
-    /// Why it was given up.
+    /// The reason why the call failed permanently.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// The message id of `reason`, for translation.
@@ -483,41 +482,41 @@ pub struct QueuedCall {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CallState {
-    /// It has not run yet, or is tried again later.
+    /// The call is waiting for its first attempt or for a retry.
     Waiting,
-    /// It runs.
+    /// The call is running.
     Running,
-    /// It was given up.
+    /// The call failed permanently and is now a dead letter.
     Failed,
 }
 
-/// Answer of GET `/api/v1/calls/{number}`.
+/// Response to GET `/api/v1/calls/{number}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueuedRequest {
-    /// The call, as in the list.
+    /// The fields from the list of calls.
     #[serde(flatten)]
     pub call: QueuedCall,
-    /// Path and query of its invocation.
+    /// The request's path and query.
     pub path: String,
-    /// Its headers, without credentials.
+    /// The request's headers, without credentials.
     #[schemars(with = "Vec<[String; 2]>")]
     pub headers: Vec<(String, String)>,
-    /// Its body, if that is text.
+    /// The request's body, if it is text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
-    /// Any other body, in base64.
+    /// The request's body in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_base64: Option<String>,
-    /// Whether the rest of the path, the query, most header values and the body are hidden, because the user may not change the
+    /// Whether the subpath, the query, most header values and the body are hidden, because the user may not change the
     /// function.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub redacted: bool,
 }
 
-/// Answer of DELETE `/api/v1/calls`.
+/// Response to DELETE `/api/v1/calls`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedCalls {
-    /// How many calls were deleted.
+    /// The number of deleted calls.
     pub deleted: usize,
 }
 
@@ -525,28 +524,28 @@ pub struct DeletedCalls {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FunctionPhase {
-    /// All wanted replicas take invocations.
+    /// All desired replicas are ready.
     Ready,
-    /// Some do.
+    /// Some replicas are ready.
     PartlyReady,
-    /// None does yet; some are being started.
+    /// No replica is ready yet, but some are starting.
     Starting,
-    /// None does, because there is no room, or no image yet.
+    /// No replica is ready, because there is no capacity or the image is not available yet.
     Waiting,
-    /// None does, because they fail.
+    /// No replica is ready, because they are failing.
     Failing,
-    /// None is wanted; the next invocation starts one.
+    /// The function has no replicas. The next invocation starts one.
     ScaledToZero,
 }
 
-/// Answer of GET `/api/v1/leader`, which needs no sign-in: the node that leads, and is followed by a majority.
+/// Response to GET `/api/v1/leader`: the leader, provided that it has a quorum. No sign-in is required.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Leader {
     /// The node's name.
     pub name: String,
 }
 
-/// Answer of GET `/api/v1/session`: the signed-in user.
+/// Response to GET `/api/v1/session`: the signed-in user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Session {
     /// The user's name.
@@ -561,35 +560,35 @@ pub struct Session {
 /// One replica and its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Placement {
-    /// The replica.
+    /// The replica's id.
     pub replica: ReplicaId,
-    /// Name of its node.
+    /// The name of the replica's node.
     pub node: String,
-    /// Id of its node.
+    /// The id of the replica's node.
     pub node_id: NodeId,
-    /// Its phase.
+    /// The replica's phase.
     pub phase: Phase,
-    /// The reason, in a plain sentence; empty if the phase says it all.
+    /// The reason for the phase, or empty if none is needed.
     pub reason: String,
     /// The message id of `reason`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason_i18n: Option<MessageId>,
-    /// How often it was restarted after it died.
+    /// The number of restarts after a crash.
     pub restarts: u32,
-    /// Version of the function that it runs.
+    /// The version of the function that the replica runs.
     pub version: u64,
-    /// Its HTTP address, as seen from its own node; absent while it does not run.
+    /// The replica's HTTP address, as seen from its node. Omitted while it is not running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Version of the source code that its next call runs; absent without any.
+    /// The version of the source code that the next invocation will run, if the function has source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
 }
 
-/// Why one node takes no more replicas of a function.
+/// The reason why a node cannot take another replica of a function.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal {
-    /// Name of the node.
+    /// The node's name.
     pub node: String,
     /// The reason, as a sentence.
     pub reason: String,
@@ -598,17 +597,17 @@ pub struct Refusal {
     pub reason_i18n: Option<MessageId>,
 }
 
-/// An event.
+/// An entry in the activity log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// Its time, RFC 3339.
+    /// The time of the event, in RFC 3339 format.
     pub time: String,
-    /// Its author: a user's name, or `bramble` itself.
+    /// The name of the user who caused the event, or `bramble` for automatic events.
     pub actor: String,
-    /// The function concerned, as `name.namespace`. It may have been removed since.
+    /// The affected function, as `name.namespace`. It may no longer exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
-    /// The present name of the node concerned, unless it has been removed since.
+    /// The current name of the affected node. Omitted if the node has been removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The description, as a sentence.
@@ -621,35 +620,35 @@ pub struct Event {
 /// One image in GET `/api/v1/images`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Image {
-    /// Its name, as users write it: `ghcr.io/x/y:1`; its digest if it has none.
+    /// The image's name, such as `ghcr.io/x/y:1`, or its digest if it has no name.
     pub name: String,
-    /// The digest that the name refers to at this moment: `sha256:…`.
+    /// The digest that the name currently refers to.
     pub digest: String,
-    /// Its platforms.
+    /// The platforms that the image supports.
     pub platforms: Vec<String>,
-    /// Its size, unpacked; the largest if there are several platforms.
+    /// The unpacked size. For a multi-platform image, the size of the largest variant.
     pub size_bytes: u64,
-    /// Names of the nodes that hold it.
+    /// The names of the nodes that have the image.
     pub nodes: Vec<String>,
-    /// Names of the functions that use it.
+    /// The names of the functions that use the image.
     pub used_by: Vec<String>,
-    /// Whether nodes build it themselves.
+    /// Whether this is a built-in image, which nodes create themselves.
     pub built_in: bool,
 }
 
-/// Answer of POST `/api/v1/images`.
+/// Response to POST `/api/v1/images`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PushedImages {
-    /// Names of the images that were in the archive.
+    /// The names of the images in the archive.
     pub images: Vec<String>,
-    /// Name of the node that has them now; the others fetch them from there when needed.
+    /// The name of the node that received the images. Other nodes copy them from there when needed.
     pub node: String,
 }
 
-/// Body of every error under `/api/v1/`.
+/// The body of every error response under `/api/v1/`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Error {
-    /// The error and its remedy.
+    /// The error and how to fix it, in English.
     pub error: String,
     /// The message id of `error`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]

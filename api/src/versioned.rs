@@ -1,13 +1,13 @@
-//! The envelope of every stored or sent value: `{"v":1,"body":…}`. In files on a card it has a checksum besides.
+//! The versioned envelope around every stored or sent value: `{"v":1,"body":…}`. In files, it also has a checksum.
 //!
 //! Brambles are upgraded node by node, and a card may hold data of an older version of this program. A field that is
 //! added with `#[serde(default)]` keeps the version, and so does another variant of an enum; any other change raises
 //! it, and a reader reports an unknown version instead of guessing.
 //!
-//! Messages are read as far as this version knows them: an unknown value counts as the default of its field, and what
-//! cannot be read in a list or map is passed over (module `tolerant`). What is replicated has to be the same on every
-//! controller, so it is read exactly: an unknown value is an error that asks for an update. Unknown fields are ignored in
-//! both. When controllers may write something new is in docs/internals/decisions/0023-versions-side-by-side.md.
+//! Messages between nodes are read leniently: an unknown value becomes its field's default, and unreadable items of
+//! lists and maps are skipped (module `tolerant`). Replicated data must be identical on every controller, so it is read
+//! strictly, and an unknown value is an error that asks for an update. Both modes ignore unknown fields.
+//! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write something new.
 //!
 //! One codec, JSON, for everything: it is human-readable, needs no schema to skip a field, and the values are small
 //! (docs/internals/decisions/0004-one-codec.md).
@@ -28,7 +28,7 @@ pub trait Versioned: Serialize + DeserializeOwned {
     const VERSION: u32;
     /// The newest version that it reads.
     const NEWEST: u32 = Self::VERSION;
-    /// Whether an unknown value in it is an error: for what is replicated.
+    /// Whether an unknown value is an error. Set this for replicated data.
     const EXACT: bool = false;
 
     /// The version to write this value in: a later one than [`Self::VERSION`] if it has a part that older programs must not
@@ -59,7 +59,7 @@ pub enum DecodeError {
         #[source]
         source: serde_json::Error,
     },
-    /// The same, and of another form.
+    /// Written in a format version that this program cannot read.
     #[error("the {name} has version {found}; this program reads version {known}: update this node")]
     Version {
         /// Name of the value.
@@ -112,8 +112,7 @@ pub fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     serde_json::to_vec(&envelope).expect(NEVER_FAILS)
 }
 
-/// The same for a file on a card, where bits flip: with a checksum of the body, by which [`decode`] finds out. Earlier versions pass
-/// it over.
+/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the card. Older versions ignore it.
 pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
     let body = to_raw_value(value).expect(NEVER_FAILS);
     let envelope = EnvelopeOut {
@@ -153,7 +152,7 @@ pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeErr
         return tolerant::from_str(body.get()).map_err(malformed::<T>);
     }
     serde_json::from_str(body.get()).map_err(|source| match source.is_data() {
-        // Sound JSON; checksums and TLS leave no other reason.
+        // The JSON is well-formed, and checksums and TLS rule out corruption, so it must come from a newer version.
         true => DecodeError::Unknown {
             name: T::NAME,
             source,
@@ -199,7 +198,7 @@ mod tests {
         assert_eq!(decode::<Wish>(bytes).unwrap().text, "snow");
     }
 
-    /// What is the same on every controller.
+    /// A replicated value.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     enum Law {
         Snow,
@@ -232,7 +231,7 @@ mod tests {
         );
     }
 
-    /// Of which newer programs write one part that others must not overlook.
+    /// A value with a newer part that older versions must not ignore.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Promise {
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -278,7 +277,7 @@ mod tests {
             let mut damaged = whole.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let read = decode::<Wish>(&damaged).ok();
-            // What is read after all is whole: the name of the checksum was hit.
+            // If it still decodes, the damage hit the name of the checksum field and the value is intact.
             assert!(read.is_none_or(|read| read == wish), "bit {bit}");
         }
     }

@@ -1,4 +1,4 @@
-//! Text forms of ids: strings, also as keys of maps, and most of them in hexadecimal.
+//! Macros that serialise ids as strings, most of them in hexadecimal.
 
 /// Describes a type as text, for the API's description.
 macro_rules! described_as_string {
@@ -39,7 +39,7 @@ macro_rules! travels_as_string {
     };
 }
 
-/// A text that is not a valid hexadecimal id.
+/// A string that is not a valid hexadecimal id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not {what} ({digits} hexadecimal digits)")]
 pub struct NotAnIdentity {

@@ -1,13 +1,13 @@
-//! YAML, read with the line and the cure of what is wrong, and single values written. The reader is `serde-saphyr`:
-//! maintained, pure Rust, limits against bombs, and what is text stays text (`true` and `10` in an environment).
+//! Reads YAML with helpful errors, and writes single values. The parser is `serde-saphyr`, which is maintained, is pure
+//! Rust, limits alias expansion, and can read `true` or `10` as strings, as environment variables require.
 
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, ExternalMessageSource, Options, granit_parser::ErrorKind};
 
-/// Reads `text`: one document, and perhaps empty ones after a line `---`.
+/// Parses one document, ignoring any empty ones.
 ///
 /// # Errors
-/// The problem and its place, as a part of a sentence.
+/// Returns the problem as a clause, with its line number if known.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let told = |error: Error| {
         let Some(number) = error.location().map(|place| place.line()) else {
@@ -35,8 +35,8 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     }
 }
 
-/// Aliases make much of little text. The reader's own limits are for more memory than a Pi has, and a larger stack than a node's
-/// threads.
+/// Aliases can expand a small file enormously. The parser's default limits assume more memory than a Pi has, and a
+/// larger stack than a node's threads have.
 fn limits() -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -54,7 +54,7 @@ fn indentation(line: &str) -> &str {
     &line[..line.len() - line.trim_start().len()]
 }
 
-/// The problem, with the remedy.
+/// Describes the problem and its fix.
 fn error_text(error: &Error) -> String {
     match error {
         Error::ExternalMessage { source, .. } => match &**source {
@@ -75,7 +75,7 @@ fn error_text(error: &Error) -> String {
     }
 }
 
-/// The expected kind of value at a place that has another one.
+/// Describes a value of the wrong type.
 fn of_kind(expected: &str) -> Option<&'static str> {
     match expected {
         "sequence start" | "a sequence" => {
@@ -89,7 +89,7 @@ fn of_kind(expected: &str) -> Option<&'static str> {
     }
 }
 
-/// The problem of text that is not YAML.
+/// Describes a syntax error.
 fn of_form(kind: &ErrorKind) -> &'static str {
     use ErrorKind as Is;
     match kind {
@@ -136,7 +136,7 @@ fn of_form(kind: &ErrorKind) -> &'static str {
     }
 }
 
-/// The text of a file, however an editor saved it, and what had to be guessed.
+/// Decodes a file however an editor saved it. Also returns a note for each guess.
 pub fn understood(bytes: &[u8]) -> (String, Vec<&'static str>) {
     let (text, wrong) = text::decode(bytes);
     let (text, curly) = straighten(&unfenced(text));
@@ -176,7 +176,7 @@ fn straighten(text: &str) -> (String, bool) {
     (straight, changed)
 }
 
-/// `brackets` counts those that are open, with lists and maps in them.
+/// `brackets` is the number of open flow lists and maps.
 fn straighten_line(line: &str, brackets: &mut usize, straight: &mut String) {
     let mut value_begins = true;
     let mut rest = line;

@@ -1,8 +1,8 @@
 //! Identifies the board.
 //!
-//! These sources are read in this order: the device tree's revision, that of `/proc/cpuinfo`, the device tree's
-//! `compatible` list, its model text. Kernels differ in which of them they show; a machine that shows none is no Pi and
-//! says so.
+//! The sources are tried in this order: the revision in the device tree, the revision in `/proc/cpuinfo`, the device
+//! tree's `compatible` list, and its model string. Kernels differ in which they provide. A machine with none of them is
+//! not a Pi.
 
 use std::{fs, path::Path};
 
@@ -12,10 +12,10 @@ use crate::{
     system::{System, meminfo_bytes},
 };
 
-/// A board, or the machine that stands in for one.
+/// A board, or another kind of machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Board {
-    /// Its display name: `Raspberry Pi 3 Model B Plus`; `PC` or `unknown board` where it is no Pi.
+    /// The display name, such as `Raspberry Pi 3 Model B Plus`. Other machines are `PC` or `unknown board`.
     pub words: String,
     /// Short, for node names: `pi-3b-plus`, `pc`.
     pub short: String,
@@ -34,7 +34,7 @@ pub fn read(root: &Path) -> Board {
     let tree = root.join("proc/device-tree");
     let cpuinfo = fs::read_to_string(root.join("proc/cpuinfo")).unwrap_or_default();
     let compatible = files::text(&tree.join("compatible")).unwrap_or_default();
-    // Other makers put numbers of their own there.
+    // Other manufacturers use these fields for their own numbers.
     let may_be_pi = compatible.is_empty() || compatible.contains("raspberrypi,");
     let revision = tree_revision(&tree).or_else(|| {
         let code = cpuinfo_value(&cpuinfo, "Revision").filter(|_| may_be_pi)?;

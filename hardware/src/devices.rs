@@ -10,7 +10,7 @@ use crate::files;
 /// All kinds, by name.
 pub const KINDS: [&str; 5] = ["gpio", "i2c", "spi", "camera", "serial"];
 
-/// The kernel's names for video devices that are no cameras: decoders and picture processors, which every Pi has.
+/// The kernel's names for video devices that are not cameras: the decoders and image processors that every Pi has.
 const NO_CAMERA: &[&str] = &[
     "bcm2835-codec",
     "bcm2835-isp",

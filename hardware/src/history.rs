@@ -1,4 +1,4 @@
-//! Remembers past problems of a machine: the sensors only show the present.
+//! Remembers past hardware problems, because the sensors report only the current state.
 
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 //! [`History`], [`measure_card`]), its problems ([`warnings()`]), the [`devices`] that programs could use, and its
 //! [`light`].
 //!
-//! Everything is read below a root directory, `/` on a real machine, so that tests and simulations pass in a small tree
-//! of files instead. Reading never fails: unavailable values are absent, and a machine that is no Pi says so and works.
+//! Everything is read below a root directory, which is `/` on a real machine and a small tree of files in tests and
+//! simulations. Reading never fails: unavailable values are absent, and machines other than Pis work too.
 //!
 //! May touch: files below `/proc`, `/sys`, `/etc` and `/run`, names below `/dev`, the kernel's system calls about
 //! itself, LEDs and GPIO pins.

@@ -1,4 +1,4 @@
-//! The body of another node's answer.
+//! The body of another node's response.
 
 use std::{
     fmt,
@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 
 use crate::{BoxError, exchange::Download};
 
-/// The body of another node's answer, as it arrives. Dropping it early cancels the rest.
+/// The streaming body of another node's response. Dropping it cancels the rest.
 pub struct Answer(Kind);
 
 enum Kind {

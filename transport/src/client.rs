@@ -34,10 +34,10 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// well.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// How long a peer may take to show that it is there.
+/// The timeout for checking that a peer is alive.
 const THERE_LIMIT: Duration = Duration::from_millis(1500);
 
-/// A path at which no node has anything: the answer says only that it is there.
+/// A path that no node serves. Any response proves that the peer is alive.
 const NOWHERE: &str = "/v1/there";
 
 /// HTTP/2 connections to one peer for small calls. Each is one task at either end, so that two keep two cores busy;
@@ -73,7 +73,7 @@ pub enum ConnectError {
     TimedOut,
 }
 
-/// Why a request got no answer.
+/// Why a request got no response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
     /// No connection: nothing was sent.
@@ -143,7 +143,7 @@ impl Pools {
 }
 
 impl Client {
-    /// A client for calls, with connections of its own.
+    /// Creates a client for calls, with a separate connection pool.
     pub fn new(identity: Arc<Identity>) -> Self {
         Self {
             identity,
@@ -155,8 +155,8 @@ impl Client {
         }
     }
 
-    /// A client for bulk transfer (images, snapshots), so that it does not delay calls and heartbeats: connections of
-    /// its own, one per peer.
+    /// Creates a client for bulk transfers (images, snapshots). It has a separate connection to each peer, so that it
+    /// does not delay calls and heartbeats.
     pub fn bulk(identity: Arc<Identity>) -> Self {
         Self {
             connections_per_peer: 1,
@@ -317,7 +317,7 @@ impl Client {
         }
         let cut = match pools.open.get(&peer.id) {
             Some(pool) if pool.peer == peer => return Ok(pool.clone()),
-            // Requests still under way to the old address are cut along with the rest.
+            // Requests still in progress to the old address are cut along with the rest.
             Some(pool) => pool.cut.clone(),
             None => CancellationToken::new(),
         };

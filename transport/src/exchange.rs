@@ -1,7 +1,7 @@
-//! One request and its answer on an HTTP/2 connection.
+//! One request and its response on an HTTP/2 connection.
 //!
-//! Uses the `h2` crate directly: an exchange then needs no task of its own (the caller's future sends the request's
-//! body and receives the answer), which halves the cost of a small call.
+//! Uses the `h2` crate directly. The caller's future sends the request body and receives the response, so an exchange
+//! needs no extra task, which halves the cost of a small call.
 
 use std::{
     future::{Future as _, poll_fn},
@@ -16,7 +16,7 @@ use http_body::{Body as _, Frame, SizeHint};
 
 use crate::{Body, BoxError};
 
-/// Why an exchange has no answer.
+/// Why an exchange has no response.
 pub(crate) enum Unanswered {
     /// The connection had ended; returns the request.
     Untouched(Box<Request<Body>>, h2::Error),
@@ -26,7 +26,7 @@ pub(crate) enum Unanswered {
     Broken(BoxError),
 }
 
-/// Sends a request and returns the head of the answer. If dropped, the exchange is cancelled at the peer too.
+/// Sends a request and returns the head of the response. If dropped, the exchange is cancelled at the peer too.
 pub(crate) async fn exchange(
     mut sender: SendRequest<Bytes>,
     mut request: Request<Body>,
@@ -96,7 +96,7 @@ impl Upload {
     /// Sends what is ready. Ends when all is sent or the peer wants no more; fails if the body does.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         loop {
-            // A peer that answered early resets the stream: its answer is valid, although it did not read everything.
+            // A peer that answered early resets the stream: its response is valid, although it did not read everything.
             if self.send.poll_reset(context).is_ready() {
                 return Poll::Ready(Ok(()));
             }
@@ -146,7 +146,7 @@ impl Upload {
     }
 }
 
-/// Receives an answer's body, and sends the rest of the request's.
+/// Receives a response's body, and sends the rest of the request's.
 pub(crate) struct Download {
     receive: RecvStream,
     data_ended: bool,

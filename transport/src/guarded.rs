@@ -53,9 +53,9 @@ impl Guard {
         self.gone.cancelled().await;
     }
 
-    /// Cuts the connection, whoever owns it.
+    /// Cuts the connection, even if another task owns it.
     pub(crate) fn cut(&self) {
-        // It may have ended by itself.
+        // It may already be closed.
         _ = self.socket.shutdown(Shutdown::Both);
     }
 }

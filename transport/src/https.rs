@@ -1,5 +1,5 @@
-//! The TLS with browsers and other clients: the authority that certifies nodes to them, certificates that users give, and the
-//! server's side of a handshake (docs/operating/https.md).
+//! TLS for browsers and API clients: the certificate authority, uploaded certificates, and the server configuration
+//! (docs/operating/https.md).
 //!
 //! It shares no key with the TLS between nodes: no certificate made here passes for a member's, and the other way round.
 

@@ -45,7 +45,7 @@ pub enum IdentityError {
         #[source]
         source: io::Error,
     },
-    /// A file does not contain what its name says.
+    /// A file does not have the expected contents.
     #[error("`{path}` is damaged: it holds no {what} in PEM")]
     Damaged {
         /// The file.
@@ -211,7 +211,7 @@ impl Identity {
     /// Reads an identity from the directory that [`save`](Self::save) wrote.
     ///
     /// # Errors
-    /// [`IdentityError`], which says which file is missing, corrupt or does not match.
+    /// Returns an [`IdentityError`] that names the missing, corrupt or mismatched file.
     pub fn load(directory: &Path) -> Result<Self, IdentityError> {
         let key = NodeKey::load(directory)?;
         let certificate = |file, what| {

@@ -1,8 +1,8 @@
 //! Detects dead peers.
 //!
-//! A peer that lost power does not close its connections. So a connection on which nothing arrives is pinged, and
-//! closed if nothing arrives after that either. Any data counts: on a slow network the answer to the ping itself may
-//! wait behind megabytes of bodies. A connection without pings is tied to one that has them.
+//! A peer that loses power does not close its connections. So a silent connection is pinged, and closed if it stays
+//! silent. Any data is a sign of life, because on a slow network the reply to the ping may be queued behind megabytes
+//! of bodies. A connection without pings is tied to one that has them.
 
 use std::{
     future::poll_fn,
@@ -46,7 +46,7 @@ pub(crate) struct Watched {
     tie: Option<(Arc<Tie>, AbortOnDropHandle<()>)>,
 }
 
-/// What serial connections share with the HTTP/2 connection that they are tied to.
+/// The state that serial connections share with the HTTP/2 connection that they are tied to.
 #[derive(Debug)]
 pub(crate) struct Anchor {
     /// Set when data arrives on any of them.
@@ -57,7 +57,7 @@ pub(crate) struct Anchor {
     pub(crate) cut: CancellationToken,
 }
 
-/// Says that the anchor was cut, for less than it costs to ask its token at every read.
+/// Records that the anchor was cut. This is cheaper than checking its token on every read.
 #[derive(Debug)]
 struct Tie {
     anchor: Arc<Anchor>,
@@ -125,7 +125,7 @@ pub(crate) async fn until_silent(arrived: &AtomicBool, mut pings: PingPong) {
             continue;
         }
         if pings.send_ping(Ping::opaque()).is_err() {
-            // The last ping is still on its way, or the connection is ending by itself.
+            // The previous ping is still in flight, or the connection is already closing.
             sleep(GIVE_UP_AFTER).await;
         } else {
             let answer = poll_fn(|context| pings.poll_pong(context));

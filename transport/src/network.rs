@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use crate::reach;
 
-/// What a node reaches: all that this machine does, unless a test cuts addresses off.
+/// The addresses that a node can reach. This is all of them, unless a test cuts some off.
 #[derive(Clone, Debug, Default)]
 pub struct Network(Option<Arc<RwLock<BTreeSet<SocketAddr>>>>);
 

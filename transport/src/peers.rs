@@ -45,7 +45,7 @@ pub(crate) struct PeerPool {
     pub(crate) peer: Peer,
     /// The authority in the URIs of its requests.
     pub(crate) authority: Authority,
-    /// Cancels everything that goes to this peer, for good.
+    /// Permanently cancels all traffic to this peer.
     pub(crate) cut: CancellationToken,
     pub(crate) network: Network,
     /// Makes handshakes, and drives connections; `None` is that of the request.
@@ -66,11 +66,11 @@ struct Slot {
 
 struct Connection {
     sender: SendRequest<Bytes>,
-    /// Requests that wait for the head of their answer.
+    /// Requests that wait for the head of their response.
     busy: AtomicU32,
     /// Whether a request was made since the last check.
     used: AtomicBool,
-    /// Says, too, whether it accepts no more requests.
+    /// Also records whether the connection has stopped accepting requests.
     anchor: Arc<Anchor>,
 }
 
@@ -82,7 +82,7 @@ impl std::fmt::Debug for Connection {
     }
 }
 
-/// One request that waits for the head of its answer.
+/// One request that waits for the head of its response.
 struct Busy(Arc<Connection>);
 
 impl Busy {
@@ -221,7 +221,7 @@ impl PeerPool {
         }
     }
 
-    /// Opens `slot`, or waits for the attempt that is already under way.
+    /// Opens `slot`, or waits for the attempt that is already in progress.
     async fn open(
         self: &Arc<Self>,
         slot: &Slot,
@@ -353,7 +353,7 @@ impl Slot {
 }
 
 impl Connection {
-    /// Whether there was no request since the last check and none is under way.
+    /// Whether there was no request since the last check and none is in progress.
     fn is_idle(&self) -> bool {
         !self.used.swap(false, Ordering::Relaxed) && self.busy.load(Ordering::Relaxed) == 0
     }

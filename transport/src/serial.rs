@@ -26,16 +26,17 @@ pub(crate) const MOST: usize = 256;
 /// Serves a serial connection until it ends, or the future is dropped.
 pub type SerialHost = Arc<dyn Fn(Box<dyn Stream>, SerialPeer) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The node at the other end of a serial connection. It was a member when that opened; the host has to check each request.
+/// The node at the other end of a serial connection. It was a member when the connection opened, and the host must
+/// check again for each request.
 #[derive(Debug)]
 pub struct SerialPeer {
-    /// Who it is, proved by the handshake.
+    /// The peer's id, verified by the handshake.
     pub id: NodeId,
     pub(crate) shutdown: CancellationToken,
 }
 
 impl SerialPeer {
-    /// Returns when this node stops, with the time that a request under way has left.
+    /// Returns when this node stops, with the time that a request in progress has left.
     pub async fn shutdown(&self) -> Duration {
         self.shutdown.cancelled().await;
         SHUTDOWN_GRACE
@@ -85,7 +86,7 @@ impl ConnectedPeers {
         };
         let shutdown = peer.shutdown.clone();
         let mut served = host(stream, peer);
-        // When this node stops, idle HTTP/2 connections end at once, and calls under way do not.
+        // When this node stops, idle HTTP/2 connections end at once, and calls in progress do not.
         if gone.run_until_cancelled(&mut served).await.is_none() && shutdown.is_cancelled() {
             served.await;
         }

@@ -1,8 +1,8 @@
 //! The node-to-node listener.
 //!
-//! One task accepts connections; each handshake and each connection runs in its own. A connection lives as long as
-//! its peer is admitted: this is checked when it opens, with every request, and four times a second, so that a
-//! removed node cannot finish a long download either, nor go on using an upgraded connection.
+//! One task accepts connections, and each handshake and connection runs in a separate task. A connection stays open
+//! only while its peer is admitted. This is checked when it opens, on every request and four times a second, so a
+//! removed node can neither finish a long download nor keep using an upgraded connection.
 
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
@@ -55,7 +55,7 @@ const HANDSHAKES: usize = 128;
 /// within a second of that being known. Each request checks it, too.
 const ADMISSION_CHECK: Duration = Duration::from_millis(250);
 
-/// Time limit for requests under way after a shutdown began.
+/// Time limit for requests in progress after a shutdown began.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Largest set of headers, in bytes: OpenFaaS' own limit, and room for those that gateways add.
@@ -64,8 +64,8 @@ pub(crate) const MAX_HEADER_LIST_BYTES: u32 = (1 << 20) + (16 << 10);
 /// Flow-control window of one stream: enough to keep a gigabit busy at 4 ms of round trip.
 pub(crate) const STREAM_WINDOW: u32 = 512 << 10;
 
-/// Flow-control window of one connection, all streams together. It bounds the memory that a peer can fill, and lets 32
-/// receivers that do not read their streams hold up nobody else's.
+/// The flow-control window of one connection, across all streams. It bounds the memory that a peer can fill, and is
+/// large enough that 32 stalled streams do not block the others.
 pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
 
 /// Maximum number of concurrent requests on one connection: a gateway sends at most a thousand for one function
@@ -78,7 +78,7 @@ pub(crate) const FRAME: u32 = 64 << 10;
 /// Send buffer of one stream, before its source must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
 
-/// The answer to every request of a removed node. Only a member of the bramble can send it: it comes over mutual TLS.
+/// The response to every request of a removed node. Only a member of the bramble can send it: it comes over mutual TLS.
 pub const REMOVED: StatusCode = StatusCode::GONE;
 
 /// Whether a node that holds a certificate of the bramble is admitted.
@@ -86,7 +86,7 @@ pub const REMOVED: StatusCode = StatusCode::GONE;
 pub enum PeerStatus {
     /// It is a member.
     Member,
-    /// It is no member as far as is known here: rejected without a reason.
+    /// It is not a known member, and is rejected without an explanation.
     Unknown,
     /// It was removed, and is told so ([`REMOVED`]).
     Removed,
@@ -105,7 +105,7 @@ impl From<bool> for PeerStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerId(pub NodeId);
 
-/// Who serves the other protocols of the node-to-node port. One without a host is refused.
+/// The handlers for the other protocols on the node-to-node port. A protocol without a handler is refused.
 #[derive(Default)]
 pub struct Hosts {
     /// For nodes outside the bramble.
@@ -124,7 +124,7 @@ impl std::fmt::Debug for Hosts {
 /// prefers.
 ///
 /// A peer needs a certificate of the bramble's authority, and `admitted` must say that it is a member (or `true`); it
-/// is called often and should be quick. Requests carry their [`PeerId`]. After `shutdown`, requests under way get a
+/// is called often and should be quick. Requests carry their [`PeerId`]. After `shutdown`, requests in progress get a
 /// few seconds.
 pub async fn serve<S, B, A>(
     listener: TcpListener,
@@ -267,13 +267,13 @@ async fn listen<S, B>(
 
 type Admitted = dyn Fn(NodeId) -> PeerStatus + Send + Sync;
 
-/// The first message of a handshake, which tells the protocol.
+/// The first message of a handshake, which identifies the protocol.
 pub(crate) enum Hello {
     /// The join protocol.
     Join(StartHandshake<ReadAhead>),
     /// HTTP between members.
     Member(StartHandshake<ReadAhead>),
-    /// The same on a serial connection.
+    /// HTTP between members on a serial connection.
     Serial(StartHandshake<ReadAhead>),
 }
 
@@ -372,7 +372,7 @@ async fn converse<S, B>(
     }
 }
 
-/// Serves until the connection ends, its peer is no longer admitted, or `shutdown` and all requests under way are
+/// Serves until the connection ends, its peer is no longer admitted, or `shutdown` and all requests in progress are
 /// answered.
 async fn attend<C>(connection: C, peer: NodeId, admitted: &Admitted, shutdown: &CancellationToken)
 where

@@ -13,8 +13,8 @@ pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
     /// The socket beneath it, which is neither to be read nor written.
     fn socket(&mut self) -> &mut TcpStream;
 
-    /// Has the present runtime watch the socket. As long as another one does, each event wakes two threads; that stays so if there
-    /// is no file descriptor to spare for a moment.
+    /// Registers the socket with the current runtime. While another runtime watches it, each event wakes two threads.
+    /// If no spare file descriptor is available, the socket stays where it is.
     fn move_here(&mut self) {
         let socket = self.socket();
         let copy = socket.as_fd().try_clone_to_owned();

@@ -1,8 +1,8 @@
-//! Status lights: what a light shows about its node. The leader sends it, and the agent replaces the signal where it knows
-//! more.
+//! The state that a node's status light displays. The leader sends it, and the agent overrides the signal when it knows
+//! better.
 //!
-//! `signal` is the table of all signals: a new one begins there. Not here: the choice of a signal (`cluster`, `agent`),
-//! frames and lamps (`hardware`).
+//! To add a signal, start with the table in `signal`. Not here: choosing a signal (`cluster`, `agent`), frames and
+//! lamps (`hardware`).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,17 +21,17 @@ pub const PIXELS: usize = 8;
 /// Pixels for replicas: the last one shows the signal of the node.
 pub const REPLICA_PIXELS: usize = PIXELS - 1;
 
-/// Everything that a light shows about its node.
+/// The state of a node's status light.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Light {
-    /// The most important signal; one that only a newer version knows counts as *joined*.
+    /// The most important signal. An unknown signal is treated as `joined`.
     pub says: LightSignal,
     /// Invocations per second on this node.
     pub calls_per_second: f64,
-    /// Brightness, in percent; zero is dark, for bedrooms and exams. Identify is shown all the same.
+    /// Brightness in percent. At 0 the light is off, except for the `identify` signal.
     pub brightness: u8,
-    /// Replicas on this node, in the order of the pixels; surplus ones are not shown.
+    /// The replicas on this node, in pixel order. Replicas that do not fit are not shown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replicas: Vec<ReplicaLight>,
 }
@@ -57,35 +57,35 @@ impl Default for Light {
     }
 }
 
-/// A replica on a strip of pixels, in its function's colour.
+/// A replica as shown on an LED strip, in its function's colour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReplicaLight {
-    /// Its function.
+    /// The function.
     pub function: FunctionName,
-    /// Its state.
+    /// The replica's state.
     #[serde(default)]
     pub glow: Glow,
 }
 
-/// The state of a replica, as far as a light shows it. One that only a newer version knows is as dim as sleep.
+/// The state of a replica as shown on an LED strip. An unknown state is treated as `asleep`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Glow {
-    /// Takes invocations.
+    /// The replica accepts invocations.
     Ready,
-    /// Is starting.
+    /// The replica is starting.
     Starting,
-    /// Is paused until it is called.
+    /// The replica is paused until it is called.
     #[default]
     Asleep,
 }
 
-/// The settings of all lights of a bramble.
+/// The settings for all status lights in the bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LightSettings {
-    /// Brightness, in percent; zero is dark, except for a board that identifies itself.
+    /// Brightness in percent. At 0 the lights are off, except for the `identify` signal.
     pub brightness: u8,
-    /// Hours of every day in which lights stay dark, by the leader's local time.
+    /// The daily period during which the lights stay off, in the leader's local time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quiet: Option<QuietHours>,
 }

@@ -1,10 +1,10 @@
-//! Hours in which lights stay dark.
+//! Quiet hours: the daily period during which status lights stay off.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Hours of every day in which lights stay dark, such as `22:00-07:00`.
+/// A daily period during which status lights stay off, such as `22:00-07:00`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuietHours {
     /// Minute of the day at which they begin.
@@ -13,7 +13,7 @@ pub struct QuietHours {
     to: u16,
 }
 
-/// An invalid text for quiet hours.
+/// Quiet hours that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a pair of times: write the start and the end of the quiet hours, such as `22:00-07:00`"

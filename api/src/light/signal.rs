@@ -1,42 +1,42 @@
-//! The table of all light signals, with what they mean and how lamps show them.
+//! The table of status light signals, with their meanings and appearance.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How lamps show a signal, and what it tells people.
+/// The meaning and appearance of a signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Look {
-    /// Its meaning, for people.
+    /// The meaning, as shown to users.
     pub meaning: &'static str,
-    /// The rhythm of one LED, in words for people.
+    /// A description of the blink pattern.
     pub rhythm: &'static str,
-    /// The same in milliseconds: lit first, then dark, and so on; an even number of them.
+    /// The pattern as pairs of on and off times, in milliseconds.
     pub rhythm_ms: &'static [u16],
     /// Red, green and blue, from 0 to 255 each.
     pub colour: [u8; 3],
     /// Its brightness.
     pub strength: Strength,
-    /// What a strip of pixels shows.
+    /// The layout on an LED strip.
     pub strip: Strip,
 }
 
-/// The brightness of a signal, as a share of that of all lights.
+/// The brightness of a signal, relative to the configured brightness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strength {
-    /// All of it.
+    /// Full brightness.
     Full,
-    /// Darker: nothing happens.
+    /// Dimmed, because the node is idle.
     Rest,
-    /// As at rest without invocations, and the brighter the more there are.
+    /// Rises from the idle level with the number of invocations.
     Work,
 }
 
-/// What a strip of pixels shows of a signal.
+/// The layout of a signal on an LED strip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strip {
     /// The signal on the last pixel, the replicas on the others.
     Replicas,
-    /// The same; replicas that start do not blink, so that there are never too many flashes in one second.
+    /// Like `Replicas`, but starting replicas do not blink, to stay within the limit on flashes per second.
     SteadyReplicas,
     /// The signal on all pixels.
     Whole,
@@ -58,10 +58,10 @@ const PINK: [u8; 3] = [255, 0, 200];
 
 macro_rules! signals {
     ($($(#[$attribute:meta])* $signal:ident $name:literal { $($look:tt)* })*) => {
-        /// The condition of a node that its light shows. Later ones are more important: of several that apply, show the
-        /// greatest.
+        /// The signal that a node's status light shows. Signals are listed in increasing priority.
         ///
-        /// The leader decides most of them; starting, looking, waiting, cut off and stopping are known to the node alone.
+        /// The leader chooses most of them. Only the node itself knows when it is booting, looking, waiting, cut off or
+        /// shutting down.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
         pub enum LightSignal {
             $($(#[$attribute])* #[serde(rename = $name)] $signal,)*
@@ -76,7 +76,7 @@ macro_rules! signals {
                 match self { $(Self::$signal => $name),* }
             }
 
-            /// How lamps show it, and what it tells people.
+            /// Returns the signal's meaning and appearance.
             pub const fn look(self) -> &'static Look {
                 match self { $(Self::$signal => &Look { $($look)* }),* }
             }
@@ -85,7 +85,7 @@ macro_rules! signals {
 }
 
 signals! {
-    /// The board starts.
+    /// The node is booting.
     Booting "booting" {
         meaning: "Starting. Wait a minute.",
         rhythm: "one second lit, one second dark",
@@ -94,7 +94,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Filling,
     }
-    /// The node looks for its bramble.
+    /// The node is looking for its bramble.
     Looking "looking" {
         meaning: "Looking for its bramble.",
         rhythm: "a blip every second",
@@ -103,7 +103,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Running,
     }
-    /// The node was found, and waits until a user admits it.
+    /// The node is waiting for a user to admit it.
     Waiting "waiting" {
         meaning: "Waiting to be admitted: press Admit in the portal.",
         rhythm: "two blips every second, like a knock at the door",
@@ -112,7 +112,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Whole,
     }
-    /// A node of the bramble, idle.
+    /// The node has joined and is idle.
     #[default]
     Joined "joined" {
         meaning: "Part of the bramble, at rest.",
@@ -122,7 +122,7 @@ signals! {
         strength: Strength::Rest,
         strip: Strip::Replicas,
     }
-    /// The leader, idle.
+    /// The node is the leader and is idle.
     Leader "master" {
         meaning: "The leader, at rest.",
         rhythm: "lit, with two short gaps every two seconds",
@@ -131,7 +131,7 @@ signals! {
         strength: Strength::Rest,
         strip: Strip::Replicas,
     }
-    /// A node that answers invocations.
+    /// The node is handling invocations.
     Working "working" {
         meaning: "Answering calls; the brighter, the more.",
         rhythm: "lit, with a short gap every second",
@@ -140,7 +140,7 @@ signals! {
         strength: Strength::Work,
         strip: Strip::Replicas,
     }
-    /// The leader, answering invocations.
+    /// The node is the leader and is handling invocations.
     LeaderWorking "master-working" {
         meaning: "The leader, answering calls; the brighter, the more.",
         rhythm: "lit, with two short gaps every second",
@@ -158,7 +158,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Replicas,
     }
-    /// A problem with the card.
+    /// The SD card has a problem.
     WarningCard "warning-card" {
         meaning: "Trouble with the card. The portal says more.",
         rhythm: "one long, three short, over and over",
@@ -167,7 +167,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::SteadyReplicas,
     }
-    /// Too hot.
+    /// The node is too hot.
     WarningHeat "warning-heat" {
         meaning: "Too hot. The portal says more.",
         rhythm: "one long, two short, over and over",
@@ -185,7 +185,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::SteadyReplicas,
     }
-    /// The node does not reach the others. Its replicas keep running.
+    /// The node cannot reach the others. Its replicas keep running.
     CutOff "cut-off" {
         meaning: "Cut off from the others. Look at the network cable and the switch.",
         rhythm: "blinking once a second",
@@ -194,7 +194,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Whole,
     }
-    /// The node stops, or writes to a USB stick: neither may be unplugged yet.
+    /// The node is shutting down or writing to a USB stick. Do not unplug either.
     ShuttingDown "shutting-down" {
         meaning: "Do not unplug anything: it shuts down, or saves a backup on a USB stick.",
         rhythm: "lit, with half a second of darkness every two seconds",
@@ -203,7 +203,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::First,
     }
-    /// A user asked this board to identify itself. Shown in the dark, too.
+    /// A user asked the node to identify itself. This is shown even when lights are off.
     Identify "identify" {
         meaning: "Here I am: Identify was pressed.",
         rhythm: "blinking twice a second",

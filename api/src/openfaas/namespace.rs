@@ -1,4 +1,4 @@
-//! `/system/namespace/{name}`.
+//! The OpenFaaS type for `/system/namespace/{name}`.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const MARK: &str = "openfaas";
 /// A namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionNamespace {
-    /// Its name.
+    /// The namespace's name.
     #[serde(default, deserialize_with = "null_as_default")]
     pub name: String,
     /// Annotations.
@@ -33,7 +33,7 @@ pub struct FunctionNamespace {
 }
 
 impl FunctionNamespace {
-    /// The same with the mark of a namespace of functions, which official clients send, and look for.
+    /// Adds the label and annotation that official clients use to recognise a function namespace.
     #[must_use]
     pub fn marked(mut self) -> Self {
         for texts in [&mut self.annotations, &mut self.labels] {

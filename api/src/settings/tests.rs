@@ -28,7 +28,7 @@ fn the_documented_example_says_nothing_as_it_is_and_everything_when_its_lines_ar
     assert_eq!(settings.peers.len(), 2);
 }
 
-/// Invalid values for every key, and words that the remedy must contain.
+/// Invalid values for every key, and fragments that the error must contain.
 const WRONG: [(&str, &str, &[&str]); 38] = [
     (
         "https_port",

@@ -1,4 +1,4 @@
-//! What can be wrong with a deployment.
+//! Validation errors for deployments.
 
 use crate::{
     devices::{self, UnknownDevice},
@@ -93,13 +93,13 @@ pub enum SpecError {
         key: &'static str,
         /// Its value.
         text: String,
-        /// What it has to be.
+        /// A description of the valid values.
         needed: &'static str,
     },
     /// An unknown device.
     #[error("validation failed: annotation {name}: {0}", name = devices::ANNOTATION)]
     Device(#[source] UnknownDevice),
-    /// Nothing that functions could reach.
+    /// An invalid egress annotation.
     #[error("validation failed: annotation {name}: {0}", name = namespaces::ANNOTATION)]
     Egress(#[source] EgressError),
     /// A topic that no broker accepts.

@@ -1,4 +1,4 @@
-//! How replicas are probed: the settings that a function's annotations hold (docs/reference/openfaas.md).
+//! Readiness and liveness probes, as configured by a function's annotations (docs/reference/openfaas.md).
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ pub struct Probe {
     pub initial_delay_ms: u64,
     /// Time between probes, in milliseconds.
     pub period_ms: u64,
-    /// Time limit for an answer, in milliseconds.
+    /// Timeout for the response, in milliseconds.
     pub timeout_ms: u64,
-    /// Number of consecutive failures after which the probe counts as failed.
+    /// Number of consecutive failures after which the probe fails.
     pub failures: u32,
     /// Number of consecutive successes after which a replica is ready.
     pub successes: u32,

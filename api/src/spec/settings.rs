@@ -1,5 +1,5 @@
-//! Checks the labels and annotations that control scaling, sleep, access, queued calls and the user: a typing error would otherwise
-//! go unnoticed.
+//! Validates the labels and annotations that control scaling, sleep, access, queued calls and the user id, so that
+//! typos do not go unnoticed.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use text::duration;
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{gateway::PUBLIC, schedule::MISSED_RUNS};
 
-/// What a setting has to be.
+/// The expected format of a setting.
 #[derive(Clone, Copy, Debug)]
 enum Form {
     Replicas,
     Amount,
     Count,
     Duration,
-    /// A duration longer than nothing.
+    /// A duration greater than zero.
     Period,
     Switch,
     Statuses,
@@ -80,10 +80,10 @@ impl Form {
     }
 }
 
-/// Checks all of them.
+/// Validates all known labels and annotations.
 ///
 /// # Errors
-/// [`SpecError::Setting`] names the first that makes no sense.
+/// [`SpecError::Setting`] names the first invalid one.
 pub(super) fn check(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,

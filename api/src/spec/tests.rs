@@ -1,4 +1,4 @@
-//! Tests what a deployment means, and what is refused.
+//! Tests parsing and validating deployments.
 
 use super::*;
 

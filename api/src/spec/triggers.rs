@@ -1,4 +1,4 @@
-//! The annotations that make a function run by itself: `schedule` and `topic` (docs/functions/triggers.md).
+//! The annotations that trigger a function automatically: `schedule` and `topic` (docs/functions/triggers.md).
 
 use super::{FunctionSpec, SpecError};
 use crate::{
@@ -46,7 +46,7 @@ impl FunctionSpec {
     /// Checks that its annotations name a schedule that can run, or none at all.
     ///
     /// # Errors
-    /// [`ScheduleError`] says why it would never run.
+    /// Returns the reason why the schedule would never run.
     pub fn check_schedule(&self) -> Result<(), ScheduleError> {
         match self.written_schedule() {
             Some(text) => Schedule::check(text),

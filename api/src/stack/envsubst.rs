@@ -17,15 +17,15 @@
 
 use text::glob::{self, Pattern};
 
-/// Most substitutions within one another: each takes a part of the stack.
+/// The maximum nesting depth of substitutions, which bounds the recursion.
 const DEEPEST: usize = 16;
 
-/// Text that ends too early or has a form that nobody knows.
+/// A substitution that is unterminated or has an unknown form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BadSubstitution {
     /// Its line, from 1.
     pub(super) line: usize,
-    /// How it begins.
+    /// Its first characters.
     pub(super) begins: String,
 }
 
@@ -39,10 +39,11 @@ impl std::fmt::Display for BadSubstitution {
     }
 }
 
-/// `text` with every `${…}` replaced by what `value` says of its name; empty means not set.
+/// Replaces every `${…}` in `text`, looking up variables with `value`. An empty value means that the variable is not
+/// set.
 ///
 /// # Errors
-/// [`BadSubstitution`], where one is not understood.
+/// Returns the first substitution that cannot be parsed.
 pub(super) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<String, BadSubstitution> {
     let mut reader = Reader {
         text,
@@ -219,7 +220,7 @@ impl Reader<'_> {
     }
 }
 
-/// Numbers that are none leave the whole, as shells do.
+/// As in shells, an invalid number selects the whole value.
 fn part(value: &str, from: &str, length: Option<&str>) -> String {
     let characters: Vec<char> = value.chars().collect();
     let Ok(from) = from.parse::<i64>() else {

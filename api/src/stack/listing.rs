@@ -1,4 +1,4 @@
-//! A stack file that was sent by itself: without its folder, and without the environment of whoever wrote it.
+//! Parses an uploaded stack file, without access to its folder or its author's environment.
 
 use std::{cell::RefCell, collections::BTreeSet};
 
@@ -11,37 +11,37 @@ use crate::{MessageId, fit::MAX_FUNCTIONS, openfaas::FunctionDeployment, yaml};
 /// Longest stack file that a bramble reads, in bytes.
 pub const MAX_STACK_BYTES: usize = 128 << 10;
 
-/// Answer of POST `/api/v1/stack`: what a stack file says.
+/// Response to POST `/api/v1/stack`: the contents of a stack file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StackListing {
-    /// Its text, whatever encoding it had.
+    /// The file's text, converted to UTF-8.
     pub text: String,
-    /// Why it cannot be read.
+    /// The reason why the file cannot be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_i18n: Option<MessageId>,
-    /// What had to be guessed, and what looks like a typing error.
+    /// Warnings about guessed encodings and likely typos.
     pub notes: Vec<String>,
     /// The message ids of `notes`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes_i18n: Vec<Option<MessageId>>,
-    /// The names in its `${…}`. None of them has a value, so their defaults count.
+    /// The variables used in `${…}` substitutions. They are all unset, so their defaults apply.
     pub variables: BTreeSet<String>,
-    /// Its functions, by name.
+    /// The functions, sorted by name.
     pub functions: Vec<ListedFunction>,
 }
 
 /// One function of a stack file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListedFunction {
-    /// What deploys it.
+    /// The request that deploys the function.
     pub deployment: FunctionDeployment,
-    /// The folder from which its image is to be built.
+    /// The folder that the image must be built from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handler: Option<String>,
-    /// Files with more of its environment, which `deployment` lacks.
+    /// Files with further environment variables, which are not included in `deployment`.
     pub environment_files: Vec<String>,
 }
 

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::MessageId;
 
-/// The header in which POST `/api/v1/restore` has the passphrase, percent-encoded.
+/// The header that carries the percent-encoded passphrase for POST `/api/v1/restore`.
 pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
 
 /// Body of POST `/api/v1/backup`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBackup {
-    /// The passphrase that opens it again.
+    /// The passphrase to encrypt the backup with.
     pub passphrase: String,
 }
 
@@ -25,46 +25,47 @@ impl fmt::Debug for NewBackup {
     }
 }
 
-/// Answer of POST `/api/v1/restore`.
+/// Response to POST `/api/v1/restore`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Restored {
-    /// Name of the bramble that the backup was made of.
+    /// The name of the bramble that the backup came from.
     pub bramble: String,
-    /// When it was made, RFC 3339.
+    /// The time when the backup was created, in RFC 3339 format.
     pub made: String,
-    /// What was added: `2 functions`, `1 user`.
+    /// A summary of the restored items, such as `2 functions`.
     pub added: Vec<String>,
     /// The message ids of `added`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added_i18n: Vec<Option<MessageId>>,
-    /// What was there already, and has stayed as it was: `the user admin`.
+    /// The items that already existed and were left unchanged.
     pub kept: Vec<String>,
     /// The message ids of `kept`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_i18n: Vec<Option<MessageId>>,
-    /// Images that the functions need and the backup only names. Those that no registry has must be sent or built again.
+    /// Images that the functions need but that the backup does not contain. Push or rebuild any that are not in a
+    /// registry.
     pub images: Vec<String>,
 }
 
-/// GET `/api/v1/backup/settings`: backups to USB sticks, and what backups lack.
+/// Response to GET `/api/v1/backup/settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupSettings {
-    /// Whether a USB stick that is plugged into any Pi gets a backup.
+    /// Whether backups are saved automatically on a USB stick plugged into any node.
     pub usb: bool,
-    /// The last one that was saved.
+    /// The most recent backup to a USB stick.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<LastBackup>,
-    /// Images of functions that any backup only names, because they came by hand.
+    /// Images that were added manually. Backups record their names but not their contents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
 }
 
-/// The last backup that was saved on a USB stick.
+/// The most recent backup to a USB stick.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LastBackup {
-    /// When, RFC 3339.
+    /// The time of the backup, in RFC 3339 format.
     pub at: String,
-    /// The Pi with the stick.
+    /// The name of the node with the stick.
     pub node: String,
 }
 
@@ -72,9 +73,9 @@ pub struct LastBackup {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeBackups {
-    /// Whether a USB stick that is plugged into any Pi gets a backup.
+    /// Whether backups are saved automatically on a USB stick plugged into any node.
     pub usb: bool,
-    /// The passphrase that opens these backups; needed to switch them on.
+    /// The passphrase to encrypt these backups with. Required to enable them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passphrase: Option<String>,
 }

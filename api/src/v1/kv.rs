@@ -1,4 +1,4 @@
-//! What functions keep in the key-value store, as users see it.
+//! The key-value store: `/api/v1/functions/{namespace}/{name}/kv`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,19 +8,19 @@ use serde::{Deserialize, Serialize};
 pub struct KeptKey {
     /// The key.
     pub key: String,
-    /// Bytes of its value.
+    /// The size of the value, in bytes.
     pub bytes: usize,
 }
 
-/// GET `/api/v1/functions/{namespace}/{name}/kv/{key}`: a value, as text or, if it is none, in base64.
+/// Response to GET `/api/v1/functions/{namespace}/{name}/kv/{key}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeptValue {
     /// The key.
     pub key: String,
-    /// The value.
+    /// The value, if it is text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// The value, if it is no text.
+    /// The value in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base64: Option<String>,
 }

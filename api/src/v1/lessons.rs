@@ -11,18 +11,18 @@ use crate::{MessageId, ids::FunctionName};
 /// One lesson in GET `/api/v1/lessons`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Lesson {
-    /// The code with which pupils join it; only for those who may hold lessons.
+    /// The code that pupils use to join. Only visible to users who may run lessons.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub code: String,
-    /// Its title.
+    /// The lesson's title.
     pub title: String,
-    /// When it began, RFC 3339.
+    /// The start time, in RFC 3339 format.
     pub began: String,
-    /// Who began it.
+    /// The user who started the lesson.
     pub by: String,
-    /// Whether it is paused: pupils change nothing, and their functions do not run.
+    /// Whether the lesson is paused. While it is, pupils cannot change anything and their functions do not run.
     pub paused: bool,
-    /// Its pupils, by their namespaces.
+    /// The pupils, keyed by namespace.
     pub pupils: BTreeMap<String, Pupil>,
 }
 
@@ -31,7 +31,7 @@ pub struct Lesson {
 pub struct Pupil {
     /// The first name, as typed.
     pub name: String,
-    /// One of twelve colours, from 0 to 11.
+    /// The index of the pupil's colour, from 0 to 11.
     pub colour: u8,
 }
 
@@ -42,7 +42,7 @@ pub struct NewLesson {
     /// The title.
     #[serde(default)]
     pub title: String,
-    /// Limits for each pupil; the usual one where nothing is written.
+    /// The quota for each pupil. Omit it to use the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
 }
@@ -51,7 +51,7 @@ pub struct NewLesson {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PauseLesson {
-    /// Whether the lesson is paused from now on.
+    /// True to pause the lesson, false to resume it.
     pub paused: bool,
 }
 
@@ -59,18 +59,19 @@ pub struct PauseLesson {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CopyFunction {
-    /// The function whose source code each pupil gets, as `name.namespace`.
+    /// The function whose source code is copied to each pupil, as `name.namespace`.
     pub function: FunctionName,
 }
 
-/// Answer of POST `/api/v1/lessons/{code}/copy`.
+/// Response to POST `/api/v1/lessons/{code}/copy`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Copied {
-    /// Number of pupils who have it now.
+    /// The number of pupils who now have the function.
     pub copied: usize,
-    /// Names of pupils who have changed an earlier copy, or have a function of their own by this name: it stays.
+    /// The pupils whose function was left unchanged, because they edited an earlier copy or created one with the same
+    /// name.
     pub kept: Vec<String>,
-    /// Pupils who could not get it, and why.
+    /// The pupils for whom copying failed, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, String>,
     /// The message ids of `refused`, with the same keys, for translation.
@@ -82,21 +83,21 @@ pub struct Copied {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Join {
-    /// The code of the lesson.
+    /// The lesson's code.
     pub code: String,
     /// The pupil's first name.
     pub name: String,
-    /// Whether the pupil of this name, who has joined before, comes back.
+    /// Whether the pupil has joined under this name before and is returning.
     #[serde(default)]
     pub again: bool,
 }
 
-/// Answer of POST `/api/v1/join`, which also opens a session.
+/// Response to POST `/api/v1/join`, which also starts a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Joined {
     /// The pupil's namespace.
     pub namespace: String,
-    /// The function with source code that was changed last in it, if there is any.
+    /// The pupil's most recently edited source code function, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Namespaces: what their functions take together, and what they reach.
+//! Namespaces: their quotas, shares and network access.
 
 use std::collections::BTreeMap;
 
@@ -12,23 +12,23 @@ use crate::{
     units::{Cpu, Memory, Written},
 };
 
-/// One namespace in GET `/api/v1/namespaces`: what OpenFaaS has no field for.
+/// One namespace in GET `/api/v1/namespaces`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Namespace {
-    /// Its name.
+    /// The namespace's name.
     pub name: String,
-    /// Limits on what its functions take together.
+    /// The limits on the total resources of its functions.
     pub quota: Quota,
-    /// What they take at present.
+    /// The resources currently in use.
     pub used: Quota,
-    /// Its share of each common resource.
+    /// The namespace's share of each common resource.
     #[serde(default)]
     pub shares: BTreeMap<Resource, Share>,
-    /// What functions reach that ask for nothing else.
+    /// The default network access for its functions.
     pub egress: Egress,
-    /// The most that a function can ask for.
+    /// The widest network access that a function may request.
     pub egress_allowed: Egress,
-    /// Its owner, if it belongs to a lesson.
+    /// The pupil who owns the namespace, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
 }
@@ -36,35 +36,35 @@ pub struct Namespace {
 /// A namespace's share of one resource, as a count or in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Share {
-    /// The most that it may use; absent if there is no limit.
+    /// The limit. Omitted if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
-    /// How much it uses; absent for resources that are not stored.
+    /// The amount in use. Omitted for resources that are not stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used: Option<u64>,
     /// Whether an admin has set the limit.
     pub custom: bool,
 }
 
-/// Body of PUT `/api/v1/namespaces/{name}`: what is absent stays as it is.
+/// Body of PUT `/api/v1/namespaces/{name}`. Omitted fields are left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeNamespace {
-    /// All limits from now on; what is absent has none.
+    /// The new quota, which replaces the old one. Resources that it omits are unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
     /// The shares to change; `null` restores the default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: BTreeMap<Resource, Option<Amount>>,
-    /// What functions reach that ask for nothing else.
+    /// The default network access for its functions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
-    /// The most that a function can ask for.
+    /// The widest network access that a function may request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_allowed: Option<Egress>,
 }
 
-/// What functions take together, in amounts as in deployments: `256Mi`, `500m`.
+/// The total resources of a namespace's functions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quota {
@@ -74,10 +74,10 @@ pub struct Quota {
     /// Number of replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u32>,
-    /// Memory that these request.
+    /// The total memory requested by the replicas, such as `256Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<Written<Memory>>,
-    /// CPU that these request.
+    /// The total CPU requested by the replicas, such as `500m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<Written<Cpu>>,
 }

@@ -7,53 +7,53 @@ use serde::{Deserialize, Serialize};
 
 use crate::{MessageId, source::Runtime};
 
-/// The source code that a function runs, without its text.
+/// The language and version of the source code that a function runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceInUse {
     /// The language.
     pub runtime: Runtime,
-    /// Its version.
+    /// The version of the source code.
     pub version: u64,
 }
 
-/// Answer of GET `…/source`: the current source code, and which versions there are.
+/// Response to GET `…/source`: the current source code and its history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionSource {
     /// The language.
     pub runtime: Runtime,
-    /// The current version. Later versions have greater numbers, not always the next one.
+    /// The current version. Version numbers increase but are not always consecutive.
     pub version: u64,
-    /// The text of each file, by name.
+    /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
-    /// The versions that are kept, newest first.
+    /// The stored versions, newest first.
     pub versions: Vec<SourceVersion>,
 }
 
-/// One version of a function's source code, without its text.
+/// One version of a function's source code, without the files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceVersion {
-    /// Its number.
+    /// The version number.
     pub version: u64,
-    /// When it was saved, RFC 3339.
+    /// The time when it was saved, in RFC 3339 format.
     pub at: String,
-    /// Who saved it.
+    /// The user who saved it.
     pub by: String,
-    /// Bytes of all files and their names.
+    /// The total size of the files and their names, in bytes.
     pub bytes: usize,
 }
 
-/// Answer of GET `…/source/{version}`.
+/// Response to GET `…/source/{version}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SavedSource {
     /// The language.
     pub runtime: Runtime,
     /// The version.
     pub version: u64,
-    /// The text of each file, by name.
+    /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
-    /// When it was saved, RFC 3339.
+    /// The time when it was saved, in RFC 3339 format.
     pub at: String,
-    /// Who saved it.
+    /// The user who saved it.
     pub by: String,
 }
 
@@ -61,31 +61,31 @@ pub struct SavedSource {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewSource {
-    /// The text of each file, by name; others are removed.
+    /// The contents of each file, by path. Files that are not listed are deleted.
     pub files: BTreeMap<String, String>,
-    /// The version that was edited: if it is not the current one any more, nothing is changed. Absent: whatever is there is
-    /// replaced.
+    /// The version that was edited. If it is no longer current, the request fails with status 409. Omit it to overwrite
+    /// any version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub based_on: Option<u64>,
 }
 
-/// Answer of PUT `…/source`.
+/// Response to PUT `…/source`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceSaved {
-    /// The version that the files have now.
+    /// The new version number.
     pub version: u64,
 }
 
-/// Answer of PUT `…/source` with status 409: somebody else saved another version since.
+/// Response to PUT `…/source` with status 409, when another version has been saved in the meantime.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceConflict {
-    /// The same as a sentence.
+    /// A description of the conflict, in English.
     pub error: String,
     /// The message id of `error`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_i18n: Option<MessageId>,
     /// The current version.
     pub version: u64,
-    /// Who saved it.
+    /// The user who saved the current version.
     pub by: String,
 }

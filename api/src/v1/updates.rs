@@ -1,60 +1,60 @@
-//! Updates of Bramble on all Pis.
+//! Software updates: `/api/v1/updates`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MessageId;
 
-/// Answer of GET `/api/v1/updates`.
+/// Response to GET `/api/v1/updates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Updates {
-    /// The version that all Pis are to run; absent before the first update.
+    /// The target version. Omitted before the first update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// How far it is.
+    /// The phase of the update.
     pub phase: UpdatePhase,
-    /// The same in sentences, with what is in the way and its remedy.
+    /// The progress in human-readable sentences, including any problems and how to fix them.
     pub sentences: Vec<String>,
     /// The message ids of `sentences`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sentences_i18n: Vec<Option<MessageId>>,
-    /// All Pis, by name.
+    /// The version on each node, sorted by name.
     pub nodes: Vec<NodeVersion>,
-    /// A newer version on a USB stick in one of them; POST `/api/v1/updates/stick` begins to bring it to all.
+    /// A newer version found on a USB stick. POST `/api/v1/updates/stick` installs it on all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_stick: Option<String>,
-    /// The address that is asked for newer versions; only admins are told.
+    /// The URL that is checked for newer versions. Only visible to admins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }
 
-/// How far an update is.
+/// The phase of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UpdatePhase {
-    /// There was none yet.
+    /// No update has been started.
     None,
-    /// One Pi after another gets the version.
+    /// The nodes are being updated one at a time.
     Running,
-    /// All Pis that are on run it. Others get it when they are back.
+    /// All running nodes are up to date. The others are updated when they return.
     Done,
-    /// No further Pi gets it.
+    /// The update was stopped, and no further nodes are updated.
     Stopped,
 }
 
-/// The version on one Pi.
+/// The version on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeVersion {
-    /// The Pi's name.
+    /// The node's name.
     pub name: String,
     /// The version that it runs.
     pub version: String,
 }
 
-/// Answer of POST `/api/v1/updates`, `/api/v1/updates/fetch` and `/api/v1/updates/stick`.
+/// Response to POST `/api/v1/updates`, `/api/v1/updates/fetch` and `/api/v1/updates/stick`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StartedUpdate {
-    /// The version that all Pis get now.
+    /// The version that is being installed.
     pub version: String,
 }
 
@@ -62,7 +62,7 @@ pub struct StartedUpdate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateAddress {
-    /// Address of an update file. Absent, PUT forgets the address, and POST takes the one that PUT has set.
+    /// The URL of an update file. If omitted, PUT clears the saved URL and POST uses it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }

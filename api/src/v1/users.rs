@@ -1,4 +1,4 @@
-//! Users, their sessions in the portal, and their tokens.
+//! Users, portal sessions and API tokens.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -7,10 +7,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{MessageId, ids::SessionId};
 
-/// The beginning of every token, by which it is told from a password.
+/// The prefix that distinguishes a token from a password.
 const TOKEN_PREFIX: &str = "bramble_";
 
-/// Characters of a token behind its beginning: 32 random bytes in base64.
+/// The length of a token after the prefix: 32 random bytes in base64.
 const TOKEN_LENGTH: usize = 43;
 
 /// The token with these random characters.
@@ -27,14 +27,14 @@ pub fn is_token(text: &str) -> bool {
 /// One user in GET `/api/v1/users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct User {
-    /// The name.
+    /// The user's name.
     pub name: String,
     /// The role: `admin`, `deployer`, `invoker` or `viewer`.
     pub role: String,
-    /// The namespaces in which a deployer changes things; absent for all of them.
+    /// The namespaces that a deployer may change. If omitted, all namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<BTreeSet<String>>,
-    /// Whether they have a password. Pupils of a lesson have none.
+    /// Whether the user has a password. Pupils do not.
     pub has_password: bool,
 }
 
@@ -42,18 +42,18 @@ pub struct User {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewUser {
-    /// The name.
+    /// The user's name.
     pub name: String,
     /// The password.
     pub password: String,
-    /// The role.
+    /// The role: `admin`, `deployer`, `invoker` or `viewer`.
     pub role: String,
-    /// The namespaces in which a deployer changes things; absent for all of them.
+    /// The namespaces that a deployer may change. If omitted, all namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<BTreeSet<String>>,
 }
 
-/// Body of PUT `/api/v1/users/{name}`. What is absent stays as it is.
+/// Body of PUT `/api/v1/users/{name}`. Omitted fields are left unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UserChange {
@@ -63,7 +63,7 @@ pub struct UserChange {
     /// The new role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// The namespaces in which a deployer changes things from now on; `null` for all of them.
+    /// The namespaces that a deployer may change, or `null` for all namespaces.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -72,18 +72,18 @@ pub struct UserChange {
     pub namespaces: Option<Option<BTreeSet<String>>>,
 }
 
-/// Tells `null` from an absent field.
+/// Distinguishes `null` from an absent field.
 fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(value: D) -> Result<Option<T>, D::Error> {
     T::deserialize(value).map(Some)
 }
 
-/// Body of PUT `/api/v1/session/password`: users change their own.
+/// Body of PUT `/api/v1/session/password`, which changes the current user's password.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewPassword {
-    /// The present password.
+    /// The current password.
     pub old: String,
-    /// The password from now on.
+    /// The new password.
     pub new: String,
 }
 
@@ -104,16 +104,16 @@ hide!(NewUser, UserChange, NewPassword, CreatedToken);
 /// One session in GET `/api/v1/sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OpenSession {
-    /// Its id, with which it can be ended.
+    /// The session's id, for revoking it.
     pub id: SessionId,
-    /// Its user.
+    /// The user's name.
     pub user: String,
-    /// The program that opened it, such as `Firefox on Android`; empty if that is not known.
+    /// The client that signed in, such as `Firefox on Android`. Empty if unknown.
     pub client: String,
-    /// When it was opened, if that is known.
+    /// The sign-in time, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// Whether this request was made in it.
+    /// Whether this is the current session.
     pub is_this: bool,
 }
 
@@ -121,21 +121,21 @@ pub struct OpenSession {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
-    /// What it is for.
+    /// A name that describes the token's purpose.
     pub name: String,
-    /// After how many days it ends; absent for never.
+    /// The number of days until the token expires. If omitted, it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
 }
 
-/// Answer of POST `/api/v1/tokens`.
+/// Response to POST `/api/v1/tokens`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedToken {
-    /// The token. It is shown only here.
+    /// The token. It cannot be retrieved again.
     pub token: String,
-    /// Its id, with which it can be removed.
+    /// The token's id, for revoking it.
     pub id: SessionId,
-    /// When it ends, if ever.
+    /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
 }
@@ -143,18 +143,18 @@ pub struct CreatedToken {
 /// One token in GET `/api/v1/tokens`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Token {
-    /// Its id, with which it can be removed.
+    /// The token's id, for revoking it.
     pub id: SessionId,
-    /// Its user.
+    /// The user who owns the token.
     pub user: String,
-    /// What it is for.
+    /// A name that describes the token's purpose.
     pub name: String,
-    /// When it was created.
+    /// The creation time.
     pub created: String,
-    /// When it ends, if ever.
+    /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
-    /// Why it is refused at present; absent while it is accepted.
+    /// The reason why the token is currently rejected. Omitted if it is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The message id of `problem`, for translation.

@@ -1,6 +1,6 @@
-//! Checks that messages with what only a newer version knows are read all the same, and lose nothing else.
+//! Checks that messages containing values from a newer version can be read without losing anything else.
 //!
-//! Not here: what is replicated, which is read exactly (`cluster/tests/cluster/newer.rs`).
+//! Not here: replicated data, which is read strictly (`cluster/tests/cluster/newer.rs`).
 
 use api::{
     images::{Cleaned, CredentialsAnswer, Loaded, UsedImages},
@@ -16,7 +16,7 @@ use crate::released::{add_unknown, containers, messages, read_back, unknown_valu
 
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
-/// Where a value may be one that this version does not know, and what it counts as; null: as none.
+/// The places where an unknown value may appear, and the default that replaces it. `None` removes the field.
 const OPEN: [(&str, &str, Option<&str>); 12] = [
     ("announcement", "/standing/member/role", Some("node")),
     ("loaded-images", "/images/team~1hello:1/brought", None),

@@ -1,5 +1,5 @@
-//! What released versions wrote, one file for each version: the golden files of its commit, one message per line. They never
-//! change. And the same as a newer version might write it.
+//! Messages written by released versions, one file per release, copied from its golden files. They never change. Also
+//! has helpers that modify them as a newer version might.
 
 #![allow(dead_code, reason = "every test file uses its own part")]
 
@@ -19,7 +19,7 @@ pub(crate) fn read_back<T: Versioned>(message: &Value) -> Result<Value, DecodeEr
     Ok(serde_json::from_slice(&encode(&value)).unwrap())
 }
 
-/// What no version knows yet.
+/// Values that no version knows.
 pub(crate) fn unknown_values() -> [Value; 2] {
     [
         json!("from-the-future"),

@@ -34,7 +34,7 @@ impl Rgb {
 
     /// The colour of the function with this name: always the same, on every node and in every version.
     pub fn of_function(name: &str) -> Self {
-        // FNV-1a with its bits mixed once more: short, and fixed for ever.
+        // FNV-1a with an extra mixing step. It is short and will never change.
         let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
         });
@@ -99,7 +99,7 @@ mod tests {
     fn no_two_functions_differ_by_red_and_green_alone() {
         for (n, one) in FUNCTIONS.iter().enumerate() {
             for other in &FUNCTIONS[n + 1..] {
-                // Brightness or blue tells them apart where red and green look alike.
+                // Users who cannot distinguish red from green can rely on brightness or blue.
                 let lightness =
                     |c: &Rgb| i32::from(c.red) * 30 + i32::from(c.green) * 59 + i32::from(c.blue) * 11;
                 let blue = i32::from(one.blue).abs_diff(i32::from(other.blue));

@@ -53,7 +53,7 @@ impl LightConfig {
     }
 }
 
-/// Why a text names no light.
+/// An invalid light setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseLightConfigError {
     /// No light has that name.

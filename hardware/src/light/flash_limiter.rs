@@ -1,8 +1,8 @@
 //! Limits any light to three flashes per second, whatever signals follow each other: more can harm people with
 //! epilepsy.
 //!
-//! A flash is one that people perceive: a part that has become clearly darker becomes clearly brighter. Each LED of a
-//! frame is watched by itself, and the strip as a whole, too. Pure: time is passed in.
+//! A flash is a clear rise in brightness after a clear fall. Each LED is tracked separately, and so is the strip as a
+//! whole. Pure: time is passed in.
 
 use std::time::Duration;
 

@@ -103,7 +103,7 @@ fn strength(status: &Light) -> u8 {
     }
 }
 
-/// The strip, where the signal has the colour `own` at this moment, and `steady` while it is lit.
+/// The strip, where the signal has the colour `own` right now, and `steady` while it is lit.
 fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [Rgb; PIXELS] {
     let mut strip = [Rgb::OFF; PIXELS];
     let step = |steps: usize| usize::try_from(time / STEP_MS % steps as u64).unwrap_or(0);
@@ -125,7 +125,7 @@ fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [R
     strip
 }
 
-/// The colour of a function. Those of the same name in other namespaces have others, as far as there are enough.
+/// Returns a function's colour. Functions with the same name in different namespaces usually get different colours.
 fn colour_of(function: &FunctionName) -> Rgb {
     match function.namespace() {
         DEFAULT_NAMESPACE => Rgb::of_function(function.name()),

@@ -1,14 +1,14 @@
-//! Shows on a lamp what a light is to say about its node (`api::light`).
+//! Displays a node's status (`api::light`) on a lamp.
 //!
 //! ```text
 //! Light ──► frame(light, time): pure ──► Lamp: one LED, three colours, eight pixels, a terminal
 //! ```
 //!
-//! The pattern alone identifies the signal, so that one LED is enough and nobody needs to see colours: dark with blips
-//! for a node that is not in the bramble, lit with gaps for one that is, long and short for a warning, even blinking
-//! for a start under way. Colours and pixels only add detail. Nothing flashes more than three times in any second,
-//! nothing looks like the codes with which a Pi's own firmware reports that it cannot start (groups of short flashes
-//! after two seconds of darkness), and nothing stands still for more than two seconds: a light that does is dead.
+//! The pattern alone identifies each signal, so one LED is enough and colour vision is not required: mostly off with
+//! short flashes for a node outside the bramble, mostly on with short gaps for a member, long and short flashes for a
+//! warning, and even blinking during boot. Colours and pixels only add detail. No signal flashes more than three times
+//! a second, resembles the Pi firmware's boot error codes (groups of short flashes after two seconds off), or stays
+//! unchanged for more than two seconds, so a frozen light means a dead node.
 //!
 //! Not here: the table of signals (`api::light`), choosing one (the leader does, and the agent where only it knows the
 //! state).

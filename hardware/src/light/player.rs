@@ -1,7 +1,7 @@
 //! Plays a light on a lamp, for as long as it is confirmed.
 //!
-//! It has a thread of its own, since drivers block. It shows nothing by itself: the caller sets the status again and
-//! again, and when that stops (the program hangs) the light goes dark.
+//! The player has a dedicated thread, because drivers block. The caller must keep setting the status. If it stops, for
+//! example because the program hangs, the light turns off.
 
 use std::{
     io,
@@ -21,7 +21,7 @@ use super::{
     pattern::Pattern,
 };
 
-/// A status that was not confirmed for so long is not shown any more.
+/// A status that has not been confirmed for this long is no longer shown.
 const STALE: Duration = Duration::from_millis(1500);
 /// Time after which a failed light is tried again.
 const RETRY: Duration = Duration::from_secs(60);
@@ -149,7 +149,7 @@ impl Shared {
 /// fast signals follow each other, the light flashes no more than three times in a second.
 #[derive(Debug, Default)]
 struct Show {
-    /// The present signal, and when it began.
+    /// The current signal and its start time.
     saying: Option<(LightSignal, Duration)>,
     shown: Frame,
     flash_limiter: FlashLimiter,

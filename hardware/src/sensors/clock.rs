@@ -10,7 +10,7 @@ use crate::files;
 /// The reliability of the clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Clock {
-    /// Set by a time server or by a clock that runs without power, as far as can be determined.
+    /// Apparently set by a time server or a battery-backed clock.
     Set,
     /// Continued from when the machine was last on: the order of events is right, the time is not.
     Restored,
@@ -28,7 +28,7 @@ impl Clock {
             .duration_since(SystemTime::UNIX_EPOCH)
             .is_ok_and(|since| since >= EARLIEST);
         let service = root.join("run/systemd/timesync");
-        // A clock that lost its power as well counts from 1970.
+        // A hardware clock that also lost power restarts at 1970.
         let has_clock = files::number::<u64>(&root.join("sys/class/rtc/rtc0/since_epoch"))
             .is_some_and(|seconds| seconds >= EARLIEST.as_secs());
         if !is_plausible {

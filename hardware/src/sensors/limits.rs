@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 
 use crate::files;
 
-/// Whether memory limits are enforced, by cgroup v2 where it is mounted, else v1; absent where neither tells.
+/// Whether memory limits are enforced, according to cgroup v2 or else v1. `None` if neither is available.
 pub(super) fn memory(root: &Path) -> Option<bool> {
     if let Ok(controllers) = fs::read_to_string(root.join("sys/fs/cgroup/cgroup.controllers")) {
         return Some(controllers.split_whitespace().any(|name| name == "memory"));

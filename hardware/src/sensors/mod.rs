@@ -1,4 +1,4 @@
-//! Reads the machine's present state: power, heat, load, memory, card, network, clock.
+//! Reads the machine's current state: power, temperature, load, memory, card, network and clock.
 //!
 //! [`Readings::read`] reads once and remembers nothing; [`crate::History`] keeps past events, and [`crate::warnings()`]
 //! reports the problems. One file here for each kind of reading.
@@ -28,14 +28,14 @@ pub use self::{
     storage::{Storage, StorageKind},
 };
 
-/// The machine's present state; zero or absent where it is unavailable.
+/// The machine's current state. Unavailable values are zero or absent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Readings {
     /// Time since the machine started, in seconds.
     pub uptime_s: u64,
     /// Runnable processes on average over the last minute.
     pub load: f64,
-    /// The same over five minutes.
+    /// The five-minute load average.
     pub load_5_min: f64,
     /// Memory that the operating system sees, in bytes.
     pub memory_total_bytes: u64,
@@ -78,7 +78,7 @@ pub struct Pressure {
     pub full_60_s: f64,
 }
 
-/// The present state of the running machine: [`Readings::read`] with the time of day.
+/// Calls [`Readings::read`] with the current time.
 pub fn read(root: &Path, disk: &Path) -> Readings {
     Readings::read(root, disk, SystemTime::now())
 }

@@ -49,7 +49,7 @@ fn mount(line: &str) -> Option<Mount> {
     let (mount, system) = line.split_once(" - ")?;
     let mut words = mount.split(' ').skip(2);
     let (device, _, point, options) = (words.next()?, words.next()?, words.next()?, words.next()?);
-    // Newer kernels have words of their own for ext4 after an error.
+    // Newer kernels use special options for ext4 after an error.
     let is_read_only = |options: &str| {
         options
             .split(',')
@@ -64,7 +64,7 @@ fn mount(line: &str) -> Option<Mount> {
     })
 }
 
-/// The kernel writes blanks in names as `\040` and the like.
+/// The kernel escapes special characters in names, such as a space as `\040`.
 fn unescaped(point: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .into_iter()

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::files;
 
-/// The power supply at this moment.
+/// The power supply right now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Power {
     /// Whether the voltage was too low within about the last two seconds, by the kernel's sensor.

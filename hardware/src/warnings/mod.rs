@@ -1,4 +1,4 @@
-//! Detects a machine's problems, and describes them in sentences that name the cure.
+//! Detects hardware problems, and describes each one with its fix.
 //!
 //! Pure: turns [`Readings`], the other known facts and the time into a list. Each warning has a code that never
 //! changes, for programs to rely on; the sentences may be reworded at any time.
@@ -20,9 +20,9 @@ mod rules;
 pub struct Warning {
     /// Identifies it, for programs.
     pub code: Code,
-    /// The problem, in one sentence that speaks of "this Pi".
+    /// The problem, in one sentence.
     pub sentence: Message,
-    /// The cure.
+    /// The fix.
     pub cure: Message,
 }
 
@@ -105,7 +105,7 @@ impl fmt::Display for Code {
     }
 }
 
-/// The complete text for people: the sentence, then the cure.
+/// The problem, followed by the fix.
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.sentence, self.cure)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Code, Known};
 use crate::sensors::{Clock, LinkKind, Readings, StorageKind, Throttled};
 
-/// The code of a problem, a sentence about it, and its cure.
+/// A problem's code, description and fix.
 type Found = (Code, String, &'static str);
 type Rule = fn(&Readings, &Known<'_>) -> Option<Found>;
 
@@ -91,7 +91,7 @@ fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
             (Code::Slowed, sentence.to_owned(), "A heat sink or a fan makes it as fast as it can be.")
         });
     }
-    // Low power and heat have warnings of their own.
+    // Undervoltage and overheating have separate warnings.
     (firmware(Throttled::slowed) && !readings.power.is_low() && is_cooler_than(80.0)).then(|| {
         let sentence =
             "This Pi runs slower than it could: its firmware holds it back because of heat or weak power.";
@@ -317,7 +317,7 @@ fn pages(_: &Readings, known: &Known<'_>) -> Option<Found> {
     })
 }
 
-/// `14 minutes ago`: in full words, as the sentence around it, and new once a minute at most.
+/// Returns a phrase such as `14 minutes ago`. It changes at most once a minute.
 fn words(ago: Duration) -> String {
     match ago.as_secs() {
         0..60 => "less than a minute ago".to_owned(),

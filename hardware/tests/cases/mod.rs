@@ -69,10 +69,10 @@ pub(crate) const WELL: Files = &[
 const THROTTLED: &str = "sys/bus/platform/drivers/raspberrypi-firmware/soc:firmware/get_throttled";
 pub(crate) const TEMPERATURE: &str = "sys/class/thermal/thermal_zone0/temp";
 
-/// The change that makes a board sick, the resulting warning, and words of its sentence and cure.
+/// A simulated fault, the resulting warning, and a fragment of its text.
 pub(crate) type Case = (Sick, Code, &'static str);
 
-/// Changes that make a board sick, each with the one resulting warning, and words of its sentence and cure.
+/// One case for each fault.
 pub(crate) const CASES: &[Case] = &[
     (
         Sick::Files(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]),

@@ -1,4 +1,4 @@
-//! Tests what a node knows of its hardware, and the drawings of it.
+//! Tests hardware detection, warnings, status lights and the generated drawings.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 

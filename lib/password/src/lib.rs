@@ -1,7 +1,7 @@
-//! Checks and hashes passwords, and makes keys of passphrases.
+//! Validates and hashes passwords, and derives keys from passphrases.
 //!
-//! This is the only place that defines how, for controllers, which check passwords and seal backups, and for `bramble-image`, which
-//! writes a hash onto cards. May touch: the kernel's random numbers, for salts.
+//! Controllers use it to check passwords and encrypt backups, and `bramble-image` uses it to write a hash to cards. May
+//! touch: the kernel's random numbers, for salts.
 //!
 //! Not here: remembering correct passwords, and limiting simultaneous checks (`controller`); the form of a hash on a
 //! card (`api::settings`).
@@ -19,7 +19,7 @@ const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
 
-/// Memory and passes of [`key`]. Files are sealed with what it makes, so they never change.
+/// Memory and passes of [`key`]. Changing them would make existing backups unreadable.
 const KEY_MEMORY_KIB: u32 = 19 * 1024;
 const KEY_PASSES: u32 = 8;
 
@@ -39,10 +39,10 @@ pub enum Refusal {
 #[error("the password could not be hashed")]
 pub struct HashError;
 
-/// Checks whether `password` is allowed.
+/// Checks the length of `password`.
 ///
 /// # Errors
-/// [`Refusal`] where not.
+/// Returns a [`Refusal`] if it is too short or too long.
 pub fn check(password: &str) -> Result<(), Refusal> {
     if password.chars().count() < SHORTEST {
         return Err(Refusal::Short);
@@ -65,7 +65,7 @@ pub fn hash(password: &str) -> Result<String, HashError> {
     Ok(hash.to_string())
 }
 
-/// The same with this salt, so that equal passwords have equal hashes.
+/// Like [`hash()`], but with a fixed salt, so that equal passwords have equal hashes.
 ///
 /// # Errors
 /// [`HashError`] where memory runs out.
@@ -81,8 +81,8 @@ pub fn is(password: &str, hash: &str) -> bool {
     argon2().verify_password(password.as_bytes(), hash).is_ok()
 }
 
-/// The key that `passphrase` makes with this salt, for a file that anybody may find, and try passphrases on for years. Takes as
-/// much memory as [`hash()`], and four times as long.
+/// Derives a key from `passphrase` for a file that an attacker could test guesses against for years. Uses as much
+/// memory as [`hash()`] and takes four times as long.
 ///
 /// # Errors
 /// [`HashError`] where memory runs out.

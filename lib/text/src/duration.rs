@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// Go's name of a unit, its length in seconds, and the words that people write for it.
+/// Go's name for a unit, its length in seconds, and its other spellings.
 type Unit = (&'static str, f64, &'static [&'static str]);
 
 const UNITS: [Unit; 6] = [

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-/// The text of a settings file, and the problem of its encoding with the cure.
+/// Decodes a settings file. Also returns any problem with its encoding.
 pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
     let (text, mut wrong) = letters(bytes);
     if text.contains('\0') {
@@ -45,7 +45,7 @@ pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     }
     match str::from_utf8(bytes) {
         Ok(text) => (text.trim_start_matches(MARK).into(), None),
-        // An incomplete character at the end means a truncated file, and says nothing about the others.
+        // An incomplete last character means that the file was truncated, not that it has another encoding.
         Err(error) if error.error_len().is_none() => (
             String::from_utf8_lossy(bytes)
                 .trim_start_matches(MARK)
@@ -60,8 +60,8 @@ pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     }
 }
 
-/// The text of `bytes` without its byte order mark, where they have one and are certainly text. For data that may as
-/// well be a picture or a key, of which every byte counts.
+/// Returns the text without its byte order mark, if `bytes` has one and is certainly text. Safe for data that might be
+/// a picture or a key, which must not be altered.
 pub fn marked(bytes: &[u8]) -> Option<String> {
     let text = match bytes {
         [0xef, 0xbb, 0xbf, ..] => str::from_utf8(bytes).ok()?.to_owned(),
@@ -73,8 +73,8 @@ pub fn marked(bytes: &[u8]) -> Option<String> {
     Some(text.trim_start_matches(MARK).to_owned())
 }
 
-/// Whether `bytes` are text in UTF-16 without the mark that would say so: nearly every program reads a zero byte beside
-/// each letter. Fewer than four letters may as well be numbers.
+/// Whether `bytes` is UTF-16 text without a byte order mark, which most programs would misread. Fewer than four
+/// characters could be binary data and do not qualify.
 pub fn is_unmarked_utf16(bytes: &[u8]) -> bool {
     let is_marked = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     let may_be = bytes.len() >= 8 && bytes.len().is_multiple_of(2) && !is_marked;

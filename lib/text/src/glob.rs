@@ -10,7 +10,7 @@ pub enum Part {
     One(char),
     /// Anything.
     Any,
-    /// As many as you like.
+    /// Any number of characters.
     Many,
     /// One within these ranges, or outside of all of them.
     Of {

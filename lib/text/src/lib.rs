@@ -1,8 +1,7 @@
-//! Reads text that people type and save: their files, and the durations and patterns in them. Also what every program
-//! needs around text: hexadecimal digits, files that are replaced as a whole, and metrics.
+//! Parses text that users write: settings files, durations and patterns. Also has small shared helpers for hexadecimal,
+//! error chains, atomic file replacement and metrics.
 //!
-//! In a crate of its own because every program reads such text, also the small ones of functions, which depend on no
-//! other crate. Without any dependency.
+//! It is a separate crate without dependencies, because the small programs that run inside functions use it too.
 //!
 //! Not here: the meaning of a setting, a table or a stack file.
 

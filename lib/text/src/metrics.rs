@@ -29,7 +29,7 @@ pub struct Durations {
 }
 
 impl Durations {
-    /// Counts one more.
+    /// Records one duration.
     pub fn record(&mut self, took: Duration) {
         self.count += 1;
         self.sum += took;
@@ -97,7 +97,7 @@ impl Metrics {
     }
 }
 
-/// Labels as they stand behind a name; `up_to` is the end of a bucket.
+/// Formats the labels that follow a metric's name. `up_to` is a bucket's upper bound.
 fn written(labels: &[(&str, &str)], up_to: Option<&str>) -> String {
     let end = up_to.map(|end| ("le", end));
     let labels = labels.iter().copied().chain(end);

@@ -1,7 +1,7 @@
 //! The authority that certifies nodes to browsers.
 //!
-//! People put it on their devices, so it can vouch only for servers, and only for names and addresses of local networks: whoever
-//! steals its key cannot pose as a bank.
+//! Users install it on their devices, so it is restricted to server certificates for local names and addresses. A
+//! stolen key cannot be used to impersonate a public website.
 
 use std::net::IpAddr;
 
@@ -47,7 +47,7 @@ pub fn can_certify(name: &str) -> bool {
     }
 }
 
-/// What all its certificates have in common.
+/// Returns the parameters shared by all its certificates.
 ///
 /// Their dates are fixed, since a Pi without the Internet does not know the year. Apple's limit of 825 days is for certificates that
 /// begin after 1 July 2019; that of 398 days is for public authorities only.

@@ -1,4 +1,4 @@
-//! Certificates that users give: whether one can be served, and what it says of itself.
+//! Validates and describes certificates that users upload.
 
 use api::{
     Timestamp,
@@ -12,7 +12,7 @@ use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x
 
 use super::server::certified_key;
 
-/// Longest chain, and longest key, in bytes: usual ones have a tenth.
+/// The maximum size of the chain and of the key, in bytes. Typical ones are a tenth of this.
 const MAX_BYTES: usize = 32 << 10;
 
 /// Why a certificate cannot be served.
@@ -49,16 +49,16 @@ pub enum GivenError {
     /// It would never be used.
     #[error("the certificate names no host: get one with a DNS name among its subject alternative names")]
     NoName,
-    /// It ended on this day.
+    /// The certificate expired on this date.
     #[error("the certificate ended on {0}: renew it, and give the new one")]
     Expired(String),
 }
 
-/// Checks what a user gives at `now`. The chain that comes of it has nothing but certificates: it is stored in the clear, and the file
-/// may have had the key in it, too.
+/// Validates an uploaded certificate at `now`. The returned chain contains only certificates, because it is stored
+/// unencrypted and the uploaded file may also have contained the key.
 ///
 /// # Errors
-/// [`GivenError`] says what has to be different.
+/// Returns the reason why the certificate cannot be served.
 pub fn check(given: &NewCertificate, now: Timestamp) -> Result<KeyedChain, GivenError> {
     if given.chain.len().max(given.key.len()) > MAX_BYTES {
         return Err(GivenError::TooLong);
@@ -83,7 +83,7 @@ pub fn check(given: &NewCertificate, now: Timestamp) -> Result<KeyedChain, Given
     if about.names.is_empty() {
         return Err(GivenError::NoName);
     }
-    // Its beginning is not looked at: a Pi's clock may be years behind.
+    // The start date is not checked, because a Pi's clock may be years behind.
     if expires < now {
         return Err(GivenError::Expired(format!("{:.10}", about.expires)));
     }
@@ -98,12 +98,12 @@ fn pem(certificate: &[u8]) -> String {
     )
 }
 
-/// What the first certificate of `chain` says of itself.
+/// Returns the details of the first certificate in `chain`.
 pub fn describe(chain: &str) -> Option<GivenCertificate> {
     read(chain).map(|(about, _)| about)
 }
 
-/// The same, and when it ends.
+/// Like [`describe`], but also returns the expiry time.
 fn read(chain: &str) -> Option<(GivenCertificate, Timestamp)> {
     let der = CertificateDer::from_pem_slice(chain.as_bytes()).ok()?;
     let (_, certificate) = parse_x509_certificate(&der).ok()?;

@@ -90,9 +90,9 @@ pub struct JoinAttempt<'a> {
     pub to: SocketAddr,
     /// The expected host, if known; any other is disconnected.
     pub meant: Option<NodeId>,
-    /// The join key. With one, a host that does not prove it is told nothing.
+    /// The join key. If set, nothing is revealed to a host that cannot prove that it has the same key.
     pub secret: Option<Arc<JoinSecret>>,
-    /// What this node tells about itself.
+    /// This node's description of itself.
     pub introduction: &'a Introduction,
     /// Whether this node votes for the host to found, should it be a candidate.
     pub vote: bool,
@@ -113,7 +113,7 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// What an admitted node receives. With its key, this makes an [`Identity`](crate::Identity).
+/// The data that an admitted node receives. Together with its key, this forms an [`Identity`](crate::Identity).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
     /// Id of the bramble.
@@ -182,8 +182,8 @@ pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<Answer, JoinError>
     line.answer(greeted, heard)
 }
 
-/// Has the node at `to` prove that it holds the join key, without telling it anything, and returns its announcement.
-/// Before a bramble dissolves into another, it verifies the other one this way.
+/// Asks the node at `to` to prove that it holds the join key, without revealing anything, and returns its announcement.
+/// A bramble verifies another one this way before dissolving into it.
 ///
 /// # Errors
 /// [`JoinError`]; see [`JoinError::is_distrust`].

@@ -53,7 +53,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Interval of keep-alive messages to a waiting node.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
-/// The host's present state.
+/// The host's current state.
 #[derive(Clone, Debug)]
 pub struct HostSelf {
     /// Its announcement.
@@ -82,7 +82,7 @@ pub enum Decision {
     Refused(Refusal),
 }
 
-/// What an admitted node receives.
+/// The data that an admitted node receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// Its certificate, made by [`JoinRequest::certify`].
@@ -100,16 +100,15 @@ pub struct Attempt {
     pub from: SocketAddr,
     /// The sender's id, if it was proved.
     pub node: Option<NodeId>,
-    /// Whether the sender showed a certificate of the bramble, but is no longer a member, or not yet as far as is
-    /// known here.
+    /// Whether the sender has a certificate from this bramble but is not a member, according to this node.
     pub certified: bool,
-    /// The reason, as half a sentence.
+    /// The reason, as a clause.
     pub why: String,
 }
 
 /// Decides on join requests: implemented by a controller over the replicated state, and by a candidate.
 pub trait Admission: Send + Sync + 'static {
-    /// This node's present state.
+    /// Returns this node's current state.
     fn host(&self) -> HostSelf;
 
     /// Decides on a node. Called again every second while the answer is [`Decision::Waiting`], so it must be cheap
@@ -304,7 +303,7 @@ impl JoinHost {
         });
     }
 
-    /// Rejects a peer that has a certificate of this bramble and is no member.
+    /// Rejects a peer that has a certificate from this bramble but is not a member.
     pub(crate) fn turn_away_node(&self, from: SocketAddr, node: NodeId) {
         debug!(%from, %node, "the node has a certificate and is not a member");
         self.0.admission.refused(&Attempt {

@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 const ADDRESS_BURST: u32 = 12;
 const ADDRESS_PER_SECOND: u32 = 3;
 
-/// The same for all addresses together.
+/// The equivalent limits for all addresses together.
 const ALL_BURST: u32 = 200;
 const ALL_PER_SECOND: u32 = 100;
 

@@ -102,7 +102,7 @@ pub(super) enum FromHost {
     },
     /// A user has to admit the joiner; the next answer comes when that is decided. Repeated as a keep-alive.
     Waiting,
-    /// The joiner goes on waiting, and has to identify itself for this many seconds from now; 0 ends it.
+    /// The joiner must keep waiting, and identify itself for this many seconds. 0 stops identifying.
     Identify {
         /// The duration.
         seconds: u32,
@@ -116,7 +116,7 @@ pub(super) enum FromHost {
     },
     /// Rejected.
     Refused(Refusal),
-    /// What only a newer version says.
+    /// A message from a newer version.
     #[serde(other)]
     Unknown,
 }
@@ -308,7 +308,7 @@ mod tests {
         }
     }
 
-    /// What released versions wrote, by name.
+    /// Returns a message that a released version wrote, by name.
     fn released(name: &str) -> Value {
         let messages: Value =
             serde_json::from_str(include_str!("../../tests/released/4e2c220.json")).unwrap();

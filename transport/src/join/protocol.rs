@@ -21,7 +21,7 @@ use crate::{
     verify::{node_of, vouches_for},
 };
 
-/// What a joiner tells about itself.
+/// A joiner's description of itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Introduction {
     /// Its announcement.
@@ -30,13 +30,13 @@ pub struct Introduction {
     pub port: u16,
     /// Its facts.
     pub facts: NodeFacts,
-    /// The board's serial number, if it has one: identifies a board whose card was flashed anew.
+    /// The board's serial number, if it has one. It identifies a board whose card was reflashed.
     pub serial: Option<String>,
     /// The bramble that it was part of, if that bramble is gone.
     pub formerly: Option<BrambleId>,
 }
 
-/// A request to join. The sender's id is proved; everything that it tells about itself is not.
+/// A request to join. The sender's id is verified, but its description of itself is not.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinRequest {
     /// The sender.

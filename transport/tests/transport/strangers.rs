@@ -18,7 +18,7 @@ async fn a_node_of_another_bramble_is_refused() {
     assert!(error.nothing_was_begun(), "{error:?}");
 }
 
-/// Makes a handshake with any configuration that a stranger might have. `Err` says how it was rejected.
+/// Performs a handshake with a configuration that a stranger might use. `Err` describes the rejection.
 async fn connect(peer: Peer, config: rustls::ClientConfig) -> Result<String, String> {
     let socket = TcpStream::connect(peer.address)
         .await

@@ -1,4 +1,4 @@
-//! Tests long-lived traffic: upgraded connections, requests under way at a shutdown, bodies that do not fit in
+//! Tests long-lived traffic: upgraded connections, requests in progress at a shutdown, bodies that do not fit in
 //! memory.
 
 use std::{sync::Mutex, time::Duration};

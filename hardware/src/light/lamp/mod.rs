@@ -1,7 +1,7 @@
 //! Lamps: the hardware that shows frames.
 //!
-//! A lamp shows one frame at a time and knows no patterns, so that it stands still when its program does: no timer of
-//! the kernel goes on blinking for a program that is dead. Dropping a lamp turns it off, or returns it to the kernel.
+//! A lamp shows one frame at a time and knows nothing about patterns, so it freezes when the program does. No kernel
+//! timer keeps blinking for a dead process. Dropping a lamp turns it off or returns it to the kernel.
 
 use std::{error::Error, io, path::Path};
 

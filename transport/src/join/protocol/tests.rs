@@ -140,7 +140,7 @@ fn a_bramble_of_an_earlier_version_takes_the_key_as_it_was_typed() {
     assert_ne!(earlier.tag(), now.tag());
     now.recognise(&mut standing);
     assert_eq!(standing, Standing::Candidate { key: Some(now.tag()) });
-    // A node whose key was typed differently is admitted by present holders of the key.
+    // A node whose key was typed differently is admitted by current holders of the key.
     let otherwise = Arc::new(JoinSecret::stretch("Müller Straße fünf").unwrap());
     assert!(talk(&world, Some(&now), Some(&otherwise)).unwrap().0.proved);
 }

@@ -1,4 +1,4 @@
-//! An attacker that speaks the real protocol over TLS with certificates of its own.
+//! An attacker that speaks the real protocol over TLS with self-made certificates.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
