@@ -87,6 +87,28 @@ pub struct NewPassword {
     pub new: String,
 }
 
+/// Body of POST `/api/v1/first-visit`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FirstVisit {
+    /// The first-visit code that each node displays.
+    pub code: String,
+    /// The new admin password.
+    pub password: String,
+}
+
+/// Response to GET `/api/v1/session`: the signed-in user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Session {
+    /// The user's name.
+    pub user: String,
+    /// The user's role: `admin`, `deployer`, `invoker` or `viewer`.
+    pub role: String,
+    /// The user's permissions: `view_functions`, `change_functions`, `view_nodes`, `change_nodes`, `view_info`,
+    /// `change_users`.
+    pub permissions: Vec<String>,
+}
+
 /// Implements `Debug` without the password.
 macro_rules! hide {
     ($($name:ident),*) => {$(
@@ -99,7 +121,7 @@ macro_rules! hide {
     )*};
 }
 
-hide!(NewUser, UserChange, NewPassword, CreatedToken);
+hide!(FirstVisit, NewUser, UserChange, NewPassword, CreatedToken);
 
 /// One session in GET `/api/v1/sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,0 +1,156 @@
+//! Functions and their replicas: `/api/v1/functions`.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Event, Pupil, SourceInUse, Trigger};
+use crate::{
+    MessageId,
+    ids::{NodeId, ReplicaId},
+    openfaas::FunctionStatus,
+    sync::Phase,
+};
+
+/// Response to GET and body of PUT `/api/v1/sleep`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Sleep {
+    /// The idle time in seconds after which a function sleeps, unless its labels specify otherwise. If omitted, such
+    /// functions never sleep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_seconds: Option<u32>,
+}
+
+/// Response to GET `/api/v1/functions/{namespace}/{name}`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Function {
+    /// The OpenFaaS fields.
+    #[serde(flatten)]
+    pub status: FunctionStatus,
+    /// The function's version. Replicas of older versions are replaced. Bramble versions before 0.4 report 0.
+    #[serde(default)]
+    pub version: u64,
+    /// The replicas and their nodes.
+    pub placements: Vec<Placement>,
+    /// The reason why each node cannot take another replica. Empty if all replicas can be placed.
+    pub refusals: Vec<Refusal>,
+    /// The status in human-readable sentences.
+    pub sentences: Vec<String>,
+    /// The message ids of `sentences`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sentences_i18n: Vec<Option<MessageId>>,
+    /// A detailed explanation of the status with suggested fixes. Includes `sentences`.
+    pub why: Vec<String>,
+    /// The message ids of `why`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub why_i18n: Vec<Option<MessageId>>,
+    /// Recent events, newest first.
+    pub events: Vec<Event>,
+    /// The number of completed invocations by HTTP status, since the leader started counting.
+    #[schemars(with = "BTreeMap<String, u64>")]
+    pub invocations_by_code: BTreeMap<u16, u64>,
+    /// The function's schedule and topics, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
+    /// The source code in use, if the function is deployed from source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<SourceInUse>,
+}
+
+/// One function in GET `/api/v1/functions`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct FunctionSummary {
+    /// The OpenFaaS fields.
+    #[serde(flatten)]
+    pub function: FunctionStatus,
+    /// The function's status.
+    pub status: FunctionPhase,
+    /// The status as a human-readable sentence.
+    pub sentence: String,
+    /// The message id of `sentence`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentence_i18n: Option<MessageId>,
+    /// The number of ready replicas.
+    pub ready: u32,
+    /// The name of each replica's node.
+    pub nodes: Vec<String>,
+    /// The node and phase of each replica.
+    pub placements: Vec<ReplicaAt>,
+    /// Completed invocations per second, averaged over the last few seconds.
+    pub rate: f64,
+    /// The last error from the source code, unless an invocation has succeeded since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The pupil who owns the function, if it is part of a lesson.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pupil: Option<Pupil>,
+}
+
+/// A summary of one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReplicaAt {
+    /// The name of the replica's node.
+    pub node: String,
+    /// The replica's phase.
+    pub phase: Phase,
+}
+
+/// The status of a function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FunctionPhase {
+    /// All desired replicas are ready.
+    Ready,
+    /// Some replicas are ready.
+    PartlyReady,
+    /// No replica is ready yet, but some are starting.
+    Starting,
+    /// No replica is ready, because there is no capacity or the image is not available yet.
+    Waiting,
+    /// No replica is ready, because they are failing.
+    Failing,
+    /// The function has no replicas. The next invocation starts one.
+    ScaledToZero,
+}
+
+/// One replica and its node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Placement {
+    /// The replica's id.
+    pub replica: ReplicaId,
+    /// The name of the replica's node.
+    pub node: String,
+    /// The id of the replica's node.
+    pub node_id: NodeId,
+    /// The replica's phase.
+    pub phase: Phase,
+    /// The reason for the phase, or empty if none is needed.
+    pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+    /// The number of restarts after a crash.
+    pub restarts: u32,
+    /// The version of the function that the replica runs.
+    pub version: u64,
+    /// The replica's HTTP address, as seen from its node. Omitted while it is not running.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The version of the source code that the next invocation will run, if the function has source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<u64>,
+}
+
+/// The reason why a node cannot take another replica of a function.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Refusal {
+    /// The node's name.
+    pub node: String,
+    /// The reason, as a sentence.
+    pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+}

@@ -1,0 +1,116 @@
+//! Queued calls, and the schedules and topics that trigger them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::MessageId;
+
+/// The schedule and topics that invoke a function automatically.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Trigger {
+    /// A human-readable description of the schedule and topics.
+    pub by: String,
+    /// The message id of `by`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_i18n: Option<MessageId>,
+    /// The time of the last run. Omitted before the first run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last: Option<String>,
+    /// The time of the next run, if known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Problems that prevent the function from running as configured, separated by full stops.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
+    /// A limitation that may be intended, such as a topic without a broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+    /// The message id of `notice`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice_i18n: Option<MessageId>,
+    /// The runs that could not be queued since the current leader took over, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<DroppedRuns>,
+}
+
+/// Scheduled runs and MQTT messages for which no call was queued.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DroppedRuns {
+    /// The number of dropped runs.
+    pub count: u64,
+    /// The time of the last dropped run.
+    pub last: String,
+    /// The reason why the last run was dropped.
+    pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+}
+
+/// One queued call or dead letter in GET `/api/v1/calls`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct QueuedCall {
+    /// The call's number in the queue.
+    pub number: u64,
+    /// The call's `X-Call-Id`.
+    pub id: String,
+    /// The function, as `name.namespace`.
+    pub function: String,
+    /// The time when the call was accepted.
+    pub queued_at: String,
+    /// The call's state.
+    pub state: CallState,
+    /// The number of attempts so far.
+    pub attempts: u32,
+    /// The reason why the call failed permanently.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+}
+
+/// The state of a queued call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CallState {
+    /// The call is waiting for its first attempt or for a retry.
+    Waiting,
+    /// The call is running.
+    Running,
+    /// The call failed permanently and is now a dead letter.
+    Failed,
+}
+
+/// Response to GET `/api/v1/calls/{number}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct QueuedRequest {
+    /// The fields from the list of calls.
+    #[serde(flatten)]
+    pub call: QueuedCall,
+    /// The request's path and query.
+    pub path: String,
+    /// The request's headers, without credentials.
+    #[schemars(with = "Vec<[String; 2]>")]
+    pub headers: Vec<(String, String)>,
+    /// The request's body, if it is text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body: Option<String>,
+    /// The request's body in base64, if it is not text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body_base64: Option<String>,
+    /// Whether the subpath, the query, most header values and the body are hidden, because the user may not change the
+    /// function.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redacted: bool,
+}
+
+/// Response to DELETE `/api/v1/calls`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeletedCalls {
+    /// The number of deleted calls.
+    pub deleted: usize,
+}
