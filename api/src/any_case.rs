@@ -18,7 +18,7 @@ use serde_json::{Error, Value};
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let marked = text::marked(bytes);
     let text = marked.as_deref().map_or_else(|| str::from_utf8(bytes), Ok);
-    let text = text.map_err(|_| Error::custom("it is not written in UTF-8"))?;
+    let text = text.map_err(|_| Error::custom("the text is not valid UTF-8"))?;
     let read = T::deserialize(AnyCase(serde_json::from_str(text)?));
     // Parsing the original text again gives the position of the mistake.
     read.map_err(|error| serde_json::from_str::<T>(text).err().unwrap_or(error))
@@ -65,7 +65,7 @@ impl<'de> Deserializer<'de> for AnyCase {
     ) -> Result<V::Value, Error> {
         // The library would also accept a list of values without their names.
         let Value::Object(entries) = self.0 else {
-            return Err(Error::custom("a JSON object is needed: {…}"));
+            return Err(Error::custom("expected a JSON object"));
         };
         // A key with the exact spelling takes precedence over one that differs in case.
         let (exact, other): (Vec<_>, Vec<_>) = entries
@@ -154,6 +154,6 @@ mod tests {
         let error = from_slice::<FunctionDeployment>(b"{\"service\":\"K\xe4se\"}").unwrap_err();
         assert!(error.to_string().contains("UTF-8"), "{error}");
         let error = from_slice::<FunctionDeployment>(b"[\"hello\"]").unwrap_err();
-        assert!(error.to_string().contains("a JSON object is needed"), "{error}");
+        assert!(error.to_string().contains("expected a JSON object"), "{error}");
     }
 }

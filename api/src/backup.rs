@@ -73,7 +73,7 @@ pub struct StickReport {
 }
 
 impl Versioned for StickReport {
-    const NAME: &'static str = "report on a USB stick";
+    const NAME: &'static str = "USB stick report";
     const VERSION: u32 = 1;
 }
 

@@ -53,7 +53,7 @@ pub enum BuildNews {
 }
 
 impl Versioned for BuildNews {
-    const NAME: &'static str = "news of a build";
+    const NAME: &'static str = "build status";
     const VERSION: u32 = 1;
 }
 

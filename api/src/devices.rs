@@ -11,6 +11,8 @@ use std::{borrow::Cow, collections::BTreeSet, fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use crate::{Message, ToMessage, message};
+
 /// The annotation by which a function requests devices: `gpio,i2c`.
 pub const ANNOTATION: &str = "bramble.devices";
 
@@ -53,8 +55,19 @@ impl fmt::Display for Device {
 
 /// An unknown device.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown device `{0}`; known devices are {all}", all = Devices::all())]
+#[error("{}", self.message())]
 pub struct UnknownDevice(pub String);
+
+impl ToMessage for UnknownDevice {
+    fn message(&self) -> Message {
+        message!(
+            "devices.unknown-kind",
+            "unknown device `{name}`; known devices are {known}",
+            name = self.0,
+            known = Devices::all()
+        )
+    }
+}
 
 impl FromStr for Device {
     type Err = UnknownDevice;

@@ -9,7 +9,7 @@ use std::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::namespaces::Network;
+use crate::{Message, ToMessage, message, namespaces::Network};
 
 /// The label that makes a function available on [`GatewaySettings::public_port`].
 pub const PUBLIC: &str = "bramble.public";
@@ -59,24 +59,41 @@ pub struct GatewaySettings {
 
 /// An invalid gateway setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum GatewaySettingsError {
     /// A trusted proxy.
-    #[error("`{0}` is neither an address such as 192.168.1.20 nor a network such as 10.0.0.0/24")]
     Proxy(String),
     /// The time limit.
-    #[error("upstream_timeout_s must be a number of seconds from 1 to 86400")]
     Timeout,
     /// The port.
-    #[error(
-        "public_port must be a port that nodes do not use themselves: none of 0, 80, 443, 7443, 8080 and 8082"
-    )]
     Port,
     /// The path.
-    #[error(
-        "base_path must be a path such as /bramble, of letters, digits, `-`, `_` and `.`, without a slash at its end, and not \
-         begin like the bramble's own addresses (/function, /ui, /system …)"
-    )]
     Path,
+}
+
+impl ToMessage for GatewaySettingsError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Proxy(text) => message!(
+                "gateway.invalid-proxy",
+                "invalid proxy `{text}`: use an address such as 192.168.1.20 or a network such as 10.0.0.0/24",
+                text
+            ),
+            Self::Timeout => message!(
+                "gateway.invalid-timeout",
+                "upstream_timeout_s must be a number of seconds from 1 to 86400"
+            ),
+            Self::Port => message!(
+                "gateway.invalid-public-port",
+                "public_port cannot be 0 or a port that nodes already use (80, 443, 7443, 8080 or 8082)"
+            ),
+            Self::Path => message!(
+                "gateway.invalid-base-path",
+                "base_path must be a path such as /bramble: use letters, digits, `-`, `_` and `.`, omit the \
+                 trailing slash, and avoid Bramble's own paths such as /function, /ui and /system"
+            ),
+        }
+    }
 }
 
 impl GatewaySettings {

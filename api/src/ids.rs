@@ -8,20 +8,41 @@ use std::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::{Message, ToMessage, message};
+
 /// An invalid id or name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum IdError {
     /// Not a replica id.
-    #[error("`{0}` is not a replica id (r and a number)")]
     Replica(String),
     /// Not a generation.
-    #[error("`{0}` is not a generation (epoch.number)")]
     Generation(String),
     /// A name that OpenFaaS clients could not use.
-    #[error(
-        "`{0}` is not a valid name: use 1 to 63 lowercase letters, digits or `-`, beginning and ending with a letter or digit"
-    )]
     Name(String),
+}
+
+impl ToMessage for IdError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Replica(text) => message!(
+                "ids.invalid-replica",
+                "invalid replica id `{text}`: use a value such as r7",
+                text
+            ),
+            Self::Generation(text) => message!(
+                "ids.invalid-generation",
+                "invalid generation `{text}`: expected EPOCH.NUMBER",
+                text
+            ),
+            Self::Name(name) => message!(
+                "ids.invalid-name",
+                "`{name}` is not a valid name: use 1 to 63 lowercase letters, digits or `-`, starting and \
+                 ending with a letter or digit",
+                name
+            ),
+        }
+    }
 }
 
 /// The first 16 bytes of the SHA-256 of `bytes`: as resistant to collisions as ids need to be.
@@ -52,7 +73,7 @@ impl NodeId {
     }
 }
 
-written_in_hexadecimal!(NodeId, 16, "a node id");
+written_in_hexadecimal!(NodeId, 16);
 
 /// Id of a portal session: the first 16 bytes of the SHA-256 of the token in the browser's cookie. Knowing the id is
 /// not enough to take over the session.
@@ -66,7 +87,7 @@ impl SessionId {
     }
 }
 
-written_in_hexadecimal!(SessionId, 16, "the id of a session");
+written_in_hexadecimal!(SessionId, 16);
 
 /// Id of one running copy of a function; never reused in the life of a bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

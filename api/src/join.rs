@@ -25,7 +25,7 @@ impl BrambleId {
     }
 }
 
-written_in_hexadecimal!(BrambleId, 16, "the identity of a bramble");
+written_in_hexadecimal!(BrambleId, 16);
 
 /// A tag that lets nodes with the same join key recognise each other's announcements: eight bytes derived from the
 /// stretched key. If two keys have the same tag, the proof distinguishes them.
@@ -39,7 +39,7 @@ impl KeyTag {
     }
 }
 
-written_in_hexadecimal!(KeyTag, 8, "the tag of a join key");
+written_in_hexadecimal!(KeyTag, 8);
 
 /// The role of a member in its bramble. One that only a newer version knows is neither leader nor controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -12,7 +12,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::units::{Cpu, Memory};
+use crate::{
+    Message, ToMessage, message,
+    units::{Cpu, Memory},
+};
 
 /// The annotation with which a function overrides its namespace's default [`Egress`].
 pub const ANNOTATION: &str = "bramble.egress";
@@ -112,11 +115,19 @@ impl Egress {
 
 /// An invalid egress destination.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`{0}` is nothing that functions could reach; write none, or with commas between: internet, lan, an address such as \
-     192.168.1.20, a network such as 10.0.0.0/24"
-)]
+#[error("{}", self.message())]
 pub struct EgressError(String);
+
+impl ToMessage for EgressError {
+    fn message(&self) -> Message {
+        message!(
+            "namespaces.invalid-egress",
+            "invalid destination `{text}`: use none, or a comma-separated list of internet, lan, \
+                 addresses such as 192.168.1.20 and networks such as 10.0.0.0/24",
+            text = self.0
+        )
+    }
+}
 
 impl FromStr for Egress {
     type Err = EgressError;

@@ -70,7 +70,7 @@ impl FromStr for Platform {
                 Ok(Self::new(os, architecture, variant.unwrap_or_default()))
             }
             _ => Err(format!(
-                "`{text}` is not a platform such as linux/arm64 or linux/arm/v7"
+                "invalid platform `{text}`: use a value such as linux/arm64 or linux/arm/v7"
             )),
         }
     }

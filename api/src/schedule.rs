@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::{fmt::temporal::DateTimeParser, tz::TimeZone};
 use text::duration;
 
-use crate::units::Timestamp;
+use crate::{Message, ToMessage, message, units::Timestamp};
 use crontab::Crontab;
 
 /// The annotation with the schedule.
@@ -41,23 +41,44 @@ const NAMED: [(&str, &str); 7] = [
 
 /// Why a schedule cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ScheduleError {
     /// Text that cannot be parsed.
-    #[error(
-        "`{0}` is not a schedule; write minute, hour, day of the month, month and day of the week, for example `*/5 * * * *`, or `@every 90s`"
-    )]
     Invalid(String),
     /// A rule such as 30 February.
-    #[error("`{0}` never runs, because that date does not exist: check the day and the month")]
     Never(String),
     /// More rules than the leader evaluates.
-    #[error("a schedule may have {MAX_RULES} parts: combine some, as in `0 8,20 * * *`")]
     TooMany,
     /// The cron connector's topic without a schedule.
-    #[error(
-        "the cron topic needs the annotation schedule: add one such as `*/5 * * * *`, or remove the topic"
-    )]
     Missing,
+}
+
+impl ToMessage for ScheduleError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Invalid(text) => message!(
+                "schedule.invalid",
+                "`{text}` is not a valid schedule: use five cron fields (minute, hour, day, month, weekday) \
+                 such as `*/5 * * * *`, or an interval such as `@every 90s`",
+                text
+            ),
+            Self::Never(rule) => message!(
+                "schedule.impossible-date",
+                "`{rule}` never runs, because that date does not exist: check the day and the month",
+                rule
+            ),
+            Self::TooMany => message!(
+                "schedule.too-many-rules",
+                "the schedule has more than {limit} rules: combine some of them, as in `0 8,20 * * *`",
+                limit = MAX_RULES
+            ),
+            Self::Missing => message!(
+                "schedule.missing",
+                "the cron topic requires a `schedule` annotation: add one such as `*/5 * * * *`, or remove \
+                 the topic"
+            ),
+        }
+    }
 }
 
 /// A checked schedule.

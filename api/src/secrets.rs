@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{ids::FunctionName, versioned::Versioned};
+use crate::{Message, ToMessage, ids::FunctionName, message, versioned::Versioned};
 
 /// Path on the node-to-node port where the leader takes a [`SecretsRequest`].
 pub const SECRETS_PATH: &str = "/v1/secrets";
@@ -19,23 +19,39 @@ const MAX_NAME: usize = 253;
 
 /// An invalid secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum SecretError {
     /// The name is invalid.
-    #[error(
-        "secret name `{0}` must be lower-case letters, digits, `-` and `.`, and begin and end with a letter or digit"
-    )]
     Name(String),
     /// The value is empty.
-    #[error("the secret's value is empty")]
     Empty,
     /// The value is text that functions would read with a zero byte beside each letter.
-    #[error(
-        "the secret's value is text in UTF-16 without a byte order mark, which functions cannot read: save it as UTF-8"
-    )]
     Utf16,
     /// The value is too long.
-    #[error("the secret's value is larger than 1 MiB; functions read secrets as a whole, so keep them small")]
     TooLong,
+}
+
+impl ToMessage for SecretError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Name(name) => message!(
+                "secrets.name-invalid",
+                "secret name `{name}` is invalid: use lowercase letters, digits, `-` and `.`, starting and \
+                 ending with a letter or digit",
+                name
+            ),
+            Self::Empty => message!("secrets.value-empty", "the secret's value is empty"),
+            Self::Utf16 => message!(
+                "secrets.value-utf16",
+                "the secret's value is UTF-16 text without a byte order mark, which functions cannot read: \
+                 save it as UTF-8"
+            ),
+            Self::TooLong => message!(
+                "secrets.value-too-large",
+                "the secret's value is larger than 1 MiB; functions read the whole secret at once, so keep it small"
+            ),
+        }
+    }
 }
 
 /// Checks the name of a secret: it is used as a file name.

@@ -80,7 +80,7 @@ pub struct Settings {
     pub docker: Option<String>,
     /// Settings of the lights, as `hardware` reads them.
     pub lights: Vec<Written>,
-    /// The port for HTTPS; 0 is none.
+    /// The HTTPS port. 0 disables HTTPS.
     pub https_port: Option<u16>,
 }
 
@@ -139,7 +139,7 @@ impl Peer {
             Some((name, port)) => (
                 name,
                 port.parse()
-                    .map_err(|_| format!("`{port}` is not a port between 1 and 65535"))?,
+                    .map_err(|_| format!("invalid port `{port}`: use a number from 1 to 65535"))?,
             ),
         };
         let is_label = |label: &str| {
@@ -161,7 +161,7 @@ impl Peer {
 }
 
 fn no_place(text: &str) -> String {
-    format!("`{text}` is not an address such as 192.168.1.20 or pi-4b-7f2a.local")
+    format!("`{text}` is not a valid address: use one such as 192.168.1.20 or pi-4b-7f2a.local")
 }
 
 /// Parses an IPv6 address with or without brackets, port and interface, or a bare IPv4 address.
@@ -214,10 +214,10 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
         let span = error.span().unwrap_or_default();
         let words = match error.message() {
             "duplicate key" => format!(
-                "`{}` is written twice: the first counts; remove one of them",
+                "`{}` is set twice, and only the first value is used: remove one of them",
                 text.get(span.clone()).unwrap_or_default()
             ),
-            message => format!("this cannot be read ({message}); the rest still applies"),
+            message => format!("syntax error ({message}); the other settings still apply"),
         };
         reader.complain(span.start, words);
     }
@@ -277,7 +277,7 @@ impl Reader<'_> {
                 let hash = read_string(key, value)?;
                 if !is_password_hash(&hash) {
                     return Err(
-                        "admin_password_hash is not a hash made by bramble-image: remove the line, and the first visitor chooses the password"
+                        "admin_password_hash is not a hash created by bramble-image: remove the line to choose the password on your first visit"
                             .to_owned(),
                     );
                 }
@@ -297,7 +297,7 @@ impl Reader<'_> {
                     "process" => EngineKind::Process,
                     other => {
                         return Err(format!(
-                            "engine = \"{other}\" is unknown: write \"docker\" or \"process\""
+                            "engine = \"{other}\" is not supported: use \"docker\" or \"process\""
                         ));
                     }
                 });
@@ -306,7 +306,8 @@ impl Reader<'_> {
                 let number = value.as_integer();
                 let port =
                     number.and_then(|number| u16::from_str_radix(number.as_str(), number.radix()).ok());
-                let wrong = "https_port must be a number up to 65535 without quotes, such as 443; 0 switches HTTPS off";
+                let wrong =
+                    "https_port must be a number up to 65535 without quotes, such as 443; 0 disables HTTPS";
                 self.settings.https_port = Some(port.ok_or(wrong)?);
             }
             "interfaces" => self.settings.interfaces = self.list(key, spanned)?,
@@ -342,7 +343,7 @@ impl Reader<'_> {
         self.complain(
             key.map_or(0, |(key, _)| key.span().start),
             format!(
-                "node_name = \"{name}\" is the name of the bramble itself: choose another, or remove the line"
+                "node_name = \"{name}\" is already the name of the bramble: choose another name, or remove the line"
             ),
         );
     }
@@ -361,7 +362,7 @@ impl Reader<'_> {
             if is_list && !item.get_ref().is_str() {
                 self.complain(
                     at,
-                    format!("{key}: each must be in quotes: {key} = [\"…\", \"…\"]"),
+                    format!("{key}: each item must be in quotes: {key} = [\"…\", \"…\"]"),
                 );
                 continue;
             }
@@ -386,7 +387,7 @@ pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
     let is_repetitive = key.chars().collect::<std::collections::BTreeSet<_>>().len() < 8;
     let is_example = key == "otter paper violet engine soup";
     (is_short || is_repetitive || is_example).then_some(
-        "the join key may be easy to guess, and anyone on the network can test guesses unnoticed: use five random words",
+        "the join key may be easy to guess, and anyone on the network can test guesses without being detected: use five random words",
     )
 }
 
@@ -394,10 +395,10 @@ pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
 fn join_key(text: String) -> Result<String, String> {
     match text.chars().count() {
         short if short < SHORTEST_JOIN_KEY => Err(format!(
-            "join_key has {short} characters and needs at least {SHORTEST_JOIN_KEY}: take five random words, for example; until then this node waits to be admitted"
+            "join_key has {short} characters but needs at least {SHORTEST_JOIN_KEY}: use five random words, for example; until then, this node must be admitted manually"
         )),
         long if long > LONGEST_JOIN_KEY => Err(format!(
-            "join_key has {long} characters and may have at most {LONGEST_JOIN_KEY}: take five random words, for example"
+            "join_key has {long} characters, but the limit is {LONGEST_JOIN_KEY}: use five random words, for example"
         )),
         _ => Ok(text),
     }
@@ -425,9 +426,9 @@ fn not_known(key: &str) -> String {
         begun || key.len() > 3 && strsim::osa_distance(&known, &key) <= 2
     });
     match near {
-        Some(known) => format!("`{key}` is not known; it is spelt `{known}`"),
+        Some(known) => format!("unknown key `{key}`; did you mean `{known}`?"),
         None => format!(
-            "`{key}` is not known and has no effect; known keys are {}",
+            "unknown key `{key}` is ignored; valid keys are {}",
             KEYS.join(", ")
         ),
     }
@@ -436,7 +437,7 @@ fn not_known(key: &str) -> String {
 fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     match value {
         DeValue::String(text) if text.trim().is_empty() => {
-            Err(format!("{key} is empty: remove the line, or fill it in"))
+            Err(format!("{key} is empty: enter a value or remove the line"))
         }
         DeValue::String(text) => Ok(text.trim().to_owned()),
         _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
@@ -450,7 +451,7 @@ fn name(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     match is_host_name(&name) {
         true => Ok(name),
         false => Err(format!(
-            "{key} = \"{text}\" is not a valid host name: use letters, digits and hyphens, at most 63"
+            "{key} = \"{text}\" is not a valid host name: use up to 63 letters, digits and hyphens"
         )),
     }
 }

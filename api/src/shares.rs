@@ -7,7 +7,7 @@ use std::{fmt, str::FromStr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::units::Memory;
+use crate::{Message, message, units::Memory};
 
 /// The label that passes the [`Resource::Logs`] share of a replica's namespace from the leader to the agent.
 pub const LOG_SHARE_LABEL: &str = "bramble.log-share";
@@ -84,7 +84,7 @@ impl FromStr for Resource {
         let found = names.iter().position(|name| *name == text.replace('-', "_"));
         found
             .map(|index| Self::ALL[index])
-            .ok_or_else(|| format!("`{text}` is not a share: choose one of {}", names.join(", ")))
+            .ok_or_else(|| format!("unknown share `{text}`: choose one of {}", names.join(", ")))
     }
 }
 
@@ -103,11 +103,15 @@ impl Amount {
     ///
     /// # Errors
     /// A message with examples if the text is not an amount.
-    pub fn value(&self) -> Result<u64, String> {
+    pub fn value(&self) -> Result<u64, Message> {
         match self {
             Self::Number(number) => Ok(*number),
             Self::Text(text) => text.parse().map(Memory::bytes).map_err(|_| {
-                format!("`{text}` is not an amount: write a number such as 500, or a size such as 4Mi")
+                message!(
+                    "shares.amount-invalid",
+                    "invalid amount `{text}`: use a number such as 500, or a size such as 4Mi",
+                    text
+                )
             }),
         }
     }

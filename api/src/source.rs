@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ids::FunctionName, images::built_in, versioned::Versioned};
+use crate::{Message, ToMessage, ids::FunctionName, images::built_in, message, versioned::Versioned};
 
 /// The maximum total size of a function's files, including their names, in bytes.
 pub const MAX_SOURCE_BYTES: usize = 256 << 10;
@@ -94,27 +94,59 @@ pub struct Source {
 
 /// Invalid source code, reported so that its sender can correct it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum SourceError {
     /// The file with the handler is missing.
-    #[error("the file {0} is missing: it holds the function that is called")]
     NoHandler(&'static str),
     /// An invalid name.
-    #[error(
-        "`{0}` cannot be the name of a file: use letters, digits, `_`, `-` and `.`, and `/` between folders"
-    )]
     Name(String),
     /// One name for a file and a folder.
-    #[error("`{0}` cannot be both a file and a folder: rename one of them")]
     Folder(String),
     /// Something other than text.
-    #[error("the file `{0}` has characters that text does not have: only text can be source code")]
     NotText(String),
     /// Too many files.
-    #[error("there are {0} files, and the most is {MAX_FILES}")]
     TooMany(usize),
     /// Too much text.
-    #[error("the files have {} KB together, and the most is {} KB", .0.div_ceil(1024), MAX_SOURCE_BYTES / 1024)]
     TooLong(usize),
+}
+
+impl ToMessage for SourceError {
+    fn message(&self) -> Message {
+        match self {
+            Self::NoHandler(file) => message!(
+                "source.handler-missing",
+                "the file {file} is missing; it must contain the handler",
+                file
+            ),
+            Self::Name(name) => message!(
+                "source.file-name-invalid",
+                "invalid file name `{name}`: use letters, digits, `_`, `-` and `.`, with `/` between folders",
+                name
+            ),
+            Self::Folder(name) => message!(
+                "source.file-and-folder",
+                "`{name}` cannot be both a file and a folder: rename one of them",
+                name
+            ),
+            Self::NotText(name) => message!(
+                "source.file-binary",
+                "the file `{name}` contains binary data; source code must be text",
+                name
+            ),
+            Self::TooMany(count) => message!(
+                "source.file-count-exceeded",
+                "the source code has {count} files, but the limit is {limit}",
+                count,
+                limit = MAX_FILES
+            ),
+            Self::TooLong(bytes) => message!(
+                "source.size-exceeded",
+                "the files total {size} KB, but the limit is {limit} KB",
+                size = bytes.div_ceil(1024),
+                limit = MAX_SOURCE_BYTES / 1024
+            ),
+        }
+    }
 }
 
 impl Source {

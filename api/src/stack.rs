@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::{
+    Message, ToMessage, message,
     openfaas::{FunctionDeployment, FunctionResources},
     yaml,
 };
@@ -225,15 +226,21 @@ impl Stack {
     ///
     /// # Errors
     /// Returns the problem, with its line number if known.
-    pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, String> {
+    pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, Message> {
         let text = match environment {
-            Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.to_string())?,
+            Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.message())?,
             None => text,
         };
         let stack: Self = yaml::read(text)?;
         match stack.version.as_deref() {
             None | Some("" | "1.0") => {}
-            Some(other) => return Err(format!("version {other} is not supported: use 1.0")),
+            Some(other) => {
+                return Err(message!(
+                    "stack.unsupported-version",
+                    "version {version} is not supported: use 1.0",
+                    version = other
+                ));
+            }
         }
         match stack
             .provider
@@ -241,8 +248,19 @@ impl Stack {
             .and_then(|provider| provider.name.as_deref())
         {
             Some("openfaas") => {}
-            Some(other) => return Err(format!("provider.name is `{other}`; it must be `openfaas`")),
-            None => return Err("provider.name is missing; it must be `openfaas`".to_owned()),
+            Some(other) => {
+                return Err(message!(
+                    "stack.wrong-provider",
+                    "provider.name is `{name}`, but it must be `openfaas`",
+                    name = other
+                ));
+            }
+            None => {
+                return Err(message!(
+                    "stack.no-provider",
+                    "provider.name is missing; it must be `openfaas`"
+                ));
+            }
         }
         Ok(stack)
     }

@@ -33,21 +33,21 @@ pub static TEMPLATES: [Template; 5] = [
     Template {
         name: "python3-http",
         language: "Python",
-        description: "Python with its standard library: handle(event, context)",
+        description: "Python with the standard library: handle(event, context)",
         runtime: Some(Runtime::Python),
         files: files!("python3-http": "Dockerfile" "current" "function/handler.py" "template.yml"),
     },
     Template {
         name: "python3",
         language: "Python",
-        description: "Python with its standard library: from a text to a text",
+        description: "Python with the standard library: takes a string and returns a string",
         runtime: Some(Runtime::Python),
         files: files!("python3": "Dockerfile" "current" "function/handler.py" "template.yml"),
     },
     Template {
         name: "node",
         language: "JavaScript",
-        description: "JavaScript without the modules of Node.js: async (event, context)",
+        description: "JavaScript without Node.js modules: async (event, context)",
         runtime: Some(Runtime::JavaScript),
         files: files!("node": "Dockerfile" "current" "function/handler.js" "template.yml"),
     },
@@ -61,7 +61,7 @@ pub static TEMPLATES: [Template; 5] = [
     Template {
         name: "dockerfile",
         language: "Dockerfile",
-        description: "Any image that answers HTTP on port 8080",
+        description: "Any image that serves HTTP on port 8080",
         runtime: None,
         files: files!("dockerfile": "function/Dockerfile" "template.yml"),
     },

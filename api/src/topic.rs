@@ -1,5 +1,7 @@
 //! MQTT topic filters: which ones are valid, and which topics they match (docs/functions/triggers.md).
 
+use crate::{Message, ToMessage, message};
+
 /// The prefix of a shared subscription; the name of the group and the filter follow.
 const SHARE: &str = "$share/";
 
@@ -11,19 +13,42 @@ const MAX_LEVELS: usize = 200;
 
 /// Why a topic cannot be sent to a broker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum TopicError {
     /// A control character or a Unicode non-character.
-    #[error("the topic {0} contains a character that MQTT does not allow: remove it")]
     Character(String),
     /// Too many bytes or levels.
-    #[error("a topic is too long: the limits are 65535 bytes and 200 levels")]
     TooLong,
     /// `$share` without a group or a filter.
-    #[error("the topic {0} is not a valid shared subscription: write `$share/GROUP/TOPIC`")]
     Share(String),
     /// A misplaced wildcard. The topics of other connectors may look like this.
-    #[error("{0} matches nothing: `+` stands for one part between slashes, and `#` for the rest, at the end")]
     Wildcard(String),
+}
+
+impl ToMessage for TopicError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Character(topic) => message!(
+                "topic.invalid-character",
+                "the topic {topic} contains a character that MQTT does not allow: remove it",
+                topic
+            ),
+            Self::TooLong => message!(
+                "topic.too-long",
+                "a topic is too long: the limits are 65535 bytes and 200 levels"
+            ),
+            Self::Share(topic) => message!(
+                "topic.invalid-share",
+                "the topic {topic} is not a valid shared subscription: use `$share/GROUP/TOPIC`",
+                topic
+            ),
+            Self::Wildcard(topic) => message!(
+                "topic.invalid-wildcard",
+                "{topic} matches nothing: `+` must replace a whole level, and `#` must be the last level",
+                topic
+            ),
+        }
+    }
 }
 
 /// Checks that a broker can accept `filter`.

@@ -13,9 +13,8 @@ use crate::{
     versioned::Versioned,
 };
 
-/// Number of processes of a node that are recorded separately: a message of a process that has ended may still be
-/// in progress, and two incarnations do not tell which is the later. Messages live for seconds: one that arrives after
-/// three restarts has been lost long before.
+/// The number of a node's processes that are recorded separately. A report from a process that has exited may still be
+/// in flight, and incarnations have no order. Reports live for seconds, so none arrives three restarts late.
 const PROCESSES_KEPT: usize = 3;
 
 /// Stands for all processes of a node that ended before the separately recorded ones.

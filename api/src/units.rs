@@ -8,6 +8,8 @@ use std::{fmt, str::FromStr, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::{Message, ToMessage, message};
+
 /// An amount of memory, in bytes.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
@@ -69,18 +71,35 @@ impl fmt::Display for Memory {
 
 /// An invalid quantity string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum QuantityError {
     /// Not an amount of memory.
-    #[error("`{0}` is not an amount of memory; write for example 128Mi, 1Gi, 64M or a number of bytes")]
     Memory(String),
     /// Not an amount of CPU.
-    #[error("`{0}` is not an amount of CPU; write for example 100m (a tenth of a core), 0.5 or 2")]
     Cpu(String),
 }
 
-/// Parses a Kubernetes quantity: a number with a decimal (`n u m k M G T P E`) or binary (`Ki Mi Gi Ti Pi Ei`) suffix, or with an
-/// exponent (`1e3`). Counted in parts of which one unit has `parts`, and rounded up; `None` if it is no quantity, negative or too
-/// large.
+impl ToMessage for QuantityError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Memory(text) => message!(
+                "units.invalid-memory",
+                "`{text}` is not a valid amount of memory: use a value such as 128Mi, 1Gi or 64M, or a \
+                 number of bytes",
+                text
+            ),
+            Self::Cpu(text) => message!(
+                "units.invalid-cpu",
+                "`{text}` is not a valid amount of CPU: use a value such as 100m (a tenth of a core), 0.5 or 2",
+                text
+            ),
+        }
+    }
+}
+
+/// Parses a Kubernetes quantity: a number with a decimal suffix (`n u m k M G T P E`), a binary suffix
+/// (`Ki Mi Gi Ti Pi Ei`) or an exponent (`1e3`). Returns it multiplied by `parts` and rounded up, or `None` if it is
+/// invalid, negative or too large.
 fn quantity(text: &str, parts: u128) -> Option<u128> {
     let text = text.trim();
     let end = text
@@ -175,16 +194,17 @@ impl Cpu {
     }
 }
 
-impl fmt::Display for Cpu {
+impl ToMessage for Cpu {
     /// In cores, with as many decimals as needed: `0.05 cores`, `2 cores`.
+    fn message(&self) -> Message {
+        let count = f64::from(self.0) / 1000.0;
+        message!("units.cores", ["{count} core", "{count} cores"], count)
+    }
+}
+
+impl fmt::Display for Cpu {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (self.0 / 1000, self.0 % 1000);
-        if rest == 0 {
-            write!(f, "{whole} cores")
-        } else {
-            let decimals = format!("{rest:03}");
-            write!(f, "{whole}.{} cores", decimals.trim_end_matches('0'))
-        }
+        f.write_str(&self.message())
     }
 }
 

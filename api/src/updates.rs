@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{MessageId, ids::NodeId};
+use crate::{Message, MessageId, ToMessage, ids::NodeId, message};
 
 /// Path on the node-to-node port where a node takes an update file from a controller; the response is the file's version.
 /// Other nodes get the file there, too: a slash and the version follow.
@@ -38,8 +38,18 @@ impl Version {
 
 /// A string that is not a valid version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no version such as 0.5.0")]
+#[error("{}", self.message())]
 pub struct NoVersion(String);
+
+impl ToMessage for NoVersion {
+    fn message(&self) -> Message {
+        message!(
+            "updates.version-invalid",
+            "invalid version `{text}`: expected a version such as 0.7.0",
+            text = self.0
+        )
+    }
+}
 
 impl FromStr for Version {
     type Err = NoVersion;

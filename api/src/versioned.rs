@@ -51,7 +51,7 @@ pub enum DecodeError {
         source: serde_json::Error,
     },
     /// Written by a newer version of this program, which knows more.
-    #[error("the {name} contains what this program does not know: update this node")]
+    #[error("the {name} contains data from a newer version of Bramble: update this node")]
     Unknown {
         /// Name of the value.
         name: &'static str,
@@ -60,7 +60,9 @@ pub enum DecodeError {
         source: serde_json::Error,
     },
     /// Written in a format version that this program cannot read.
-    #[error("the {name} has version {found}; this program reads version {known}: update this node")]
+    #[error(
+        "the {name} has format version {found}, but this node supports version {known}: update this node"
+    )]
     Version {
         /// Name of the value.
         name: &'static str,
@@ -131,7 +133,9 @@ pub fn decode<T: Versioned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let envelope: EnvelopeIn<'_> = serde_json::from_slice(bytes).map_err(malformed::<T>)?;
     let is_other = |sum: u32| sum != crc32fast::hash(envelope.body.get().as_bytes());
     if envelope.crc32.is_some_and(is_other) {
-        return Err(malformed::<T>(serde_json::Error::custom("its checksum is wrong")));
+        return Err(malformed::<T>(serde_json::Error::custom(
+            "the checksum does not match",
+        )));
     }
     decode_body(envelope.v, envelope.body)
 }
@@ -173,29 +177,29 @@ mod tests {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Wish {
+    struct Note {
         text: String,
     }
 
-    impl Versioned for Wish {
-        const NAME: &'static str = "wish";
+    impl Versioned for Note {
+        const NAME: &'static str = "note";
         const VERSION: u32 = 3;
     }
 
     #[test]
     fn a_value_comes_back_from_its_envelope() {
-        let wish = Wish {
+        let note = Note {
             text: "snow".to_owned(),
         };
-        let bytes = encode(&wish);
+        let bytes = encode(&note);
         assert_eq!(bytes, br#"{"v":3,"body":{"text":"snow"}}"#);
-        assert_eq!(decode::<Wish>(&bytes).unwrap(), wish);
+        assert_eq!(decode::<Note>(&bytes).unwrap(), note);
     }
 
     #[test]
     fn a_field_from_the_future_is_passed_over() {
         let bytes = br#"{"v":3,"body":{"text":"snow","flakes":12}}"#;
-        assert_eq!(decode::<Wish>(bytes).unwrap().text, "snow");
+        assert_eq!(decode::<Note>(bytes).unwrap().text, "snow");
     }
 
     /// A replicated value.
@@ -217,17 +221,17 @@ mod tests {
         assert!(error.is_newer());
         assert_eq!(
             error.to_string(),
-            "the law contains what this program does not know: update this node"
+            "the law contains data from a newer version of Bramble: update this node"
         );
         assert!(!decode::<Law>(br#"{"v":1,"body":"Sno"#).unwrap_err().is_newer());
     }
 
     #[test]
     fn an_unknown_version_is_named_and_not_guessed() {
-        let error = decode::<Wish>(br#"{"v":4,"body":{"text":"snow"}}"#).unwrap_err();
+        let error = decode::<Note>(br#"{"v":4,"body":{"text":"snow"}}"#).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the wish has version 4; this program reads version 3: update this node"
+            "the note has format version 4, but this node supports version 3: update this node"
         );
     }
 
@@ -263,22 +267,22 @@ mod tests {
 
     #[test]
     fn damage_is_an_error_and_never_a_panic() {
-        let wish = Wish {
+        let note = Note {
             text: "snow".to_owned(),
         };
-        for whole in [encode(&wish), encode_checked(&wish)] {
+        for whole in [encode(&note), encode_checked(&note)] {
             for cut in 0..whole.len() {
-                assert!(decode::<Wish>(&whole[..cut]).is_err());
+                assert!(decode::<Note>(&whole[..cut]).is_err());
             }
         }
-        let whole = encode_checked(&wish);
-        assert_eq!(decode::<Wish>(&whole).unwrap(), wish);
+        let whole = encode_checked(&note);
+        assert_eq!(decode::<Note>(&whole).unwrap(), note);
         for bit in 0..whole.len() * 8 {
             let mut damaged = whole.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            let read = decode::<Wish>(&damaged).ok();
+            let read = decode::<Note>(&damaged).ok();
             // If it still decodes, the damage hit the name of the checksum field and the value is intact.
-            assert!(read.is_none_or(|read| read == wish), "bit {bit}");
+            assert!(read.is_none_or(|read| read == note), "bit {bit}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Macros that serialise ids as strings, most of them in hexadecimal.
 
+use crate::{Message, ToMessage, message};
+
 /// Describes a type as text, for the API's description.
 macro_rules! described_as_string {
     ($type:ty) => {
@@ -41,16 +43,26 @@ macro_rules! travels_as_string {
 
 /// A string that is not a valid hexadecimal id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not {what} ({digits} hexadecimal digits)")]
+#[error("{}", self.message())]
 pub struct NotAnIdentity {
     pub(crate) text: String,
-    pub(crate) what: &'static str,
     pub(crate) digits: usize,
+}
+
+impl ToMessage for NotAnIdentity {
+    fn message(&self) -> Message {
+        message!(
+            "ids.invalid-hexadecimal",
+            "invalid id `{text}`: expected {digits} hexadecimal digits",
+            text = self.text,
+            digits = self.digits
+        )
+    }
 }
 
 /// Implements the hexadecimal text form for an id of some bytes.
 macro_rules! written_in_hexadecimal {
-    ($type:ident, $bytes:literal, $what:literal) => {
+    ($type:ident, $bytes:literal) => {
         impl std::fmt::Display for $type {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str(&text::hex(&self.0))
@@ -69,7 +81,6 @@ macro_rules! written_in_hexadecimal {
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let refuse = || $crate::written::NotAnIdentity {
                     text: text.chars().take(64).collect(),
-                    what: $what,
                     digits: 2 * $bytes,
                 };
                 let bytes = text::unhex(text).and_then(|bytes| bytes.try_into().ok());

@@ -4,12 +4,14 @@
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, ExternalMessageSource, Options, granit_parser::ErrorKind};
 
+use crate::{Message, message};
+
 /// Parses one document, ignoring any empty ones.
 ///
 /// # Errors
 /// Returns the problem as a clause, with its line number if known.
-pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    let told = |error: Error| {
+pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
+    let describe = |error: Error| {
         let Some(number) = error.location().map(|place| place.line()) else {
             return error_text(error.without_snippet());
         };
@@ -18,20 +20,20 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
             .and_then(|number| text.lines().nth(number.checked_sub(1)?));
         let is_parsers = matches!(error.without_snippet(), Error::ExternalMessage { .. });
         // The parser takes some tabs for lines that begin with no space at all.
-        let words = match line {
-            Some(line) if is_parsers && indentation(line).contains('\t') => TAB.to_owned(),
+        let problem = match line {
+            Some(line) if is_parsers && indentation(line).contains('\t') => tab(),
             _ => error_text(error.without_snippet()),
         };
-        format!("line {number}: {words}")
+        at_line(number, &problem)
     };
-    let mut documents = serde_saphyr::from_multiple_with_options(text, limits()).map_err(told)?;
+    let mut documents = serde_saphyr::from_multiple_with_options(text, limits()).map_err(describe)?;
     match (documents.pop(), documents.is_empty()) {
         (Some(document), true) => Ok(document),
-        (Some(_), false) => Err(
-            "there is more than one document in the file, separated by `---`: use one file for each"
-                .to_owned(),
-        ),
-        (None, _) => serde_saphyr::from_str(text).map_err(told),
+        (Some(_), false) => Err(message!(
+            "yaml.several-documents",
+            "the file contains more than one document, separated by `---`: put each in a separate file"
+        )),
+        (None, _) => serde_saphyr::from_str(text).map_err(describe),
     }
 }
 
@@ -47,7 +49,14 @@ fn limits() -> Options {
     }
 }
 
-const TAB: &str = "there is a tab: write spaces instead";
+/// Prefixes `problem` with its line number.
+pub(crate) fn at_line(line: impl std::fmt::Display, problem: &Message) -> Message {
+    message!("yaml.at-line", "line {line}: {problem}", line, problem)
+}
+
+fn tab() -> Message {
+    message!("yaml.tab", "tabs are not allowed here: use spaces instead")
+}
 
 /// Invisible characters at the beginning of a line.
 fn indentation(line: &str) -> &str {
@@ -55,56 +64,76 @@ fn indentation(line: &str) -> &str {
 }
 
 /// Describes the problem and its fix.
-fn error_text(error: &Error) -> String {
+fn error_text(error: &Error) -> Message {
     match error {
         Error::ExternalMessage { source, .. } => match &**source {
-            ExternalMessageSource::Parser(error) => of_form(error.kind()).to_owned(),
-            _ => error.to_string(),
+            ExternalMessageSource::Parser(error) => of_form(error.kind()),
+            _ => error.to_string().into(),
         },
         Error::DuplicateMappingKey { key: Some(key), .. } => {
-            format!("`{key}` appears twice: remove one of them")
+            message!(
+                "yaml.duplicate-key",
+                "`{key}` appears twice: remove one of them",
+                key
+            )
         }
-        Error::Unexpected { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
-        Error::SerdeInvalidType { expected, .. } if let Some(words) = of_kind(expected) => words.to_owned(),
+        Error::Unexpected { expected, .. } if let Some(message) = of_kind(expected) => message,
+        Error::SerdeInvalidType { expected, .. } if let Some(message) = of_kind(expected) => message,
         Error::AliasError { error, .. } => error_text(error),
         Error::Budget { .. } => {
-            "there is too much in the file: split it, nest it less deeply, or use fewer aliases".to_owned()
+            message!(
+                "yaml.too-complex",
+                "the file is too large or complex: split it, reduce the nesting, or use fewer aliases"
+            )
         }
-        Error::InvalidBooleanStrict { .. } => "write true or false here, without quotes".to_owned(),
-        error => error.to_string(),
+        Error::InvalidBooleanStrict { .. } => {
+            message!("yaml.expected-boolean", "expected true or false, without quotes")
+        }
+        error => error.to_string().into(),
     }
 }
 
 /// Describes a value of the wrong type.
-fn of_kind(expected: &str) -> Option<&'static str> {
+fn of_kind(expected: &str) -> Option<Message> {
     match expected {
-        "sequence start" | "a sequence" => {
-            Some("a list belongs here: [one, two], or each on a line that begins with `- `")
-        }
-        "mapping start" | "a map" => {
-            Some("names with values belong here, each on a line such as `name: value`")
-        }
-        "string" | "a string" => Some("a single value belongs here, not a list or names with values"),
+        "sequence start" | "a sequence" => Some(message!(
+            "yaml.expected-list",
+            "expected a list: use [one, two], or put each item on a line that starts with `- `"
+        )),
+        "mapping start" | "a map" => Some(message!(
+            "yaml.expected-map",
+            "expected key-value pairs, one per line, such as `name: value`"
+        )),
+        "string" | "a string" => Some(message!(
+            "yaml.expected-scalar",
+            "expected a single value, not a list or key-value pairs"
+        )),
         _ => None,
     }
 }
 
 /// Describes a syntax error.
-fn of_form(kind: &ErrorKind) -> &'static str {
+fn of_form(kind: &ErrorKind) -> Message {
     use ErrorKind as Is;
     match kind {
         Is::TabNotAllowed
         | Is::TabInBlockIndentation
         | Is::TabInIndentation
         | Is::TabInPlainScalar
-        | Is::TabAtBlockScalarStart => TAB,
+        | Is::TabAtBlockScalarStart => tab(),
         Is::UnclosedQuotedScalar
         | Is::DocumentIndicatorInQuotedScalar
         | Is::InvalidQuotedScalarIndent
         | Is::InvalidTrailingSingleQuotedScalar
-        | Is::InvalidTrailingDoubleQuotedScalar => "a quotation mark is not closed, or something follows it",
+        | Is::InvalidTrailingDoubleQuotedScalar => message!(
+            "yaml.unclosed-quote",
+            "a closing quotation mark is missing or is followed by extra text"
+        ),
         Is::UnknownQuotedScalarEscape | Is::InvalidQuotedScalarHexEscape => {
-            "a backslash in double quotes begins an escape sequence: write it twice, or use single quotes"
+            message!(
+                "yaml.backslash",
+                "a backslash in double quotes starts an escape sequence: double the backslash, or use single quotes"
+            )
         }
         Is::UnclosedFlowCollection { .. }
         | Is::MismatchedFlowCollectionEnd { .. }
@@ -113,35 +142,80 @@ fn of_form(kind: &ErrorKind) -> &'static str {
         | Is::UnexpectedEofFlowSequence
         | Is::ExpectedFlowMappingSeparator
         | Is::ExpectedFlowSequenceSeparator => {
-            "a bracket is not closed, or a comma is missing: write [one, two] and {name: value, other: value}"
+            message!(
+                "yaml.unclosed-bracket",
+                "a closing bracket or a comma is missing: use the form [one, two] or {{name: value, other: value}}"
+            )
         }
         Is::MappingValueNotAllowed | Is::InvalidColonPlacement | Is::InvalidMappingValueWhitespace => {
-            "there is one colon too many: put a value that contains a colon between quotes, close every bracket above, and \
-             begin the line with as many spaces as the lines that it belongs to"
+            message!(
+                "yaml.unexpected-colon",
+                "unexpected colon: quote any value that contains a colon, close every bracket above, and \
+                 check this line's indentation"
+            )
         }
         Is::SimpleKeyExpected | Is::InvalidSimpleKey => {
-            "a colon and a space are missing: write `name: value`"
+            message!(
+                "yaml.missing-colon",
+                "a colon and a space are missing: use the form `name: value`"
+            )
         }
         Is::UnexpectedCharacter { .. } => {
-            "a value cannot begin with this character: put the value between quotes"
+            message!(
+                "yaml.unexpected-character",
+                "a value cannot start with this character: put the value in quotes"
+            )
         }
         Is::InvalidIndentation
         | Is::ExpectedBlockMappingKey
         | Is::ExpectedBlockSequenceEntry
         | Is::MappingKeyNotAllowed
         | Is::BlockSequenceEntryNotAllowed => {
-            "lines that belong together must begin with the same number of spaces, and lines below a name with more than the name"
+            message!(
+                "yaml.indentation",
+                "the indentation is wrong: indent related lines by the same number of spaces, and further \
+                 than their parent key"
+            )
         }
-        _ => "this is not valid YAML",
+        _ => message!("yaml.invalid", "this is not valid YAML"),
     }
 }
 
 /// Decodes a file however an editor saved it. Also returns a note for each guess.
-pub fn understood(bytes: &[u8]) -> (String, Vec<&'static str>) {
+pub fn understood(bytes: &[u8]) -> (String, Vec<Message>) {
     let (text, wrong) = text::decode(bytes);
     let (text, curly) = straighten(&unfenced(text));
-    let curly = curly.then_some("curly quotes around values are read as straight ones");
-    (text, wrong.into_iter().chain(curly).collect())
+    let curly = curly.then(|| {
+        message!(
+            "yaml.curly-quotes",
+            "curly quotes around values are treated as straight quotes"
+        )
+    });
+    (
+        text,
+        wrong.map(encoding_problem).into_iter().chain(curly).collect(),
+    )
+}
+
+/// Adds an id to a problem that [`text::decode`] reported.
+fn encoding_problem(problem: &str) -> Message {
+    let known = [
+        message!(
+            "yaml.null-bytes",
+            "the file contains zero bytes, which can happen if a card is removed during a write: save \
+                 the file again"
+        ),
+        message!(
+            "yaml.truncated",
+            "the file ends in the middle of a character: save the file again"
+        ),
+        message!(
+            "yaml.not-utf8",
+            "the file is not encoded as UTF-8, so letters such as ä may be wrong: save it as UTF-8"
+        ),
+    ];
+    let found = known.into_iter().find(|message| message == problem);
+    found.unwrap_or_else(|| problem.into())
 }
 
 /// `text` without the fence of a block of code, which is copied with it from chats and manuals. Lines keep their numbers.
@@ -278,6 +352,14 @@ mod tests {
     }
 
     #[test]
+    fn every_encoding_problem_has_an_id() {
+        for bytes in [&b"name: hello\0"[..], b"name: caf\xc3", b"name: K\xe4se\n"] {
+            let (_, notes) = understood(bytes);
+            assert!(matches!(&notes[..], [note] if note.id().is_some()), "{notes:?}");
+        }
+    }
+
+    #[test]
     fn a_scalar_is_read_back_as_the_string_it_was() {
         for text in [
             "abc",
@@ -307,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_documents_do_no_harm_and_a_second_one_is_told() {
+    fn empty_documents_do_no_harm_and_a_second_one_is_reported() {
         for text in ["a\n---\n", "---\na\n...\n", "a\n---\n# nothing\n---\n"] {
             assert_eq!(read::<String>(text).as_deref(), Ok("a"), "{text:?}");
         }
@@ -324,11 +406,11 @@ mod tests {
             ("a: [x\nb: [y]\n", 2, "close every bracket"),
             ("a: [\"x]\nb: [y]\n", 1, "quotation mark"),
             ("a: [x]\nb\n", 2, "colon"),
-            ("a: [x]\nb: x: y\n", 2, "a list belongs here"),
+            ("a: [x]\nb: x: y\n", 2, "expected a list"),
             ("a: [x]\na: [y]\n", 2, "`a` appears twice"),
-            ("a: [x]\nb: y\n", 2, "a list belongs here"),
+            ("a: [x]\nb: y\n", 2, "expected a list"),
             ("a: [x]\nb: [\"C:\\Users\"]\n", 2, "backslash"),
-            ("a: [x]\nb: [@x]\n", 2, "between quotes"),
+            ("a: [x]\nb: [@x]\n", 2, "in quotes"),
         ] {
             let words = read::<Lists>(text).unwrap_err();
             assert!(

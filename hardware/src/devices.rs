@@ -61,7 +61,7 @@ fn belongs(kind: &str, name: &str) -> bool {
         "camera" => {
             ["video", "media", "v4l-subdev"].into_iter().any(numbered) || name.starts_with("dma_heap/")
         }
-        // `ttyS0` and the like exist without any device behind them.
+        // Ports such as `ttyS0` exist even without any hardware behind them.
         "serial" => ["ttyUSB", "ttyACM", "ttyAMA"].into_iter().any(numbered),
         _ => false,
     }

@@ -108,7 +108,7 @@ macro_rules! models {
     };
 }
 
-/// Every kind of board that has a type code of its own.
+/// Every board model that has a distinct type code.
 pub static MODELS: &[Model] = models![
     0x00 "a" "Model A" "model-a" Bcm2835
     0x01 "b" "Model B" "model-b" Bcm2835

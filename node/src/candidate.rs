@@ -84,8 +84,8 @@ pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
         from: attempt.from.ip(),
         node: attempt.node,
         wanted: Wanted::In,
-        why: attempt.why.clone(),
-        why_i18n: None,
+        why: attempt.why.to_string(),
+        why_i18n: attempt.why.id().cloned(),
     }
 }
 
@@ -114,7 +114,7 @@ impl Admission for CandidateJoinHandler {
 
     fn refused(&self, attempt: &Attempt) {
         if self.rejected_peers.note(rejected_peer(attempt)) {
-            info!(from = %attempt.from, why = attempt.why, "turned away");
+            info!(from = %attempt.from, why = %attempt.why, "turned away");
         }
     }
 

@@ -16,16 +16,16 @@ use crate::verify::san_of;
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The authority could not be created.
-    #[error("failed to make the bramble's certificate authority")]
+    #[error("failed to create the bramble's certificate authority")]
     Create(#[source] rcgen::Error),
     /// The stored authority could not be read.
     #[error("failed to read the bramble's certificate authority")]
     Read(#[source] rcgen::Error),
     /// The stored certificate and key are not a pair.
-    #[error("the authority's certificate does not belong to its key")]
+    #[error("the authority's certificate does not match its key")]
     NotAPair,
     /// The certificate request is corrupt, or not signed by the key that it names.
-    #[error("failed to read a node's request for a certificate")]
+    #[error("failed to read a node's certificate request")]
     Request(#[source] rcgen::Error),
     /// The request names another key than the one that its sender proved to hold.
     #[error("node {asked} requested a certificate for the key of {named}")]
@@ -36,7 +36,7 @@ pub enum AuthorityError {
         named: NodeId,
     },
     /// Signing failed.
-    #[error("failed to certify node {node}")]
+    #[error("failed to issue a certificate for node {node}")]
     Issue {
         /// The node.
         node: NodeId,

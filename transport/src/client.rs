@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use api::NodeId;
+use api::{Message, NodeId, ToMessage, message};
 use futures_util::future::select_ok;
 use http::{Request, Response, Uri, uri::Scheme};
 use hyper::client::conn::http1;
@@ -63,21 +63,21 @@ pub enum ConnectError {
     #[error("the TLS handshake failed")]
     Tls(#[source] std::io::Error),
     /// The HTTP connection could not be set up.
-    #[error("failed to begin HTTP")]
+    #[error("the HTTP handshake failed")]
     Http(#[source] BoxError),
     /// It is blocked ([`Client::block`]).
-    #[error("it was removed from the bramble")]
+    #[error("the node was removed from the bramble")]
     Blocked,
     /// The time limit is over.
-    #[error("no answer within {} s", CONNECT_LIMIT.as_secs())]
+    #[error("no response within {} s", CONNECT_LIMIT.as_secs())]
     TimedOut,
 }
 
 /// Why a request got no response.
 #[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ClientError {
     /// No connection: nothing was sent.
-    #[error("failed to reach node {} at {}", peer.id, peer.address)]
     Connect {
         /// The peer.
         peer: Peer,
@@ -86,7 +86,6 @@ pub enum ClientError {
         source: Arc<ConnectError>,
     },
     /// The peer refused the request without processing it.
-    #[error("node {} at {} did not take the request", peer.id, peer.address)]
     NotTaken {
         /// The peer.
         peer: Peer,
@@ -95,7 +94,6 @@ pub enum ClientError {
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
     /// The connection broke, or the peer gave up, after the request was sent: it may have been processed.
-    #[error("node {} at {} did not answer", peer.id, peer.address)]
     Broken {
         /// The peer.
         peer: Peer,
@@ -103,6 +101,31 @@ pub enum ClientError {
         #[source]
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
+}
+
+impl ToMessage for ClientError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Connect { peer, .. } => message!(
+                "peers.unreachable",
+                "failed to reach node {node} at {address}",
+                node = peer.id,
+                address = peer.address
+            ),
+            Self::NotTaken { peer, .. } => message!(
+                "peers.request-refused",
+                "node {node} at {address} did not accept the request",
+                node = peer.id,
+                address = peer.address
+            ),
+            Self::Broken { peer, .. } => message!(
+                "peers.no-response",
+                "node {node} at {address} did not respond",
+                node = peer.id,
+                address = peer.address
+            ),
+        }
+    }
 }
 
 impl ClientError {

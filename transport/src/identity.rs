@@ -25,7 +25,7 @@ const AUTHORITY_FILE: &str = "authority.pem";
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// The key could not be created or used.
-    #[error("failed to make the node's key")]
+    #[error("failed to generate the node's key")]
     Key(#[source] rcgen::Error),
     /// A file could not be read.
     #[error("failed to read `{path}`")]
@@ -46,7 +46,7 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// A file does not have the expected contents.
-    #[error("`{path}` is damaged: it holds no {what} in PEM")]
+    #[error("`{path}` is damaged: it contains no PEM-encoded {what}")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -54,7 +54,7 @@ pub enum IdentityError {
         what: &'static str,
     },
     /// The certificate is for another key.
-    #[error("the certificate is not this node's: it belongs to {theirs}, the key to {ours}")]
+    #[error("the certificate belongs to node {theirs}, but the key belongs to node {ours}")]
     AnotherKey {
         /// The node of our key.
         ours: NodeId,
@@ -270,7 +270,7 @@ impl Identity {
 fn read(path: &Path) -> Result<String, IdentityError> {
     let read = fs::read_to_string(path).and_then(|file| {
         let text = checksum::check(&file).map(str::to_owned);
-        text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "its checksum is wrong"))
+        text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the checksum does not match"))
     });
     read.map_err(|source| IdentityError::Read {
         path: path.to_owned(),

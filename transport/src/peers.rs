@@ -294,16 +294,16 @@ impl PeerPool {
                 tokio::select! {
                     ended = driver.as_mut() => {
                         if let Err(error) = ended {
-                            debug!(%peer, %error, "a connection broke");
+                            debug!(%peer, %error, "a connection was lost");
                         }
                         break true;
                     }
                     () = cut.cancelled() => {
-                        debug!(%peer, "a connection was cut: it is shut out");
+                        debug!(%peer, "closed a connection to a blocked node");
                         break false;
                     }
                     () = silent.as_mut() => {
-                        debug!(%peer, "a connection fell silent");
+                        debug!(%peer, "a connection timed out");
                         break false;
                     }
                     // Once forgotten, it ends when its last request and serial connection do.

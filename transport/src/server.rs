@@ -88,7 +88,7 @@ pub enum PeerStatus {
     Member,
     /// It is not a known member, and is rejected without an explanation.
     Unknown,
-    /// It was removed, and is told so ([`REMOVED`]).
+    /// It was removed, and receives [`REMOVED`].
     Removed,
 }
 
@@ -195,7 +195,7 @@ async fn listen<S, B>(
             Ok(accepted) => accepted,
             Err(error) => {
                 // Most likely there are no file descriptors left; a connection that ends frees one.
-                debug!(%error, "failed to take a connection");
+                debug!(%error, "failed to accept a connection");
                 sleep(Duration::from_millis(50)).await;
                 continue;
             }
@@ -210,7 +210,7 @@ async fn listen<S, B>(
         let (serial, serial_places, peers) = (hosts.serial.clone(), serial_places.clone(), peers.clone());
         connections.spawn(async move {
             let Ok(Ok(hello)) = timeout(HELLO_LIMIT, Hello::of(socket)).await else {
-                debug!(%from, "the peer did not begin a handshake");
+                debug!(%from, "the peer did not start a handshake");
                 return;
             };
             drop(place);
@@ -253,7 +253,13 @@ async fn listen<S, B>(
                 Ok(Err(error)) => {
                     debug!(%error, "refused a connection");
                     if let Some(join) = join.filter(|_| is_of_a_stranger(&error)) {
-                        join.turn_away(from, "its certificate is not from this bramble");
+                        join.turn_away(
+                            from,
+                            api::message!(
+                                "joining.foreign-certificate",
+                                "its certificate is not from this bramble"
+                            ),
+                        );
                     }
                 }
                 Err(_) => debug!("a handshake took too long"),
@@ -359,7 +365,7 @@ async fn converse<S, B>(
     }
     let (stream, guard) = match hold(stream.socket()) {
         Ok(socket) => Guarded::new(stream, socket),
-        Err(error) => return debug!(%peer, %error, "a connection cannot be guarded"),
+        Err(error) => return debug!(%peer, %error, "failed to duplicate a connection's socket"),
     };
     let builder = builder.http1_only();
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
@@ -385,11 +391,11 @@ where
         tokio::select! {
             ended = connection.as_mut() => {
                 if let Err(error) = ended {
-                    debug!(%peer, %error, "a connection broke");
+                    debug!(%peer, %error, "a connection was lost");
                 }
                 return;
             }
-            () = not_admitted.as_mut() => return debug!(%peer, "cut off: not admitted"),
+            () = not_admitted.as_mut() => return debug!(%peer, "closed a connection from a node that is not admitted"),
             () = shutdown.cancelled(), if !ending => {
                 ending = true;
                 connection.as_mut().graceful_shutdown();
@@ -398,7 +404,7 @@ where
     }
 }
 
-/// Returns once the peer is no longer admitted. Not at once: a removed node has to be told so, and nothing else.
+/// Returns once the peer is no longer admitted, after a delay that lets a removed node receive [`REMOVED`].
 async fn until_not_admitted(peer: NodeId, admitted: &Admitted) {
     let mut check = interval_at(Instant::now() + ADMISSION_CHECK, ADMISSION_CHECK);
     check.set_missed_tick_behavior(MissedTickBehavior::Delay);

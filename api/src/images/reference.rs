@@ -2,6 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
+use crate::{Message, ToMessage, message};
+
 /// The registry of images whose name contains none.
 const DOCKER_HUB: &str = "docker.io";
 
@@ -16,8 +18,18 @@ pub struct Reference {
 
 /// An invalid image name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` does not name an image: write it as registry/name:tag, in lower case")]
+#[error("{}", self.message())]
 pub struct ReferenceError(String);
+
+impl ToMessage for ReferenceError {
+    fn message(&self) -> Message {
+        message!(
+            "images.invalid-reference",
+            "invalid image name `{name}`: use the form registry/name:tag, in lower case",
+            name = self.0
+        )
+    }
+}
 
 impl Reference {
     /// Host of the registry, and port if there is one: `docker.io`, `localhost:5000`.

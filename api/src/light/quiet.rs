@@ -4,6 +4,8 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::{Message, ToMessage, message};
+
 /// A daily period during which status lights stay off, such as `22:00-07:00`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuietHours {
@@ -15,10 +17,18 @@ pub struct QuietHours {
 
 /// Quiet hours that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`{0}` is not a pair of times: write the start and the end of the quiet hours, such as `22:00-07:00`"
-)]
+#[error("{}", self.message())]
 pub struct ParseQuietHoursError(String);
+
+impl ToMessage for ParseQuietHoursError {
+    fn message(&self) -> Message {
+        message!(
+            "lights.invalid-quiet-hours",
+            "invalid quiet hours `{text}`: enter a start and an end time, such as `22:00-07:00`",
+            text = self.0
+        )
+    }
+}
 
 impl QuietHours {
     /// Whether lights stay dark at this minute of the day, local time.

@@ -87,8 +87,8 @@ macro_rules! signals {
 signals! {
     /// The node is booting.
     Booting "booting" {
-        meaning: "Starting. Wait a minute.",
-        rhythm: "one second lit, one second dark",
+        meaning: "Starting up. This takes about a minute.",
+        rhythm: "one second on, one second off",
         rhythm_ms: &[1000, 1000],
         colour: WHITE,
         strength: Strength::Full,
@@ -97,7 +97,7 @@ signals! {
     /// The node is looking for its bramble.
     Looking "looking" {
         meaning: "Looking for its bramble.",
-        rhythm: "a blip every second",
+        rhythm: "one short flash every second",
         rhythm_ms: &[100, 900],
         colour: BLUE,
         strength: Strength::Full,
@@ -105,8 +105,8 @@ signals! {
     }
     /// The node is waiting for a user to admit it.
     Waiting "waiting" {
-        meaning: "Waiting to be admitted: press Admit in the portal.",
-        rhythm: "two blips every second, like a knock at the door",
+        meaning: "Waiting to be admitted. Select Admit in the portal.",
+        rhythm: "two short flashes every second",
         rhythm_ms: &[100, 200, 100, 600],
         colour: BLUE,
         strength: Strength::Full,
@@ -115,8 +115,8 @@ signals! {
     /// The node has joined and is idle.
     #[default]
     Joined "joined" {
-        meaning: "Part of the bramble, at rest.",
-        rhythm: "lit, with a short gap every two seconds",
+        meaning: "Connected and idle.",
+        rhythm: "on, with a short gap every two seconds",
         rhythm_ms: &[1850, 150],
         colour: BLUE,
         strength: Strength::Rest,
@@ -124,8 +124,8 @@ signals! {
     }
     /// The node is the leader and is idle.
     Leader "master" {
-        meaning: "The leader, at rest.",
-        rhythm: "lit, with two short gaps every two seconds",
+        meaning: "Leader, idle.",
+        rhythm: "on, with two short gaps every two seconds",
         rhythm_ms: &[1550, 150, 150, 150],
         colour: LIGHT_BLUE,
         strength: Strength::Rest,
@@ -133,8 +133,8 @@ signals! {
     }
     /// The node is handling invocations.
     Working "working" {
-        meaning: "Answering calls; the brighter, the more.",
-        rhythm: "lit, with a short gap every second",
+        meaning: "Handling calls. Brighter means busier.",
+        rhythm: "on, with a short gap every second",
         rhythm_ms: &[850, 150],
         colour: BLUE,
         strength: Strength::Work,
@@ -142,8 +142,8 @@ signals! {
     }
     /// The node is the leader and is handling invocations.
     LeaderWorking "master-working" {
-        meaning: "The leader, answering calls; the brighter, the more.",
-        rhythm: "lit, with two short gaps every second",
+        meaning: "Leader, handling calls. Brighter means busier.",
+        rhythm: "on, with two short gaps every second",
         rhythm_ms: &[550, 150, 150, 150],
         colour: LIGHT_BLUE,
         strength: Strength::Work,
@@ -152,7 +152,7 @@ signals! {
     /// A replica is starting.
     Starting "starting" {
         meaning: "A replica is starting.",
-        rhythm: "short, longer, long, over and over",
+        rhythm: "short, medium and long flashes, repeating",
         rhythm_ms: &[200, 200, 400, 200, 800, 200],
         colour: PURPLE,
         strength: Strength::Full,
@@ -160,8 +160,8 @@ signals! {
     }
     /// The SD card has a problem.
     WarningCard "warning-card" {
-        meaning: "Trouble with the card. The portal says more.",
-        rhythm: "one long, three short, over and over",
+        meaning: "SD card problem. See the portal for details.",
+        rhythm: "one long flash and three short ones, repeating",
         rhythm_ms: &[800, 200, 200, 200, 200, 200, 200, 600],
         colour: ORANGE,
         strength: Strength::Full,
@@ -169,8 +169,8 @@ signals! {
     }
     /// The node is too hot.
     WarningHeat "warning-heat" {
-        meaning: "Too hot. The portal says more.",
-        rhythm: "one long, two short, over and over",
+        meaning: "Too hot. See the portal for details.",
+        rhythm: "one long flash and two short ones, repeating",
         rhythm_ms: &[800, 200, 200, 200, 200, 600],
         colour: ORANGE,
         strength: Strength::Full,
@@ -178,8 +178,8 @@ signals! {
     }
     /// The power supply is too weak.
     WarningPower "warning-power" {
-        meaning: "The power supply is too weak. The portal says more.",
-        rhythm: "one long, one short, over and over",
+        meaning: "The power supply is too weak. See the portal for details.",
+        rhythm: "one long flash and one short one, repeating",
         rhythm_ms: &[800, 200, 200, 600],
         colour: ORANGE,
         strength: Strength::Full,
@@ -187,7 +187,7 @@ signals! {
     }
     /// The node cannot reach the others. Its replicas keep running.
     CutOff "cut-off" {
-        meaning: "Cut off from the others. Look at the network cable and the switch.",
+        meaning: "Cut off from the other Pis. Check the network cable and the switch.",
         rhythm: "blinking once a second",
         rhythm_ms: &[500, 500],
         colour: YELLOW,
@@ -196,8 +196,8 @@ signals! {
     }
     /// The node is shutting down or writing to a USB stick. Do not unplug either.
     ShuttingDown "shutting-down" {
-        meaning: "Do not unplug anything: it shuts down, or saves a backup on a USB stick.",
-        rhythm: "lit, with half a second of darkness every two seconds",
+        meaning: "Shutting down or saving a backup to a USB stick. Do not unplug anything.",
+        rhythm: "on, with a half-second gap every two seconds",
         rhythm_ms: &[1500, 500],
         colour: WHITE,
         strength: Strength::Full,
@@ -205,7 +205,7 @@ signals! {
     }
     /// A user asked the node to identify itself. This is shown even when lights are off.
     Identify "identify" {
-        meaning: "Here I am: Identify was pressed.",
+        meaning: "Blinking because someone selected Identify.",
         rhythm: "blinking twice a second",
         rhythm_ms: &[250, 250],
         colour: PINK,

@@ -30,11 +30,7 @@ fn the_documented_example_says_nothing_as_it_is_and_everything_when_its_lines_ar
 
 /// Invalid values for every key, and fragments that the error must contain.
 const WRONG: [(&str, &str, &[&str]); 38] = [
-    (
-        "https_port",
-        "\"443\"",
-        &["without quotes", "0 switches HTTPS off"],
-    ),
+    ("https_port", "\"443\"", &["without quotes", "0 disables HTTPS"]),
     ("https_port", "70000", &["up to 65535"]),
     ("bramble", "3", &["must be in quotes: bramble = "]),
     (
@@ -42,7 +38,7 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
         "\"Class 4 B\"",
         &["Class 4 B", "letters, digits and hyphens"],
     ),
-    ("bramble", "\"\"", &["is empty: remove the line, or fill it in"]),
+    ("bramble", "\"\"", &["is empty: enter a value or remove the line"]),
     ("portal", "true", &["must be in quotes"]),
     (
         "portal",
@@ -55,11 +51,11 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
         "\"otter violet\"",
         &["has 12 characters", "at least 16", "five random words"],
     ),
-    ("join_key", "LONG", &["has 300 characters", "at most 256"]),
+    ("join_key", "LONG", &["has 300 characters", "the limit is 256"]),
     (
         "join-key",
         "\"otter paper violet engine\"",
-        &["is spelt `join_key`"],
+        &["did you mean `join_key`"],
     ),
     ("node_name", "[\"window\"]", &["must be in quotes"]),
     (
@@ -70,21 +66,21 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
     (
         "node_name",
         "\"bramble\"",
-        &["is the name of the bramble itself", "choose another"],
+        &["is already the name of the bramble", "choose another"],
     ),
     (
         "node_name",
         "\"localhost\"",
         &["is reserved: choose another name"],
     ),
-    ("nodename", "\"window\"", &["is spelt `node_name`"]),
+    ("nodename", "\"window\"", &["did you mean `node_name`"]),
     ("first_visit_code", "12345678", &["must be in quotes"]),
     ("first_visit_code", "\"1234567\"", &["at least 8 characters"]),
     ("admin_password_hash", "3", &["must be in quotes"]),
     (
         "admin_password_hash",
         "\"correct horse\"",
-        &["is not a hash made by bramble-image", "the first visitor chooses"],
+        &["is not a hash created by bramble-image", "on your first visit"],
     ),
     ("admin_password", "12345678", &["must be in quotes"]),
     ("admin_password", "\"1234567\"", &["at least 8 characters"]),
@@ -92,33 +88,37 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
     (
         "interfaces",
         "[\"wlan0\", 3]",
-        &["each must be in quotes: interfaces = [\"…\""],
+        &["each item must be in quotes: interfaces = [\"…\""],
     ),
-    ("interface", "[\"wlan0\"]", &["is spelt `interfaces`"]),
+    ("interface", "[\"wlan0\"]", &["did you mean `interfaces`"]),
     ("peers", "{}", &["must be a list: peers = ["]),
     (
         "peers",
         "[\"10.0.0.9\", \"not a place\"]",
         &["`not a place`", "192.168.1.20 or pi-4b-7f2a.local"],
     ),
-    ("peers", "[\"300.1.1.1\"]", &["`300.1.1.1` is not an address"]),
+    (
+        "peers",
+        "[\"300.1.1.1\"]",
+        &["`300.1.1.1` is not a valid address"],
+    ),
     (
         "peers",
         "[\"10.0.0.9\", 7]",
-        &["each must be in quotes: peers = ["],
+        &["each item must be in quotes: peers = ["],
     ),
-    ("peers", "[\"pi:70000\"]", &["`70000` is not a port"]),
+    ("peers", "[\"pi:70000\"]", &["invalid port `70000`"]),
     ("engine", "1", &["must be in quotes"]),
     ("engine", "\"podman\"", &["podman", "\"docker\" or \"process\""]),
     ("docker", "false", &["must be in quotes"]),
     ("docker", "\" \"", &["is empty"]),
     ("light", "3", &["must be a list: light = ["]),
-    ("lights", "[\"led:ACT\"]", &["is spelt `light`"]),
-    ("lihgt", "[\"led:ACT\"]", &["is spelt `light`"]),
+    ("lights", "[\"led:ACT\"]", &["did you mean `light`"]),
+    ("lihgt", "[\"led:ACT\"]", &["did you mean `light`"]),
     (
         "colour",
         "\"red\"",
-        &["has no effect; known keys are bramble, portal"],
+        &["is ignored; valid keys are bramble, portal"],
     ),
 ];
 
@@ -198,10 +198,10 @@ fn what_is_wrong_is_named_with_line_and_cure_and_the_rest_counts() {
     assert_eq!(
         complaints(text),
         [
-            "bramble.toml, line 2: `join-key` is not known; it is spelt `join_key`",
-            "bramble.toml, line 3: engine = \"podman\" is unknown: write \"docker\" or \"process\"",
-            "bramble.toml, line 5: node_name = \"no spaces please\" is not a valid host name: use letters, digits and hyphens, at most 63",
-            "bramble.toml, line 6: peers: `not an address` is not an address such as 192.168.1.20 or pi-4b-7f2a.local",
+            "bramble.toml, line 2: unknown key `join-key`; did you mean `join_key`?",
+            "bramble.toml, line 3: engine = \"podman\" is not supported: use \"docker\" or \"process\"",
+            "bramble.toml, line 5: node_name = \"no spaces please\" is not a valid host name: use up to 63 letters, digits and hyphens",
+            "bramble.toml, line 6: peers: `not an address` is not a valid address: use one such as 192.168.1.20 or pi-4b-7f2a.local",
             "bramble.toml, line 7: light must be a list: light = [\"…\", \"…\"]",
         ]
     );
@@ -230,7 +230,9 @@ fn what_is_written_twice_is_told_with_the_one_that_counts() {
     assert_eq!(read(text).0.bramble.as_deref(), Some("class-4b"));
     assert_eq!(
         complaints(text),
-        ["bramble.toml, line 3: `bramble` is written twice: the first counts; remove one of them"]
+        [
+            "bramble.toml, line 3: `bramble` is set twice, and only the first value is used: remove one of them"
+        ]
     );
 }
 

@@ -1,8 +1,10 @@
 //! Validation errors for deployments.
 
 use crate::{
+    Message, ToMessage,
     devices::{self, UnknownDevice},
     ids::IdError,
+    message,
     namespaces::{self, EgressError},
     schedule::{self, ScheduleError},
     secrets::SecretError,
@@ -13,30 +15,23 @@ use crate::{
 
 /// An invalid deployment, reported so that its sender can correct it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum SpecError {
     /// No name.
-    #[error("validation failed: service: is required")]
     NoName,
     /// An invalid name of a secret.
-    #[error(transparent)]
-    Secret(#[from] SecretError),
+    Secret(SecretError),
     /// No image.
-    #[error("validation failed: image: is required")]
     NoImage,
     /// Invalid source code.
-    #[error("validation failed: source: {0}")]
     Source(#[from] SourceError),
     /// Both an image and source code.
-    #[error("validation failed: a function has either an image or source code; leave one of them out")]
     ImageAndSource,
     /// An invalid name of a function.
-    #[error("validation failed: service: must be a valid DNS entry")]
     Name(#[source] IdError),
     /// An invalid image reference.
-    #[error("validation failed: image: `{0}` is not an image reference such as registry/name:tag")]
     Image(String),
     /// An invalid amount.
-    #[error("validation failed: {field}: {source}")]
     Quantity {
         /// The field, such as `limits.memory`.
         field: &'static str,
@@ -44,14 +39,8 @@ pub enum SpecError {
         source: QuantityError,
     },
     /// A request above the limit.
-    #[error(
-        "validation failed: requests.{0} is larger than limits.{0}: lower the request or raise the limit"
-    )]
     RequestAboveLimit(&'static str),
     /// Less memory than any replica takes.
-    #[error(
-        "validation failed: {field}: `{text}` is {memory}, and the minimum is {least}; write for example 128Mi"
-    )]
     TooLittleMemory {
         /// The field, such as `limits.memory`.
         field: &'static str,
@@ -63,55 +52,169 @@ pub enum SpecError {
         least: Memory,
     },
     /// A constraint of an unknown form.
-    #[error(
-        "validation failed: constraint `{0}`: write key=value, with one of the keys kubernetes.io/arch, kubernetes.io/os, kubernetes.io/hostname, board, node"
-    )]
     Constraint(String),
     /// An invalid name of an environment variable.
-    #[error("validation failed: envVars: `{0}` cannot be the name of an environment variable")]
     EnvName(String),
     /// An invalid value of an environment variable.
-    #[error("validation failed: envVars: the value of `{0}` contains a zero byte")]
     EnvValue(String),
     /// An invalid duration for the watchdog.
-    #[error(
-        "validation failed: envVars: {0} is `{1}`, which is not a duration; write for example 30s or 1m30s"
-    )]
     Duration(&'static str, String),
-    /// An invalid number or duration of a probe.
-    #[error("validation failed: annotation {0} is `{1}`, which is not a {2}")]
-    Probe(String, String, &'static str),
     /// An invalid number of requests for the watchdog.
-    #[error("validation failed: envVars: max_inflight is `{0}`, which is not a number; write for example 10")]
     MaxInflight(String),
-    /// A label or annotation that controls the function, and cannot be read.
-    #[error("validation failed: {kind} {key} is `{text}`; it must be {needed}")]
-    Setting {
-        /// `label` or `annotation`.
-        kind: &'static str,
+    /// A label with an invalid value.
+    Label {
         /// Its name.
-        key: &'static str,
+        key: String,
         /// Its value.
         text: String,
         /// A description of the valid values.
-        needed: &'static str,
+        expected: Box<Message>,
+    },
+    /// An annotation with an invalid value.
+    Annotation {
+        /// Its name.
+        key: String,
+        /// Its value.
+        text: String,
+        /// A description of the valid values.
+        expected: Box<Message>,
     },
     /// An unknown device.
-    #[error("validation failed: annotation {name}: {0}", name = devices::ANNOTATION)]
     Device(#[source] UnknownDevice),
     /// An invalid egress annotation.
-    #[error("validation failed: annotation {name}: {0}", name = namespaces::ANNOTATION)]
     Egress(#[source] EgressError),
     /// A topic that no broker accepts.
-    #[error("validation failed: annotation {name}: {0}", name = schedule::TOPIC)]
     Topic(#[source] TopicError),
     /// A schedule that cannot run.
-    #[error("validation failed: annotation {name}: {0}", name = schedule::ANNOTATION)]
     Schedule(#[source] ScheduleError),
     /// A request for a GPU.
-    #[error("validation failed: {0}: no Raspberry Pi has this kind of GPU")]
     Gpu(&'static str),
     /// A field that exceeds any sensible size.
-    #[error("validation failed: {0} is too long")]
     TooLong(&'static str),
+}
+
+impl ToMessage for SpecError {
+    fn message(&self) -> Message {
+        let problem = match self {
+            Self::Secret(error) => return error.message(),
+            Self::NoName => in_field("service", &message!("spec.required", "is required")),
+            Self::NoImage => in_field("image", &message!("spec.required", "is required")),
+            Self::Source(error) => in_field("source", error),
+            Self::ImageAndSource => message!(
+                "spec.image-and-source",
+                "a function cannot have both an image and source code; remove one of them"
+            ),
+            Self::Name(_) => in_field(
+                "service",
+                &message!("spec.not-dns-name", "must be a valid DNS entry"),
+            ),
+            Self::Image(image) => in_field(
+                "image",
+                &message!(
+                    "spec.invalid-image",
+                    "`{image}` is not a valid image reference: use the form registry/name:tag",
+                    image
+                ),
+            ),
+            Self::Quantity { field, source } => in_field(field, source),
+            Self::RequestAboveLimit(resource) => message!(
+                "spec.request-above-limit",
+                "requests.{resource} is larger than limits.{resource}: lower the request or raise the limit",
+                resource
+            ),
+            Self::TooLittleMemory {
+                field,
+                text,
+                memory,
+                least,
+            } => in_field(
+                field,
+                &message!(
+                    "spec.too-little-memory",
+                    "`{text}` is {bytes} bytes, but the minimum is {least}: use a value such as 128Mi",
+                    text,
+                    bytes = memory.bytes(),
+                    least
+                ),
+            ),
+            Self::Constraint(text) => message!(
+                "spec.invalid-constraint",
+                "constraint `{text}` is invalid: use key=value, where the key is kubernetes.io/arch, \
+                 kubernetes.io/os, kubernetes.io/hostname, board or node",
+                text
+            ),
+            Self::EnvName(name) => in_field(
+                "envVars",
+                &message!(
+                    "spec.invalid-variable-name",
+                    "`{name}` is not a valid environment variable name",
+                    name
+                ),
+            ),
+            Self::EnvValue(name) => in_field(
+                "envVars",
+                &message!(
+                    "spec.null-byte",
+                    "the value of `{name}` contains a null byte",
+                    name
+                ),
+            ),
+            Self::Duration(name, text) => in_field(
+                "envVars",
+                &message!(
+                    "spec.invalid-duration",
+                    "{name} is `{text}`, which is not a valid duration: use a value such as 30s or 1m30s",
+                    name,
+                    text
+                ),
+            ),
+            Self::MaxInflight(text) => in_field(
+                "envVars",
+                &message!(
+                    "spec.invalid-max-inflight",
+                    "max_inflight is `{text}`, which is not a number: use a value such as 10",
+                    text
+                ),
+            ),
+            Self::Label { key, text, expected } => message!(
+                "spec.invalid-label",
+                "label {key} is `{text}`, but it must be {expected}",
+                key,
+                text,
+                expected
+            ),
+            Self::Annotation { key, text, expected } => message!(
+                "spec.invalid-annotation",
+                "annotation {key} is `{text}`, but it must be {expected}",
+                key,
+                text,
+                expected
+            ),
+            Self::Device(error) => in_annotation(devices::ANNOTATION, error),
+            Self::Egress(error) => in_annotation(namespaces::ANNOTATION, error),
+            Self::Topic(error) => in_annotation(schedule::TOPIC, error),
+            Self::Schedule(error) => in_annotation(schedule::ANNOTATION, error),
+            Self::Gpu(field) => in_field(
+                field,
+                &message!("spec.no-gpu", "no Raspberry Pi has this kind of GPU"),
+            ),
+            Self::TooLong(field) => message!("spec.too-long", "{field} is too long", field),
+        };
+        // OpenFaaS clients expect this prefix.
+        message!("spec.validation-failed", "validation failed: {problem}", problem)
+    }
+}
+
+fn in_field(field: &str, problem: &impl ToMessage) -> Message {
+    message!("spec.in-field", "{field}: {problem}", field, problem)
+}
+
+fn in_annotation(key: &str, problem: &impl ToMessage) -> Message {
+    message!("spec.in-annotation", "annotation {key}: {problem}", key, problem)
+}
+
+impl From<SecretError> for SpecError {
+    fn from(error: SecretError) -> Self {
+        Self::Secret(error)
+    }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use text::duration;
 
 use super::SpecError;
+use crate::{Message, message};
 
 /// The settings of a readiness or liveness probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,17 +74,17 @@ impl Probe {
     /// Checks that all numbers and durations of probes are valid: others would be silently ignored.
     pub(super) fn check(annotations: &BTreeMap<String, String>) -> Result<(), SpecError> {
         type IsValid = fn(&str) -> bool;
-        const DURATION: &str = "duration; write for example 5 or 1m30s";
-        const NUMBER: &str = "number; write for example 3";
+        let a_duration = message!("spec.expected-probe-duration", "a duration such as 5 or 1m30s");
+        let a_number = message!("spec.expected-count", "a number such as 3");
         let is_duration = |text: &str| duration::parse(text).is_some();
         let is_number = |text: &str| text.trim().parse::<u32>().is_ok();
-        let checks: [(&str, IsValid, &str); 6] = [
-            ("initialDelay", is_duration, DURATION),
-            ("initialDelaySeconds", is_duration, DURATION),
-            ("periodSeconds", is_duration, DURATION),
-            ("timeoutSeconds", is_duration, DURATION),
-            ("failureThreshold", is_number, NUMBER),
-            ("successThreshold", is_number, NUMBER),
+        let checks: [(&str, IsValid, &Message); 6] = [
+            ("initialDelay", is_duration, &a_duration),
+            ("initialDelaySeconds", is_duration, &a_duration),
+            ("periodSeconds", is_duration, &a_duration),
+            ("timeoutSeconds", is_duration, &a_duration),
+            ("failureThreshold", is_number, &a_number),
+            ("successThreshold", is_number, &a_number),
         ];
         for kind in ["ready", "health"] {
             for (key, is_valid, expected) in checks {
@@ -92,7 +93,11 @@ impl Probe {
                     && !text.trim().is_empty()
                     && !is_valid(text)
                 {
-                    return Err(SpecError::Probe(name, text.clone(), expected));
+                    return Err(SpecError::Annotation {
+                        key: name,
+                        text: text.clone(),
+                        expected: Box::new(expected.clone()),
+                    });
                 }
             }
         }
@@ -125,8 +130,8 @@ mod tests {
         let spec = check(r#","annotations":{"com.openfaas.health.http.path":"ok"}"#).unwrap();
         assert_eq!(spec.liveness().path.as_deref(), Some("/ok"));
         for (key, written, words) in [
-            ("initialDelay", "soon", "`soon`, which is not a duration"),
-            ("failureThreshold", "few", "`few`, which is not a number"),
+            ("initialDelay", "soon", "`soon`, but it must be a duration"),
+            ("failureThreshold", "few", "`few`, but it must be a number"),
         ] {
             let refused = check(&format!(
                 r#","annotations":{{"com.openfaas.health.http.{key}":"{written}"}}"#

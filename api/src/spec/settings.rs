@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
-use crate::{gateway::PUBLIC, schedule::MISSED_RUNS};
+use crate::{Message, gateway::PUBLIC, message, schedule::MISSED_RUNS};
 
 /// The expected format of a setting.
 #[derive(Clone, Copy, Debug)]
@@ -67,15 +67,24 @@ impl Form {
         }
     }
 
-    fn words(self) -> &'static str {
+    fn description(self) -> Message {
         match self {
-            Self::Replicas => "a number from 0 to 10000",
-            Self::Amount => "a number such as 50 or 0.9",
-            Self::Count => "a number such as 3",
-            Self::Duration | Self::Period => "a duration such as 15m or 1h30m",
-            Self::MissedRuns => "once or skip",
-            Self::Switch => "true or false",
-            Self::Statuses => "HTTP statuses separated by commas, such as 500,502",
+            Self::Replicas => message!(
+                "spec.expected-replicas",
+                "a number from 0 to {limit}",
+                limit = MAX_REPLICAS
+            ),
+            Self::Amount => message!("spec.expected-amount", "a number such as 50 or 0.9"),
+            Self::Count => message!("spec.expected-count", "a number such as 3"),
+            Self::Duration | Self::Period => {
+                message!("spec.expected-duration", "a duration such as 15m or 1h30m")
+            }
+            Self::MissedRuns => message!("spec.expected-missed-runs", "once or skip"),
+            Self::Switch => message!("spec.expected-switch", "true or false"),
+            Self::Statuses => message!(
+                "spec.expected-statuses",
+                "a comma-separated list of HTTP status codes, such as 500,502"
+            ),
         }
     }
 }
@@ -83,28 +92,29 @@ impl Form {
 /// Validates all known labels and annotations.
 ///
 /// # Errors
-/// [`SpecError::Setting`] names the first invalid one.
+/// Returns the first invalid one.
 pub(super) fn check(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
 ) -> Result<(), SpecError> {
-    let labels = LABELS
-        .iter()
-        .map(|(key, form)| ("label", *key, *form, labels.get(*key)));
-    let annotations = ANNOTATIONS
-        .iter()
-        .map(|(key, form)| ("annotation", *key, *form, annotations.get(*key)));
-    for (kind, key, form, text) in labels.chain(annotations) {
-        if let Some(text) = text.filter(|text| !form.fits(text)) {
-            return Err(SpecError::Setting {
-                kind,
-                key,
-                text: text.clone(),
-                needed: form.words(),
-            });
-        }
+    if let Some((key, text, expected)) = first_invalid(&LABELS, labels) {
+        return Err(SpecError::Label { key, text, expected });
+    }
+    if let Some((key, text, expected)) = first_invalid(&ANNOTATIONS, annotations) {
+        return Err(SpecError::Annotation { key, text, expected });
     }
     Ok(())
+}
+
+/// Returns the key, the value and the expected format of the first invalid setting.
+fn first_invalid(
+    forms: &[(&str, Form)],
+    values: &BTreeMap<String, String>,
+) -> Option<(String, String, Box<Message>)> {
+    forms.iter().find_map(|(key, form)| {
+        let text = values.get(*key).filter(|text| !form.fits(text))?;
+        Some(((*key).to_owned(), text.clone(), Box::new(form.description())))
+    })
 }
 
 #[cfg(test)]

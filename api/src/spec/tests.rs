@@ -83,23 +83,23 @@ fn each_field_that_makes_no_sense_is_named() {
         ),
         (
             r#","limits":{"memory":"128"}"#,
-            "`128` is 128 bytes, and the minimum is 1 MiB; write for example 128Mi",
+            "`128` is 128 bytes, but the minimum is 1 MiB: use a value such as 128Mi",
         ),
         (r#","limits":{"memory":"1023Ki"}"#, "128Mi"),
         (r#","limits":{"memory":"128m"}"#, "limits.memory: `128m` is"),
         (
             r#","requests":{"memory":"128"}"#,
-            "requests.memory: `128` is 128 bytes, and the minimum is 1 MiB; write for example 128Mi",
+            "requests.memory: `128` is 128 bytes, but the minimum is 1 MiB: use a value such as 128Mi",
         ),
         (r#","constraints":["pigs=fly"]"#, "pigs=fly"),
         (r#","envVars":{"A=B":"1"}"#, "A=B"),
         (
             r#","envProcess":"cat\u0000""#,
-            "the value of `fprocess` contains a zero byte",
+            "the value of `fprocess` contains a null byte",
         ),
         (
             r#","envVars":{"exec_timeout":"soon"}"#,
-            "exec_timeout is `soon`, which is not a duration; write for example 30s",
+            "exec_timeout is `soon`, which is not a valid duration: use a value such as 30s",
         ),
         (r#","envVars":{"max_inflight":"ten"}"#, "max_inflight is `ten`"),
         (
@@ -113,7 +113,7 @@ fn each_field_that_makes_no_sense_is_named() {
         ),
         (
             r#","annotations":{"bramble.egress":"home"}"#,
-            "bramble.egress: `home` is nothing that functions could reach",
+            "bramble.egress: invalid destination `home`",
         ),
     ];
     for (extra, word) in cases {

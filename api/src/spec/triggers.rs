@@ -104,16 +104,16 @@ mod tests {
     #[test]
     fn a_trigger_that_can_never_fire_is_refused() {
         for (key, text, cause) in [
-            ("topic", "cron-function", "needs the annotation schedule"),
+            ("topic", "cron-function", "requires a `schedule` annotation"),
             (
                 "topic",
                 "door, com.openfaas.cron",
-                "needs the annotation schedule",
+                "requires a `schedule` annotation",
             ),
-            ("schedule", "at noon", "is not a schedule"),
+            ("schedule", "at noon", "is not a valid schedule"),
             ("schedule", "0 0 31 2 *", "never runs"),
             ("schedule", "@daily; 0 0 30 2 *", "`0 0 30 2 *` never runs"),
-            ("schedule", &"@daily;".repeat(101), "100 parts"),
+            ("schedule", &"@daily;".repeat(101), "100 rules"),
             ("bramble.missed-runs", "all", "once or skip"),
             ("topic", "a\tb", r"a\tb contains a character"),
             ("topic", "ok,a\0", "contains a character"),

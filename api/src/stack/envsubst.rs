@@ -17,6 +17,8 @@
 
 use text::glob::{self, Pattern};
 
+use crate::{Message, ToMessage, message, yaml};
+
 /// The maximum nesting depth of substitutions, which bounds the recursion.
 const DEEPEST: usize = 16;
 
@@ -29,13 +31,14 @@ pub(super) struct BadSubstitution {
     pub(super) begins: String,
 }
 
-impl std::fmt::Display for BadSubstitution {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "line {}: `{}` is not a valid substitution; write $$ for a dollar sign",
-            self.line, self.begins
-        )
+impl ToMessage for BadSubstitution {
+    fn message(&self) -> Message {
+        let problem = message!(
+            "stack.invalid-substitution",
+            "`{text}` is not a valid substitution; use $$ for a literal dollar sign",
+            text = self.begins
+        );
+        yaml::at_line(self.line, &problem)
     }
 }
 
@@ -393,8 +396,8 @@ mod tests {
         ];
         for text in bad {
             let error = substitute(&format!("a\nb: {text}\nc"), &value).unwrap_err();
-            assert_eq!(error.line, 2, "{text}: {error}");
-            assert!(error.begins.starts_with(text), "{text}: {error}");
+            assert_eq!(error.line, 2, "{text}: {error:?}");
+            assert!(error.begins.starts_with(text), "{text}: {error:?}");
         }
     }
 }

@@ -5,8 +5,8 @@ use std::{cell::RefCell, collections::BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{NO_FUNCTIONS, Stack, StackFunction, unused_keys};
-use crate::{MessageId, fit::MAX_FUNCTIONS, openfaas::FunctionDeployment, yaml};
+use super::{Stack, StackFunction, unused_keys};
+use crate::{Message, MessageId, fit::MAX_FUNCTIONS, message, openfaas::FunctionDeployment, yaml};
 
 /// Longest stack file that a bramble reads, in bytes.
 pub const MAX_STACK_BYTES: usize = 128 << 10;
@@ -49,8 +49,7 @@ impl StackListing {
     /// Reads the bytes of a stack file, and nothing else.
     pub fn of(bytes: &[u8]) -> Self {
         let (text, guesses) = yaml::understood(bytes);
-        let guesses = guesses.into_iter().map(str::to_owned);
-        let notes = guesses.chain(unused_keys(&text)).collect();
+        let (notes, notes_i18n) = Message::unzip(guesses.into_iter().chain(unused_keys(&text)));
         let variables = RefCell::new(BTreeSet::new());
         let unset = |name: &str| {
             variables.borrow_mut().insert(name.to_owned());
@@ -60,25 +59,28 @@ impl StackListing {
             Ok(functions) => (functions, None),
             Err(problem) => (Vec::new(), Some(problem)),
         };
+        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
         Self {
             text,
             problem,
-            problem_i18n: None,
+            problem_i18n: problem_i18n.flatten(),
             notes,
-            notes_i18n: Vec::new(),
+            notes_i18n,
             variables: variables.into_inner(),
             functions,
         }
     }
 }
 
-fn functions(stack: Stack) -> Result<Vec<ListedFunction>, String> {
+fn functions(stack: Stack) -> Result<Vec<ListedFunction>, Message> {
     let all = stack.functions();
     match all.len() {
-        0 => Err(NO_FUNCTIONS.to_owned()),
+        0 => Err(message!("stack.no-functions", "the stack file has no functions")),
         1..=MAX_FUNCTIONS => Ok(all.into_iter().map(listed).collect()),
-        _ => Err(format!(
-            "the stack file has more than {MAX_FUNCTIONS} functions: split it"
+        _ => Err(message!(
+            "stack.too-many-functions",
+            "the stack file has more than {limit} functions: split it into several files",
+            limit = MAX_FUNCTIONS
         )),
     }
 }

@@ -32,7 +32,7 @@ functions:
     image: x
 "#;
 
-fn stack(text: &str) -> Result<Stack, String> {
+fn stack(text: &str) -> Result<Stack, Message> {
     Stack::parse(
         text,
         Some(&|name: &str| {
@@ -85,7 +85,9 @@ fn settings_with_a_capital_letter_count_and_typing_errors_are_told() {
     let text = STACK.replace("    environment:", "    enviroment:");
     let told = unused_keys(&text);
     assert!(
-        told.len() == 1 && told[0].contains("`enviroment`") && told[0].ends_with("is `environment` meant?"),
+        told.len() == 1
+            && told[0].contains("`enviroment`")
+            && told[0].ends_with("did you mean `environment`?"),
         "{told:?}"
     );
 }
@@ -102,13 +104,13 @@ fn every_key_without_an_effect_is_reported() {
     assert_eq!(
         unused_keys(text),
         [
-            "there is no `configuraton`, so it has no effect: is `configuration` meant?",
+            "unknown key `configuraton` is ignored; did you mean `configuration`?",
             "provider: `network` is not supported and has no effect",
-            "configuration: there is no `cpy`, so it has no effect: is `copy` meant?",
-            "functions.a: there is no `Skip_build`, so it has no effect: is `skip_build` meant?",
+            "configuration: unknown key `cpy` is ignored; did you mean `copy`?",
+            "functions.a: unknown key `Skip_build` is ignored; did you mean `skip_build`?",
             "functions.a: `copy` has no effect here: move it to `configuration`",
             "functions.a: `registry_auth` is not supported and has no effect",
-            "functions.a.limits: there is no `memroy`, so it has no effect: is `memory` meant?",
+            "functions.a.limits: unknown key `memroy` is ignored; did you mean `memory`?",
             "functions.a.requests: `nvidia.com/gpu` is not supported and has no effect",
         ]
     );
@@ -205,7 +207,7 @@ fn a_listing_knows_no_environment_and_no_files_and_says_what_needs_them() {
     assert_eq!(ping.handler, None, "somebody else builds it");
     let notes = listing.notes.join("\n");
     assert!(
-        notes.contains("curly") && notes.contains("is `labels` meant?"),
+        notes.contains("curly") && notes.contains("did you mean `labels`?"),
         "{notes}"
     );
 
@@ -225,15 +227,15 @@ fn files_that_would_take_a_pi_s_memory_or_stack_are_refused() {
     let chain = (1..40).map(|at| format!("    x{at}: &x{at} {}\n", nested(6, &format!("*x{}", at - 1))));
     let chain: String = chain.collect();
     for (functions, expected) in [
-        (format!("  a:\n    x: {}", nested(60, "")), "too much"),
-        (format!("  a:\n    x0: &x0 a\n{chain}"), "too much"),
+        (format!("  a:\n    x: {}", nested(60, "")), "too large or complex"),
+        (format!("  a:\n    x0: &x0 a\n{chain}"), "too large or complex"),
         (
             format!("  a:\n    image: {}", "${a:-".repeat(20_000)),
             "not a valid substitution",
         ),
         (
             format!("  a:\n    image: &x {long}\n    secrets: [{aliases}]\n"),
-            "too much",
+            "too large or complex",
         ),
         (format!("  a:\n    other: {}", "[".repeat(20_000)), "line 5"),
         (many, "more than 100 functions"),

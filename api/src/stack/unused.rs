@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, de::IgnoredAny};
 
-use crate::{suggest::nearest, yaml};
+use crate::{Message, message, suggest::nearest, yaml};
 
 const TOP_KEYS: [&str; 4] = ["configuration", "functions", "provider", "version"];
 const PROVIDER_KEYS: [&str; 2] = ["gateway", "name"];
@@ -53,14 +53,21 @@ struct Resources {
 }
 
 /// A message for each key in the text of a stack file that has no effect.
-pub fn unused_keys(text: &str) -> Vec<String> {
+pub fn unused_keys(text: &str) -> Vec<Message> {
     let mut notes = Vec::new();
     // Other keys at the top may hold YAML anchors, so only likely typos are reported.
     let top: Keys = yaml::read(text).unwrap_or_default();
     notes.extend(unknown(&top, &TOP_KEYS).filter_map(|key| typo(key, &TOP_KEYS)));
     let mut check = |place: &str, keys: Option<Keys>, known: &[&str]| {
         let keys = keys.unwrap_or_default();
-        notes.extend(unknown(&keys, known).map(|key| format!("{place}: {}", note(key, known))));
+        notes.extend(unknown(&keys, known).map(|key| {
+            message!(
+                "stack.in-section",
+                "{place}: {note}",
+                place,
+                note = note(key, known)
+            )
+        }));
     };
     if let Ok(sections) = yaml::read::<Sections<Keys>>(text) {
         check("provider", sections.provider, &PROVIDER_KEYS);
@@ -88,23 +95,33 @@ fn unknown<'a>(keys: &'a Keys, known: &'a [&str]) -> impl Iterator<Item = &'a st
     keys.filter(move |key| !key.starts_with("x-") && !known.iter().any(|known| is(key, known)))
 }
 
-fn note(key: &str, known: &[&str]) -> String {
+fn note(key: &str, known: &[&str]) -> Message {
     match key {
-        "copy" => "`copy` has no effect here: move it to `configuration`".to_owned(),
+        "copy" => message!(
+            "stack.misplaced-copy",
+            "`copy` has no effect here: move it to `configuration`"
+        ),
         // Not a typo for `namespace`.
         "name" => unsupported(key),
         _ => typo(key, known).unwrap_or_else(|| unsupported(key)),
     }
 }
 
-fn unsupported(key: &str) -> String {
-    format!("`{key}` is not supported and has no effect")
+fn unsupported(key: &str) -> Message {
+    message!(
+        "stack.unsupported-key",
+        "`{key}` is not supported and has no effect",
+        key
+    )
 }
 
-fn typo(setting: &str, known: &[&str]) -> Option<String> {
+fn typo(setting: &str, known: &[&str]) -> Option<Message> {
     let known: Vec<String> = known.iter().map(|key| (*key).to_owned()).collect();
     let meant = nearest(&setting.to_lowercase(), &known)?;
-    Some(format!(
-        "there is no `{setting}`, so it has no effect: is `{meant}` meant?"
+    Some(message!(
+        "stack.misspelt-key",
+        "unknown key `{key}` is ignored; did you mean `{meant}`?",
+        key = setting,
+        meant
     ))
 }

@@ -119,6 +119,6 @@ mod tests {
         );
         assert_eq!(serde_json::to_string(&Quota::from(quota)).unwrap(), text);
         let wrong = serde_json::from_str::<Quota>(r#"{"memory":"lots"}"#).unwrap_err();
-        assert!(wrong.to_string().contains("write for example 128Mi"), "{wrong}");
+        assert!(wrong.to_string().contains("such as 128Mi"), "{wrong}");
     }
 }

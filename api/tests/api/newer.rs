@@ -40,7 +40,7 @@ const OPEN: [(&str, &str, Option<&str>); 12] = [
     ("sync-request", "/vitals/sensors/card/kind", Some("disk")),
 ];
 
-/// The names of variants: an object with one of them alone is no struct, and has no other field.
+/// The names of enum variants. An object with one of these as its only key is not a struct, so it cannot gain fields.
 const VARIANTS: [&str; 5] = ["candidate", "leader", "member", "not_leader", "orders"];
 
 fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {

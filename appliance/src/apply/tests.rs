@@ -120,7 +120,7 @@ fn files_as_editors_spoil_them_still_count() {
     assert_eq!(curly.complaints.len(), 2, "{:?}", curly.complaints);
     let latin = card(&[("custom.toml", b"[wlan]\nssid = \"K\xe4se\"\nhidden = false\n")]);
     assert!(content(&latin, "run/bramble/wpa_supplicant.conf").contains("ssid=4bc3a47365\n"));
-    assert!(latin.complaints[0].starts_with("custom.toml: it is not written as UTF-8"));
+    assert!(latin.complaints[0].starts_with("custom.toml: the file is not encoded as UTF-8"));
 }
 
 #[test]

@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(spec.env["exec_timeout"], "1s");
         let refusal = deployed(&stack("limits: {memory: 128}")).unwrap_err().to_string();
         assert!(
-            refusal.contains("128 bytes") && refusal.ends_with("write for example 128Mi"),
+            refusal.contains("128 bytes") && refusal.ends_with("such as 128Mi"),
             "{refusal}"
         );
     }

@@ -66,7 +66,7 @@ impl Logins {
         if text.trim().is_empty() {
             return Ok(Self::default());
         }
-        yaml::read(text)
+        Ok(yaml::read(text)?)
     }
 
     fn entries(&self) -> &[Login] {

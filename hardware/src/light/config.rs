@@ -58,14 +58,14 @@ impl LightConfig {
 pub enum ParseLightConfigError {
     /// No light has that name.
     #[error(
-        "there is no light named `{0}`: write `onboard`, `led:NAME`, `gpio:17`, `rgb:17,27,22`, `blinkt`, `terminal` or `none`"
+        "unknown light `{0}`: use `onboard`, `led:NAME`, `gpio:17`, `rgb:17,27,22`, `blinkt`, `terminal` or `none`"
     )]
     Unknown(String),
     /// There is no LED with such a name.
-    #[error("`{0}` is not the name of an LED: use one that `ls /sys/class/leds` prints, such as `led:ACT`")]
+    #[error("invalid LED name `{0}`: use one listed by `ls /sys/class/leds`, such as `led:ACT`")]
     BadName(String),
     /// Not a number, or the wrong number of pins.
-    #[error("`{text}` must name {wanted} of the header by GPIO numbers, such as `{example}`")]
+    #[error("`{text}` must specify {wanted} by GPIO number, such as `{example}`")]
     BadPins {
         /// The text.
         text: String,
@@ -83,7 +83,7 @@ pub enum ParseLightConfigError {
         why: &'static str,
     },
     /// One pin was named twice.
-    #[error("GPIO {0} is named twice: every colour needs a pin of its own, such as `rgb:17,27,22`")]
+    #[error("GPIO {0} is listed twice: each colour needs a separate pin, as in `rgb:17,27,22`")]
     Twice(u8),
 }
 
@@ -149,9 +149,9 @@ fn numbers<const N: usize>(
         .ok_or_else(bad)?;
     for (n, pin) in pins.iter().copied().enumerate() {
         let why = match pin {
-            0 | 1 => "belongs to boards that are put on top, such as PoE boards",
-            2 | 3 => "is always pulled up, for I2C, so that an LED on it never goes out",
-            14 | 15 => "is the serial console",
+            0 | 1 => "is reserved for HATs, such as PoE boards",
+            2 | 3 => "is pulled up for I2C, so an LED on it would never turn off",
+            14 | 15 => "is used by the serial console",
             _ if pins[..n].contains(&pin) => return Err(ParseLightConfigError::Twice(pin)),
             _ => continue,
         };
@@ -214,25 +214,22 @@ mod tests {
     fn every_refusal_names_the_cure() {
         for (text, cure) in [
             ("", "`onboard`"),
-            (
-                "disco",
-                "there is no light named `disco`: write `onboard`, `led:NAME`",
-            ),
-            ("blinkt,inverted", "there is no light named `blinkt,inverted`"),
+            ("disco", "unknown light `disco`: use `onboard`, `led:NAME`"),
+            ("blinkt,inverted", "unknown light `blinkt,inverted`"),
             ("led:", "such as `led:ACT`"),
             ("led:../../etc", "ls /sys/class/leds"),
             (
                 "gpio:",
-                "`gpio:` must name one pin of the header by GPIO numbers, such as `gpio:17`",
+                "`gpio:` must specify one pin by GPIO number, such as `gpio:17`",
             ),
             ("gpio:28", "such as `gpio:17`"),
             ("gpio:17,27", "such as `gpio:17`"),
             ("gpio:-1", "such as `gpio:17`"),
-            ("gpio:1", "GPIO 1 belongs to boards that are put on top"),
+            ("gpio:1", "GPIO 1 is reserved for HATs"),
             ("gpio:3", "use one of 5, 6, 12"),
-            ("gpio:14", "GPIO 14 is the serial console"),
-            ("rgb:17,27", "must name three pins"),
-            ("rgb:17,27,17", "GPIO 17 is named twice"),
+            ("gpio:14", "GPIO 14 is used by the serial console"),
+            ("rgb:17,27", "must specify three pins"),
+            ("rgb:17,27,17", "GPIO 17 is listed twice"),
         ] {
             let error = text.parse::<LightConfig>().unwrap_err().to_string();
             assert!(error.contains(cure), "{text}: {error}");

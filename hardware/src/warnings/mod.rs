@@ -133,11 +133,7 @@ pub fn warnings(readings: &Readings, known: &Known<'_>) -> Vec<Warning> {
         .iter()
         .filter_map(|rule| {
             let (code, sentence, cure) = rule(readings, known)?;
-            Some(Warning {
-                code,
-                sentence: sentence.into(),
-                cure: cure.into(),
-            })
+            Some(Warning { code, sentence, cure })
         })
         .collect();
     found.sort_by_key(|warning| (std::cmp::Reverse(warning.code.severity()), warning.code));

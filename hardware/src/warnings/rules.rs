@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use api::{Message, message};
+
 use super::{Code, Known};
 use crate::sensors::{Clock, LinkKind, Readings, StorageKind, Throttled};
 
 /// A problem's code, description and fix.
-type Found = (Code, String, &'static str);
+type Found = (Code, Message, Message);
 type Rule = fn(&Readings, &Known<'_>) -> Option<Found>;
 
 pub(super) const ALL: &[Rule] = &[
@@ -35,28 +37,39 @@ const GIB: u64 = 1024 * MIB;
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-const SUPPLY: &str = "Use the power supply that was made for this board and a short, thick cable, and give it no other \
-                      work; unplug USB devices to try.";
-const COOLING: &str = "Give it a heat sink or a fan, or some space around it.";
-const SPACE: &str = "Remove unused functions and images, or use a larger card.";
-
 fn power(readings: &Readings, known: &Known<'_>) -> Option<Found> {
-    if readings.power.is_low() {
-        let sentence = "The power supply of this Pi is too weak at this moment: it may crash, and files on its card may \
-                        be damaged.";
-        return Some((Code::PowerLow, sentence.to_owned(), SUPPLY));
-    }
     let event = known.history.low_power;
-    let when = match event.ago(known.now) {
-        Some(ago) if ago <= DAY => words(ago),
-        None if event.only_before() => "at some time since it was started".to_owned(),
+    let (code, sentence) = match event.ago(known.now) {
+        _ if readings.power.is_low() => (
+            Code::PowerLow,
+            message!(
+                "hardware.power-low",
+                "This Pi's power supply is too weak. The Pi may crash, and files on its SD card may be corrupted."
+            ),
+        ),
+        Some(ago) if ago <= DAY => (
+            Code::PowerDipped,
+            message!(
+                "hardware.power-dipped",
+                "This Pi's power supply was too weak {ago}.",
+                ago = time_ago(ago)
+            ),
+        ),
+        None if event.only_before() => (
+            Code::PowerDipped,
+            message!(
+                "hardware.power-dipped-earlier",
+                "This Pi's power supply was too weak at some point since it started."
+            ),
+        ),
         _ => return None,
     };
-    Some((
-        Code::PowerDipped,
-        format!("The power supply of this Pi was too weak {when}."),
-        SUPPLY,
-    ))
+    let cure = message!(
+        "hardware.power-fix",
+        "Use a dedicated power supply designed for this model, with a short, thick cable. Try \
+                 unplugging USB devices."
+    );
+    Some((code, sentence, cure))
 }
 
 fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
@@ -66,16 +79,31 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
         Some(_) => (80.0, 85.0),
         None => (95.0, 100.0),
     };
-    let (code, effect) = match celsius {
+    let degrees = format!("{celsius:.0}");
+    let (code, sentence) = match celsius {
         cool if cool < hot => return None,
-        warm if warm < too_hot => (Code::Hot, "it soon has to slow down"),
-        _ => (Code::TooHot, "it slows itself down so as not to be damaged"),
+        warm if warm < too_hot => (
+            Code::Hot,
+            message!(
+                "hardware.hot",
+                "This Pi is at {degrees} °C and will soon have to slow down.",
+                degrees
+            ),
+        ),
+        _ => (
+            Code::TooHot,
+            message!(
+                "hardware.too-hot",
+                "This Pi is at {degrees} °C and has slowed down to prevent damage.",
+                degrees
+            ),
+        ),
     };
-    Some((
-        code,
-        format!("This Pi is {celsius:.0} °C hot: {effect}."),
-        COOLING,
-    ))
+    let cure = message!(
+        "hardware.heat-fix",
+        "Add a heat sink or a fan, or leave more space around it."
+    );
+    Some((code, sentence, cure))
 }
 
 /// The boards with a soft limit at 60 °C.
@@ -87,18 +115,34 @@ fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
     let has_soft_limit = SOFT_LIMIT.contains(&known.board.short.as_str());
     if firmware(Throttled::soft_limit) || (has_soft_limit && !is_cooler_than(60.0)) {
         return is_cooler_than(80.0).then(|| {
-            let sentence = "This Pi is above 60 °C and runs a little slower, as boards of its kind do; nothing is harmed.";
-            (Code::Slowed, sentence.to_owned(), "A heat sink or a fan makes it as fast as it can be.")
+            let sentence = message!(
+                "hardware.soft-limit",
+                "This Pi is above 60 °C and has slowed down slightly. This is normal for this model and does \
+                 no harm."
+            );
+            (
+                Code::Slowed,
+                sentence,
+                message!(
+                    "hardware.soft-limit-fix",
+                    "Add a heat sink or a fan for full speed."
+                ),
+            )
         });
     }
     // Undervoltage and overheating have separate warnings.
     (firmware(Throttled::slowed) && !readings.power.is_low() && is_cooler_than(80.0)).then(|| {
-        let sentence =
-            "This Pi runs slower than it could: its firmware holds it back because of heat or weak power.";
+        let sentence = message!(
+            "hardware.throttled",
+            "This Pi's firmware has slowed it down because of heat or a weak power supply."
+        );
         (
             Code::Slowed,
-            sentence.to_owned(),
-            "Give it a better power supply and some cooling.",
+            sentence,
+            message!(
+                "hardware.throttled-fix",
+                "Use a better power supply, and improve the cooling."
+            ),
         )
     })
 }
@@ -106,22 +150,36 @@ fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
 fn root(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     // Where both are one file system, the other warning is more useful.
     (readings.root_gave_up && !readings.disk_read_only).then(|| {
-        let sentence = "The system of this Pi can no longer be written to: its files were damaged, or its card has failed.";
+        let sentence = message!(
+            "hardware.root-read-only",
+            "This Pi's system partition has become read-only, because its files are corrupt or the SD \
+                 card has failed."
+        );
         (
             Code::RootReadOnly,
-            sentence.to_owned(),
-            "Restart this Pi; if this comes back, write the image to a new card.",
+            sentence,
+            message!(
+                "hardware.root-read-only-fix",
+                "Restart this Pi. If the problem returns, write the image to a new card."
+            ),
         )
     })
 }
 
 fn read_only(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     readings.disk_read_only.then(|| {
-        let sentence = "Nothing can be written to the card of this Pi any more: it has failed, or its files were damaged.";
+        let sentence = message!(
+            "hardware.card-read-only",
+            "This Pi's SD card has become read-only, because it has failed or its files are corrupt."
+        );
         (
             Code::ReadOnly,
-            sentence.to_owned(),
-            "Restart this Pi; if this comes back, write the image to a new card: the bramble gives it its work again.",
+            sentence,
+            message!(
+                "hardware.card-read-only-fix",
+                "Restart this Pi. If the problem returns, write the image to a new card; the bramble will \
+                 then run functions on it again."
+            ),
         )
     })
 }
@@ -129,15 +187,21 @@ fn read_only(readings: &Readings, _: &Known<'_>) -> Option<Found> {
 fn card_errors(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let errors = readings.storage.as_ref()?.errors;
     (errors > 0).then(|| {
-        let times = if errors == 1 {
-            "once".to_owned()
-        } else {
-            format!("{errors} times")
-        };
         (
             Code::CardErrors,
-            format!("Files on the card of this Pi were found damaged {times}."),
-            "Restart this Pi, which repairs them; if this comes back, check the power supply first, then replace the card.",
+            message!(
+                "hardware.card-errors",
+                [
+                    "A file system error was found on this Pi's SD card.",
+                    "{count} file system errors were found on this Pi's SD card."
+                ],
+                count = errors
+            ),
+            message!(
+                "hardware.card-errors-fix",
+                "Restart this Pi to repair the file system. If the problem returns, check the power supply \
+                 first, then replace the card."
+            ),
         )
     })
 }
@@ -152,8 +216,15 @@ fn disk_space(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     };
     Some((
         code,
-        format!("The card of this Pi is nearly full: {} are left.", size(free)),
-        SPACE,
+        message!(
+            "hardware.card-full",
+            "This Pi's SD card is nearly full, with {free} left.",
+            free = size(free)
+        ),
+        message!(
+            "hardware.card-full-fix",
+            "Remove unused functions and images, or use a larger card."
+        ),
     ))
 }
 
@@ -161,16 +232,26 @@ fn card_worn(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let storage = readings.storage.as_ref()?;
     let used = storage.life_used_percent.filter(|used| *used >= 90);
     let sentence = match used {
-        Some(used) => format!("The flash memory of this Pi has used up {used} % of its life."),
+        Some(used) => message!(
+            "hardware.card-worn",
+            "This Pi's flash storage has used {used}% of its rated life.",
+            used
+        ),
         None if storage.spare_low => {
-            "The flash memory of this Pi has hardly any spare blocks left.".to_owned()
+            message!(
+                "hardware.card-spares-low",
+                "This Pi's flash storage has almost no spare blocks left."
+            )
         }
         None => return None,
     };
     Some((
         Code::CardWorn,
         sentence,
-        "Download a backup in the portal, and replace the card or module soon.",
+        message!(
+            "hardware.card-worn-fix",
+            "Download a backup from the portal, and replace the card or module soon."
+        ),
     ))
 }
 
@@ -185,13 +266,9 @@ fn card_slow(_: &Readings, known: &Known<'_>) -> Option<Found> {
     is_slow.then(|| {
         (
             Code::CardSlow,
-            format!(
-                "The card of this Pi is slow: a small write takes {} ms, and now and then {} ms.",
-                speed.p50.as_millis(),
-                speed.p99.as_millis()
-            ),
-            "It runs functions well enough, but as the leader it would make every change wait: others are chosen before it. \
-             Cards marked A2 are quicker.",
+            message!("hardware.card-slow", "This Pi's SD card is slow: a small write usually takes {median} ms, and sometimes {slowest} ms.", median = speed.p50.as_millis(), slowest = speed.p99.as_millis()),
+            message!("hardware.card-slow-fix", "It can still run functions, but other Pis are preferred as leader because it would delay \
+                 every change. Cards rated A2 are faster."),
         )
     })
 }
@@ -209,30 +286,47 @@ fn card_busy(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     (per_day > u128::from(storage.size_bytes)).then(|| {
         (
             Code::CardBusy,
-            format!(
-                "This Pi writes more than its card holds every day: {} since it was started.",
-                size(written)
+            message!(
+                "hardware.card-busy",
+                "This Pi writes more data each day than its SD card holds: {written} since it started.",
+                written = size(written)
             ),
-            "Find the function that writes so much and let it write less, or keep its files on a USB disk.",
+            message!(
+                "hardware.card-busy-fix",
+                "Find the function responsible and reduce its writes, or store its files on a USB disk."
+            ),
         )
     })
 }
 
-const MEMORY: &str = "Lower the scale of its functions, or add another Pi to the bramble.";
+fn reduce_load() -> Message {
+    message!(
+        "hardware.reduce-load",
+        "Scale down its functions, or add another Pi to the bramble."
+    )
+}
 
 fn memory(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let (free, total) = (readings.memory_available_bytes, readings.memory_total_bytes);
     (total > 0 && free < (total / 20).clamp(32 * MIB, 256 * MIB).min(total)).then(|| {
-        let sentence = format!("Hardly any memory is left on this Pi: {}.", size(free));
-        (Code::MemoryLow, sentence, MEMORY)
+        let sentence = message!(
+            "hardware.memory-low",
+            "This Pi is almost out of memory, with {free} left.",
+            free = size(free)
+        );
+        (Code::MemoryLow, sentence, reduce_load())
     })
 }
 
 fn pressure(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let waited = readings.memory_pressure?.some_60_s;
     (waited >= 20.0).then(|| {
-        let sentence = format!("Programs on this Pi spend {waited:.0} % of their time waiting for memory.");
-        (Code::MemoryPressure, sentence, MEMORY)
+        let sentence = message!(
+            "hardware.memory-pressure",
+            "Programs on this Pi spend {percent}% of their time waiting for memory.",
+            percent = format!("{waited:.0}")
+        );
+        (Code::MemoryPressure, sentence, reduce_load())
     })
 }
 
@@ -241,11 +335,13 @@ fn load(readings: &Readings, known: &Known<'_>) -> Option<Found> {
     (readings.load_5_min > 4.0 * cores).then(|| {
         (
             Code::Overloaded,
-            format!(
-                "This Pi has much more to do than it can: on average {:.0} programs at a time for {cores} cores.",
-                readings.load_5_min
+            message!(
+                "hardware.overloaded",
+                "This Pi is overloaded: on average, {load} processes are competing for {cores} cores.",
+                load = format!("{:.0}", readings.load_5_min),
+                cores
             ),
-            "Lower the scale of its functions, or add another Pi to the bramble.",
+            reduce_load(),
         )
     })
 }
@@ -254,10 +350,15 @@ fn limits(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     (readings.memory_limits == Some(false)).then(|| {
         (
             Code::MemoryLimitsOff,
-            "This Pi does not keep the memory limits of functions: one function can take the memory of all others."
-                .to_owned(),
-            "Add `cgroup_enable=memory` to the end of the one line in `cmdline.txt` on the card's first partition, and \
-             restart.",
+            message!(
+                "hardware.memory-limits-off",
+                "This Pi does not enforce memory limits, so one function can use up all the memory."
+            ),
+            message!(
+                "hardware.memory-limits-off-fix",
+                "Add `cgroup_enable=memory` to the end of the line in `cmdline.txt` on the card's first \
+                 partition, then restart."
+            ),
         )
     })
 }
@@ -269,8 +370,15 @@ fn cable(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })?;
     Some((
         Code::NetworkSlow,
-        format!("The network cable of this Pi carries only {speed} Mbit/s."),
-        "Try another cable, then another socket of the switch.",
+        message!(
+            "hardware.network-slow",
+            "This Pi's wired connection is running at only {speed} Mbit/s.",
+            speed
+        ),
+        message!(
+            "hardware.network-slow-fix",
+            "Try another cable, then another port on the switch."
+        ),
     ))
 }
 
@@ -286,8 +394,15 @@ fn signal(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })?;
     Some((
         Code::WifiWeak,
-        format!("The Wi-Fi signal of this Pi is weak ({dbm} dBm)."),
-        "Move it closer to the access point, away from metal, or use a cable.",
+        message!(
+            "hardware.wifi-weak",
+            "This Pi's Wi-Fi signal is weak ({dbm} dBm).",
+            dbm
+        ),
+        message!(
+            "hardware.wifi-weak-fix",
+            "Move it closer to the access point and away from metal, or use a cable."
+        ),
     ))
 }
 
@@ -297,8 +412,15 @@ fn clock(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     (is_unknown && readings.uptime_s > 120).then(|| {
         (
             Code::ClockNotSet,
-            "The clock of this Pi is not set: no time server has answered.".to_owned(),
-            "Connect the network to the internet. The bramble works without; only the times that it shows are wrong.",
+            message!(
+                "hardware.clock-not-set",
+                "This Pi's clock is not set, because no time server has responded."
+            ),
+            message!(
+                "hardware.clock-not-set-fix",
+                "Connect the network to the Internet. The bramble also works offline, but the times that it \
+                 shows will be wrong."
+            ),
         )
     })
 }
@@ -308,23 +430,26 @@ fn pages(_: &Readings, known: &Known<'_>) -> Option<Found> {
     (bytes > 4096 && known.board.processor.is_some()).then(|| {
         (
             Code::LargePages,
-            format!(
-                "The kernel of this Pi uses memory pages of {} KiB: 32-bit images, and a few others, do not run.",
-                bytes / 1024
-            ),
-            "Add `kernel=kernel8.img` to `config.txt` on the card's first partition, and restart.",
+            message!("hardware.large-pages", "This Pi's kernel uses {size} KiB memory pages, so 32-bit images and a few others cannot run.", size = bytes / 1024),
+            message!("hardware.large-pages-fix", "Add `kernel=kernel8.img` to `config.txt` on the card's first partition, then restart."),
         )
     })
 }
 
 /// Returns a phrase such as `14 minutes ago`. It changes at most once a minute.
-fn words(ago: Duration) -> String {
+fn time_ago(ago: Duration) -> Message {
     match ago.as_secs() {
-        0..60 => "less than a minute ago".to_owned(),
-        60..120 => "a minute ago".to_owned(),
-        seconds @ 120..3600 => format!("{} minutes ago", seconds / 60),
-        3600..7200 => "an hour ago".to_owned(),
-        seconds => format!("{} hours ago", seconds / 3600),
+        0..60 => message!("hardware.seconds-ago", "less than a minute ago"),
+        seconds @ 60..3600 => message!(
+            "hardware.minutes-ago",
+            ["a minute ago", "{count} minutes ago"],
+            count = seconds / 60
+        ),
+        seconds => message!(
+            "hardware.hours-ago",
+            ["an hour ago", "{count} hours ago"],
+            count = seconds / 3600
+        ),
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) enum Sick {
     Without(&'static str),
     /// Free space of 30 GB. No file has it: `statvfs` is the one question that goes to the running kernel.
     Free(#[allow(dead_code, reason = "tests of whole brambles cannot fill a card")] u64),
-    /// A card that was measured at this speed. The node keeps that in a file of its own.
+    /// A card that was measured at this speed. The node stores the result in a separate file.
     Card {
         /// Median time of small writes.
         p50_ms: u64,
@@ -77,22 +77,22 @@ pub(crate) const CASES: &[Case] = &[
     (
         Sick::Files(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]),
         Code::PowerLow,
-        "too weak at this moment",
+        "is too weak. The Pi may crash",
     ),
     (
         Sick::Files(&[(THROTTLED, "50005\n")]),
         Code::PowerLow,
-        "power supply that was made for this board",
+        "power supply designed for this model",
     ),
     (
         Sick::Files(&[(THROTTLED, "50000\n")]),
         Code::PowerDipped,
-        "at some time since it was started",
+        "at some point since it started",
     ),
     (
         Sick::Files(&[(TEMPERATURE, "80200\n")]),
         Code::Hot,
-        "80 °C hot: it soon has to slow down",
+        "80 °C and will soon have to slow down",
     ),
     (
         Sick::Files(&[(TEMPERATURE, "86000\n")]),
@@ -102,12 +102,12 @@ pub(crate) const CASES: &[Case] = &[
     (
         Sick::Files(&[(THROTTLED, "80008\n")]),
         Code::Slowed,
-        "nothing is harmed",
+        "does no harm",
     ),
     (
         Sick::Files(&[(THROTTLED, "4\n")]),
         Code::Slowed,
-        "its firmware holds it back",
+        "firmware has slowed it down",
     ),
     (
         Sick::Files(&[("proc/cpuinfo", "Revision : a020d3\n"), (TEMPERATURE, "63000\n")]),
@@ -134,17 +134,17 @@ pub(crate) const CASES: &[Case] = &[
             ),
         ]),
         Code::RootReadOnly,
-        "can no longer be written to",
+        "system partition has become read-only",
     ),
     (
         Sick::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "1\n")]),
         Code::CardErrors,
-        "found damaged once",
+        "A file system error was found",
     ),
     (
         Sick::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "7\n")]),
         Code::CardErrors,
-        "found damaged 7 times",
+        "7 file system errors were found",
     ),
     (
         Sick::Files(&[
@@ -152,7 +152,7 @@ pub(crate) const CASES: &[Case] = &[
             ("sys/block/mmcblk0/device/life_time", "0x02 0x09\n"),
         ]),
         Code::CardWorn,
-        "used up 90 % of its life",
+        "used 90% of its rated life",
     ),
     (
         Sick::Files(&[
@@ -160,17 +160,17 @@ pub(crate) const CASES: &[Case] = &[
             ("sys/block/mmcblk0/device/pre_eol_info", "0x02\n"),
         ]),
         Code::CardWorn,
-        "hardly any spare blocks",
+        "almost no spare blocks",
     ),
     (
         Sick::Files(&[("sys/block/mmcblk0/stat", "0 0 0 0 0 0 90000000 0\n")]),
         Code::CardBusy,
-        "42.9 GiB since it was started",
+        "42.9 GiB since it started",
     ),
     (
         Sick::Files(&[("proc/meminfo", "MemTotal:  1900000 kB\nMemAvailable:  50000 kB\n")]),
         Code::MemoryLow,
-        "left on this Pi: 48 MiB. Lower the scale",
+        "with 48 MiB left. Scale down",
     ),
     (
         Sick::Files(&[(
@@ -178,12 +178,12 @@ pub(crate) const CASES: &[Case] = &[
             "some avg10=0.00 avg60=34.20 avg300=0.00 total=0\n",
         )]),
         Code::MemoryPressure,
-        "34 % of their time waiting for memory",
+        "34% of their time waiting for memory",
     ),
     (
         Sick::Files(&[("proc/loadavg", "3000.00 2100.00 900.00 9/100 1000\n")]),
         Code::Overloaded,
-        "2100 programs at a time for ",
+        "2100 processes are competing for ",
     ),
     (
         Sick::Files(&[("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n")]),
@@ -215,26 +215,26 @@ pub(crate) const CASES: &[Case] = &[
     (
         Sick::Without("run/systemd/timesync/synchronized"),
         Code::ClockNotSet,
-        "no time server has answered",
+        "no time server has responded",
     ),
     (
         Sick::Free(900_000_000),
         Code::DiskNearlyFull,
-        "nearly full: 858 MiB are left. Remove unused functions",
+        "nearly full, with 858 MiB left. Remove unused functions",
     ),
     (
         Sick::Free(100_000_000),
         Code::DiskFull,
-        "nearly full: 95 MiB are left",
+        "nearly full, with 95 MiB left",
     ),
-    (Sick::Free(0), Code::DiskFull, "0 MiB are left"),
+    (Sick::Free(0), Code::DiskFull, "with 0 MiB left"),
     (
         Sick::Card {
             p50_ms: 51,
             p99_ms: 90,
         },
         Code::CardSlow,
-        "takes 51 ms, and now and then 90 ms",
+        "takes 51 ms, and sometimes 90 ms",
     ),
     (
         Sick::Card {
@@ -242,6 +242,6 @@ pub(crate) const CASES: &[Case] = &[
             p99_ms: 900,
         },
         Code::CardSlow,
-        "others are chosen before it",
+        "other Pis are preferred as leader",
     ),
 ];

@@ -144,7 +144,7 @@ fn a_dip_of_power_is_told_for_a_day_with_its_time() {
         assert_eq!(found[0].code, Code::PowerDipped);
         assert_eq!(
             found[0].sentence,
-            format!("The power supply of this Pi was too weak {words}.")
+            format!("This Pi's power supply was too weak {words}.")
         );
     }
     pi.now = 26 * 60 * MINUTE;

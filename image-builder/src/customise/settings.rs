@@ -284,7 +284,7 @@ mod tests {
             let wrong = read(name, long.as_bytes()).unwrap_err();
             assert!(wrong[0].contains("larger than 64 KiB"), "{wrong:?}");
             let wrong = read(name, b"node_name = \"k\"\n# K\xe4se\n").unwrap_err();
-            assert!(wrong[0].contains("not written as UTF-8"), "{wrong:?}");
+            assert!(wrong[0].contains("not encoded as UTF-8"), "{wrong:?}");
         }
     }
 }

@@ -371,7 +371,7 @@ fn invalid_options_are_refused_and_nothing_is_written() {
     fs::write(folder.path().join("half.pub"), "ssh-ed25519 notbase64!!!\n").unwrap();
     let before = names(&folder);
     for (words, cure) in [
-        ("--light nonsense", "no light named"),
+        ("--light nonsense", "unknown light"),
         ("--country XX", "country"),
         ("--country UK", "the United Kingdom is GB"),
         ("--country England", "two letters"),

@@ -6,6 +6,7 @@
 //! Not here: remembering correct passwords, and limiting simultaneous checks (`controller`); the form of a hash on a
 //! card (`api::settings`).
 
+use api::{Message, ToMessage, message};
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
 
 /// Shortest password, in characters.
@@ -25,19 +26,41 @@ const KEY_PASSES: u32 = 8;
 
 /// Why a password is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum Refusal {
     /// It is too easy to guess.
-    #[error("the password needs at least {SHORTEST} characters")]
     Short,
     /// A file that was mistaken for a password.
-    #[error("the password may have {LONGEST} characters at the most")]
     Long,
+}
+
+impl ToMessage for Refusal {
+    fn message(&self) -> Message {
+        match self {
+            Self::Short => message!(
+                "password.too-short",
+                "the password needs at least {limit} characters",
+                limit = SHORTEST
+            ),
+            Self::Long => message!(
+                "password.too-long",
+                "the password is longer than {limit} bytes",
+                limit = LONGEST
+            ),
+        }
+    }
 }
 
 /// argon2 refused, which happens only when memory runs out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the password could not be hashed")]
+#[error("{}", self.message())]
 pub struct HashError;
+
+impl ToMessage for HashError {
+    fn message(&self) -> Message {
+        message!("password.hash-failed", "the password could not be hashed")
+    }
+}
 
 /// Checks the length of `password`.
 ///

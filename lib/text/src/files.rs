@@ -10,7 +10,7 @@ pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
     let (text, mut wrong) = letters(bytes);
     if text.contains('\0') {
         wrong = Some(
-            "it has zero bytes in place of text, as happens when a card is removed during a write: write the file again",
+            "the file contains zero bytes, which can happen if a card is removed during a write: save the file again",
         );
     }
     // Every kind of line end, since TOML and YAML do not accept a lone \r.
@@ -51,11 +51,11 @@ pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
                 .trim_start_matches(MARK)
                 .to_owned()
                 .into(),
-            Some("it ends in the middle of a character: write the file again"),
+            Some("the file ends in the middle of a character: save the file again"),
         ),
         Err(_) => (
             bytes.iter().map(|byte| windows_1252(*byte)).collect(),
-            Some("it is not written as UTF-8, so letters such as ä may be wrong: save it as UTF-8"),
+            Some("the file is not encoded as UTF-8, so letters such as ä may be wrong: save it as UTF-8"),
         ),
     }
 }
@@ -247,12 +247,12 @@ mod tests {
     fn half_a_letter_at_the_end_does_not_spoil_the_others() {
         let (text, wrong) = decode("ssid = \"Käse\"\n# ä".as_bytes().split_last().unwrap().1);
         assert!(text.starts_with("ssid = \"Käse\"\n"), "{text}");
-        assert!(wrong.unwrap().contains("write the file again"));
+        assert!(wrong.unwrap().contains("save the file again"));
     }
 
     #[test]
     fn a_file_of_nothing_but_zeros_is_told() {
-        assert!(decode(&[0; 300]).1.unwrap().contains("write the file again"));
+        assert!(decode(&[0; 300]).1.unwrap().contains("save the file again"));
         assert_eq!(decode(&[]), (String::new(), None));
     }
 

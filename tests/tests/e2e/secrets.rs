@@ -142,9 +142,9 @@ fn secrets_are_managed_as_clients_expect() {
             "POST",
             r#"{"name":"../etc/passwd","value":"x"}"#,
             400,
-            "lower-case",
+            "lowercase",
         ),
-        ("POST", r#"{"name":"Api_Key","value":"x"}"#, 400, "lower-case"),
+        ("POST", r#"{"name":"Api_Key","value":"x"}"#, 400, "lowercase"),
         (
             "POST",
             r#"{"name":"x","namespace":"other","value":"x"}"#,

@@ -75,12 +75,12 @@ fn a_damaged_card_is_reported_and_once_it_is_read_only_its_replicas_move_without
     kernel_shows("sys/dev/block/179:2/uevent", "DEVNAME=mmcblk0p2\n");
     kernel_shows("sys/block/mmcblk0/mmcblk0p2/partition", "2\n");
     kernel_shows("sys/fs/ext4/mmcblk0p2/errors_count", "1\n");
-    assert_eq!(named(&mut nodes, "were found damaged once"), 1);
+    assert_eq!(named(&mut nodes, "A file system error was found"), 1);
     nodes.pass(Duration::from_secs(5));
     assert_eq!((nodes.replicas(0), nodes.replicas(1)), (1, 1));
 
     kernel_shows("proc/self/mountinfo", &format!("{mount},emergency_ro"));
-    assert_eq!(named(&mut nodes, "Nothing can be written to the card"), 1);
+    assert_eq!(named(&mut nodes, "SD card has become read-only"), 1);
     nodes.change(
         0,
         "POST",

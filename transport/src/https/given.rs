@@ -1,8 +1,9 @@
 //! Validates and describes certificates that users upload.
 
 use api::{
-    Timestamp,
+    Message, Timestamp, ToMessage,
     https::{GivenCertificate, KeyedChain, NewCertificate},
+    message,
     secrets::SecretBytes,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -17,41 +18,67 @@ const MAX_BYTES: usize = 32 << 10;
 
 /// Why a certificate cannot be served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum GivenError {
     /// It is far too long.
-    #[error(
-        "certificate and key may have 32 KiB each: choose the files of one site, such as fullchain.pem and privkey.pem"
-    )]
     TooLong,
     /// The text has no certificate.
-    #[error(
-        "the certificate cannot be read: choose a PEM file with BEGIN CERTIFICATE in it, such as fullchain.pem"
-    )]
     NoCertificate,
     /// The text has no key.
-    #[error("the key cannot be read: choose a PEM file with PRIVATE KEY in it, such as privkey.pem")]
     NoKey,
     /// The key is encrypted.
-    #[error(
-        "the key has a passphrase: save it without one, for example with `openssl pkey -in key.pem -out plain.pem`"
-    )]
     Encrypted,
     /// The key is of a kind that is not known, or too weak.
-    #[error(
-        "this kind of key cannot be used: make one with RSA (2048 to 4096 bits) or ECDSA (P-256 or P-384)"
-    )]
     KindOfKey,
     /// The key is that of another certificate.
-    #[error(
-        "the key does not belong to the certificate: choose the key that was made with it, and put the site's own certificate first in its file"
-    )]
     NotAPair,
     /// It would never be used.
-    #[error("the certificate names no host: get one with a DNS name among its subject alternative names")]
     NoName,
     /// The certificate expired on this date.
-    #[error("the certificate ended on {0}: renew it, and give the new one")]
     Expired(String),
+}
+
+impl ToMessage for GivenError {
+    fn message(&self) -> Message {
+        match self {
+            Self::TooLong => message!(
+                "https.upload-too-large",
+                "the certificate or key is larger than 32 KiB: choose the files for a single site, such as \
+                 fullchain.pem and privkey.pem"
+            ),
+            Self::NoCertificate => message!(
+                "https.certificate-unreadable",
+                "the certificate cannot be read: choose a PEM file that contains BEGIN CERTIFICATE, such as \
+                 fullchain.pem"
+            ),
+            Self::NoKey => message!(
+                "https.key-unreadable",
+                "the key cannot be read: choose a PEM file that contains PRIVATE KEY, such as privkey.pem"
+            ),
+            Self::Encrypted => message!(
+                "https.key-encrypted",
+                "the key has a passphrase: remove it, for example with `openssl pkey -in key.pem -out plain.pem`"
+            ),
+            Self::KindOfKey => message!(
+                "https.key-unsupported",
+                "this type of key is not supported: use RSA (2048 to 4096 bits) or ECDSA (P-256 or P-384)"
+            ),
+            Self::NotAPair => message!(
+                "https.key-mismatch",
+                "the key does not belong to the certificate: choose the matching key, and make sure that the \
+                 site's certificate comes first in its file"
+            ),
+            Self::NoName => message!(
+                "https.certificate-no-name",
+                "the certificate has no host name: use one with a DNS name among its subject alternative names"
+            ),
+            Self::Expired(date) => message!(
+                "https.certificate-expired",
+                "the certificate expired on {date}: renew it and upload the new one",
+                date
+            ),
+        }
+    }
 }
 
 /// Validates an uploaded certificate at `now`. The returned chain contains only certificates, because it is stored

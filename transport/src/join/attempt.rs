@@ -3,8 +3,9 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{
-    NodeId,
+    Message, NodeId, ToMessage,
     join::{Announcement, BrambleId, Sighting},
+    message,
     versioned::DecodeError,
 };
 use rustls_pki_types::CertificateDer;
@@ -25,50 +26,91 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Time limit for each message of the host.
 const MESSAGE_LIMIT: Duration = Duration::from_secs(15);
 
-/// Silence after which a waiting connection counts as dead: three missed keep-alive messages.
+/// The silence after which a waiting connection is considered dead: three missed keep-alive messages.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Why a join request failed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum JoinError {
     /// This node's own key cannot be used.
-    #[error("failed to prepare this node's key for joining")]
     OwnKey(#[source] IdentityError),
     /// The system provides no random numbers.
-    #[error("the system provides no random numbers")]
     NoRandomness,
     /// The host cannot be reached.
-    #[error("failed to reach {0}")]
     Unreachable(SocketAddr, #[source] io::Error),
     /// The host does not speak TLS, is not the expected node, or rejects us.
-    #[error("the TLS handshake with {0} failed")]
     Tls(SocketAddr, #[source] io::Error),
     /// The connection broke.
-    #[error("the connection to {0} broke")]
     BrokeOff(SocketAddr, #[source] io::Error),
     /// No message came within the time limit.
-    #[error("{0} took too long to answer")]
     TimedOut(SocketAddr),
     /// The host is too busy even to send a greeting.
-    #[error("the other side refused the connection")]
     TurnedAway(#[source] Refusal),
     /// The host does not hold a join key.
-    #[error("the other side has no join key; this node joins only brambles with its own join key")]
     HoldsNoKey,
     /// The host claims to hold the join key, and its proof is wrong: another key, or a man in the middle.
-    #[error(
-        "the other side does not hold this node's join key: compare `join_key` in the bramble.toml of both cards"
-    )]
     WrongKey,
     /// Its certificate does not belong to the bramble that it claims to be of, or it certified another node.
-    #[error("the other side does not belong to the bramble that it names")]
     NotOfItsBramble,
     /// The host sent an unreadable message.
-    #[error("failed to understand the other side")]
     Damaged(#[source] DecodeError),
     /// The host sent a message that is not valid at this point.
-    #[error("the other side violated the join protocol")]
     OutOfTurn,
+}
+
+impl ToMessage for JoinError {
+    fn message(&self) -> Message {
+        match self {
+            Self::OwnKey(_) => message!("joining.own-key", "failed to prepare this node's key for joining"),
+            Self::NoRandomness => message!(
+                "joining.no-randomness",
+                "the system's random number generator is unavailable"
+            ),
+            Self::Unreachable(address, _) => {
+                message!("joining.host-unreachable", "failed to reach {address}", address)
+            }
+            Self::Tls(address, _) => message!(
+                "joining.handshake-failed",
+                "the TLS handshake with {address} failed",
+                address
+            ),
+            Self::BrokeOff(address, _) => message!(
+                "joining.connection-lost",
+                "the connection to {address} was lost",
+                address
+            ),
+            Self::TimedOut(address) => message!(
+                "joining.host-timed-out",
+                "{address} took too long to respond",
+                address
+            ),
+            Self::TurnedAway(_) => message!(
+                "joining.connection-refused",
+                "the other node refused the connection"
+            ),
+            Self::HoldsNoKey => message!(
+                "joining.host-has-no-key",
+                "the other node has no join key, and this node only joins a bramble with the same key"
+            ),
+            Self::WrongKey => message!(
+                "joining.host-has-other-key",
+                "the other node has a different join key: compare `join_key` in bramble.toml on both cards"
+            ),
+            Self::NotOfItsBramble => message!(
+                "joining.host-not-member",
+                "the other node does not belong to the bramble that it claims to be part of"
+            ),
+            Self::Damaged(_) => message!(
+                "joining.invalid-message",
+                "the other node sent an invalid message"
+            ),
+            Self::OutOfTurn => message!(
+                "joining.protocol-violation",
+                "the other node violated the join protocol"
+            ),
+        }
+    }
 }
 
 impl JoinError {

@@ -65,7 +65,9 @@ impl TryFrom<String> for Fingerprint {
         let digits: Vec<u8> = text.bytes().filter(|byte| *byte != b'-').collect();
         match <[u8; 8]>::try_from(digits) {
             Ok(digits) if digits.iter().all(|digit| DIGITS.contains(digit)) => Ok(Self(digits)),
-            _ => Err(format!("`{text}` is not a fingerprint such as k7q2-m9fd")),
+            _ => Err(format!(
+                "invalid fingerprint `{text}`: expected a value such as k7q2-m9fd"
+            )),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, join::Announcement};
+use api::{Message, NodeId, ToMessage, join::Announcement, message};
 use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
@@ -103,7 +103,7 @@ pub struct Attempt {
     /// Whether the sender has a certificate from this bramble but is not a member, according to this node.
     pub certified: bool,
     /// The reason, as a clause.
-    pub why: String,
+    pub why: Message,
 }
 
 /// Decides on join requests: implemented by a controller over the replicated state, and by a candidate.
@@ -201,7 +201,10 @@ impl JoinHost {
     /// Handles a connection that began a handshake for the join protocol. Checks the limits before the costly part.
     pub(crate) async fn converse(&self, begun: StartHandshake<ReadAhead>, from: SocketAddr) {
         if !self.limits(|limits, now| limits.begin(from.ip(), now)) {
-            self.turn_away(from, "it tries to join too often");
+            self.turn_away(
+                from,
+                message!("joining.too-many-attempts", "it made too many join attempts"),
+            );
             return;
         }
         let _place = ConversationSlot {
@@ -209,7 +212,7 @@ impl JoinHost {
             from: from.ip(),
         };
         let Ok(conversation) = Arc::clone(&self.0.conversations).try_acquire_owned() else {
-            debug!(%from, "too many attempts to join at once");
+            debug!(%from, "too many concurrent join attempts");
             return;
         };
         let handshake = begun.into_stream(Arc::clone(&self.0.config));
@@ -220,7 +223,7 @@ impl JoinHost {
         let (node, host) = match self.open(&stream, from) {
             Ok(opened) => opened,
             Err(error) => {
-                debug!(%from, error, "a joining node could not be answered");
+                debug!(%from, error, "failed to respond to a joining node");
                 return;
             }
         };
@@ -262,11 +265,17 @@ impl JoinHost {
                     if longest == frame::LONG {
                         let why = match went {
                             Ok(_) => {
-                                "it disconnected before it identified itself: it may have another join key"
+                                message!(
+                                    "joining.disconnected-early",
+                                    "it disconnected before identifying itself, so it may have a different join key"
+                                )
                             }
-                            Err(_) => "it stopped answering before it identified itself",
+                            Err(_) => message!(
+                                "joining.stopped-responding",
+                                "it stopped responding before identifying itself"
+                            ),
                         };
-                        self.refuse(from, node, why.to_owned());
+                        self.refuse(from, node, why);
                     }
                     return None;
                 }
@@ -283,7 +292,7 @@ impl JoinHost {
                 HostStep::End => return None,
                 HostStep::Decide(request) => return Some(request),
                 HostStep::Refuse(refusal) => {
-                    self.refuse(from, node, refusal.to_string());
+                    self.refuse(from, node, refusal.message());
                     let no = Host::say(&Decision::Refused(refusal));
                     frame::write(stream, &no).await.ok()?;
                     return None;
@@ -293,28 +302,28 @@ impl JoinHost {
     }
 
     /// Rejects a peer that has not proved its identity.
-    pub(crate) fn turn_away(&self, from: SocketAddr, why: &str) {
-        debug!(%from, why, "refused an attempt to join");
+    pub(crate) fn turn_away(&self, from: SocketAddr, why: Message) {
+        debug!(%from, %why, "refused an attempt to join");
         self.0.admission.refused(&Attempt {
             from,
             node: None,
             certified: false,
-            why: why.to_owned(),
+            why,
         });
     }
 
     /// Rejects a peer that has a certificate from this bramble but is not a member.
     pub(crate) fn turn_away_node(&self, from: SocketAddr, node: NodeId) {
-        debug!(%from, %node, "the node has a certificate and is not a member");
+        debug!(%from, %node, "the node has a certificate but is not a member");
         self.0.admission.refused(&Attempt {
             from,
             node: Some(node),
             certified: true,
-            why: Refusal::Removed.to_string(),
+            why: Refusal::Removed.message(),
         });
     }
 
-    fn refuse(&self, from: SocketAddr, node: NodeId, why: String) {
+    fn refuse(&self, from: SocketAddr, node: NodeId, why: Message) {
         self.0.admission.refused(&Attempt {
             from,
             node: Some(node),
@@ -349,7 +358,7 @@ impl JoinHost {
         if let Decision::Refused(refusal) = &decision
             && *refusal != Refusal::Busy
         {
-            self.refuse(request.from, request.node, refusal.to_string());
+            self.refuse(request.from, request.node, refusal.message());
         }
         _ = timeout(MESSAGE_LIMIT, frame::write(stream, &Host::say(&decision))).await;
     }

@@ -30,14 +30,14 @@ const SALT: &[u8] = b"bramble join key 1";
 pub enum JoinKeyError {
     /// Too short.
     #[error(
-        "the join key has {0} characters and needs at least {SHORTEST}: take five random words, for example"
+        "the join key has {0} characters but needs at least {SHORTEST}: use five random words, for example"
     )]
     Short(usize),
     /// Too long.
-    #[error("the join key has {0} characters and may have at most {LONGEST}")]
+    #[error("the join key has {0} characters, but the limit is {LONGEST}")]
     Long(usize),
     /// The stretching failed.
-    #[error("failed to stretch the join key: {0}")]
+    #[error("failed to derive a key from the join key: {0}")]
     Stretch(String),
 }
 
@@ -179,7 +179,7 @@ mod tests {
         let error = JoinSecret::stretch("class4b").unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the join key has 7 characters and needs at least 16: take five random words, for example"
+            "the join key has 7 characters but needs at least 16: use five random words, for example"
         );
         assert!(JoinSecret::stretch(&"a".repeat(257)).is_err());
     }

@@ -6,8 +6,9 @@
 use std::{fmt, net::SocketAddr};
 
 use api::{
-    NodeFacts, NodeId,
+    Message, NodeFacts, NodeId, ToMessage,
     join::{Announcement, BrambleId},
+    message,
     versioned::Versioned,
 };
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -169,26 +170,52 @@ impl Versioned for Request {
 /// Why a node is not admitted, or not now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
+#[error("{}", self.message())]
 pub enum Refusal {
     /// The proof of the join key is wrong.
-    #[error("the join key is not this bramble's: compare `join_key` in the bramble.toml of both cards")]
     WrongKey,
     /// It was removed, and a user has to admit it again.
-    #[error("this node was removed from the bramble: admit it again in the portal")]
     Removed,
     /// A user refused it.
-    #[error("this node was refused in the portal: flash its card anew to ask again")]
     ByPerson,
     /// The host is busy, or cannot decide at the moment.
-    #[error("the bramble is busy: this node tries again by itself")]
     Busy,
     /// The request is inconsistent.
-    #[error("the request to join is damaged: update this node and the bramble to the same version")]
     Damaged,
     /// For a reason that only a newer version knows.
-    #[error("the bramble gives a reason that this node does not know: update this node")]
     #[serde(other)]
     Unknown,
+}
+
+impl ToMessage for Refusal {
+    fn message(&self) -> Message {
+        match self {
+            Self::WrongKey => message!(
+                "joining.refused-wrong-key",
+                "the join key does not match this bramble's: compare `join_key` in bramble.toml on both cards"
+            ),
+            Self::Removed => message!(
+                "joining.refused-removed",
+                "this node was removed from the bramble: admit it again in the portal"
+            ),
+            Self::ByPerson => message!(
+                "joining.refused-by-user",
+                "this node was refused in the portal: reflash its card to try again"
+            ),
+            Self::Busy => message!(
+                "joining.refused-busy",
+                "the bramble is busy; this node will retry automatically"
+            ),
+            Self::Damaged => message!(
+                "joining.refused-invalid",
+                "the join request is invalid: update this node and the bramble to the same version"
+            ),
+            Self::Unknown => message!(
+                "joining.refused-unknown",
+                "the bramble gave a reason that this version does not recognise: update this node"
+            ),
+        }
+    }
 }
 
 #[cfg(test)]

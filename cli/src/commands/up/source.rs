@@ -116,7 +116,7 @@ mod tests {
         let rows: [(&str, &[u8], &str); 7] = [
             ("logo.png", b"\x89PNG\r\n", "logo.png is not a text file"),
             ("list.txt", &long, "larger than 256 KB"),
-            ("my notes.txt", b"x", "`my notes.txt` cannot be the name"),
+            ("my notes.txt", b"x", "invalid file name `my notes.txt`"),
             (
                 "requirements.txt",
                 b"requests\n",

@@ -207,9 +207,9 @@ fn a_schedule_and_topics_are_shown_together() {
 #[test]
 fn a_stored_trigger_that_can_never_fire_is_reported() {
     for (annotations, cause) in [
-        (r#""topic":"cron-function""#, "needs the annotation schedule"),
+        (r#""topic":"cron-function""#, "requires a `schedule` annotation"),
         (r#""topic":"cron-function","schedule":"0 0 31 2 *""#, "never runs"),
-        (r#""schedule":"at noon""#, "is not a schedule"),
+        (r#""schedule":"at noon""#, "is not a valid schedule"),
         (
             r#""topic":"cron-function","schedule":"30 2 * 3 0L Europe/Berlin""#,
             "daylight saving",

@@ -197,6 +197,6 @@ mod tests {
         let phase = &described["components"]["schemas"]["NodePhase"];
         assert_eq!(phase["enum"], json!(["up", "down", "joining", "cordoned"]));
         let meaning = phase["description"].as_str().unwrap();
-        assert!(meaning.contains("`up`: It reports"), "{meaning}");
+        assert!(meaning.contains("`up`: The node is reporting"), "{meaning}");
     }
 }

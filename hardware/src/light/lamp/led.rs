@@ -168,7 +168,7 @@ mod tests {
     fn a_board_without_one_is_told_which_there_are() {
         let root = leds(&["mmc0::", "r8169-0::lan"], "1");
         let error = Led::onboard(root.path(), false).unwrap_err().to_string();
-        assert!(error.contains("it has: mmc0::, r8169-0::lan"), "{error}");
+        assert!(error.contains("available: mmc0::, r8169-0::lan"), "{error}");
         let error = Led::named(root.path(), "bramble", false).unwrap_err().to_string();
         assert!(error.contains("no LED named `bramble`"), "{error}");
     }

@@ -38,8 +38,8 @@ pub trait Lamp: Send {
 pub enum LightError {
     /// The kernel lists no such LED.
     #[error(
-        "this board has no LED named {wanted} (it has: {there}): name another with `light = \"led:NAME\"`, wire one \
-         (docs/operating/wiring), or write `light = \"none\"`"
+        "this board has no LED named {wanted} (available: {there}): choose another with `light = \"led:NAME\"`, wire one \
+         (docs/operating/wiring), or set `light = \"none\"`"
     )]
     NoLed {
         /// The name that was searched.
@@ -48,9 +48,7 @@ pub enum LightError {
         there: String,
     },
     /// This machine has no pins.
-    #[error(
-        "this machine has no GPIO pins that programs can use: write `light = \"onboard\"` or `light = \"none\"`"
-    )]
+    #[error("this machine has no usable GPIO pins: set `light = \"onboard\"` or `light = \"none\"`")]
     NoPins,
     /// Permission is denied.
     #[error("no permission to use {what}: run bramble as root, or add its user to the group `{group}`")]
@@ -61,7 +59,7 @@ pub enum LightError {
         group: &'static str,
     },
     /// Another program uses the pins.
-    #[error("GPIO {pins} is in use by another program or overlay: stop that, or use other pins")]
+    #[error("GPIO {pins} is in use by another program or overlay: stop it, or use other pins")]
     Busy {
         /// The pins.
         pins: String,

@@ -49,8 +49,8 @@ pub(crate) fn drawings() -> Vec<(&'static str, String)> {
     assert_pins("gpio:17", &led[..1]);
     assert_pins("rgb:17,27,22", &rgb[..3]);
     vec![
-        ("led", header("One LED", "gpio:17", &led)),
-        ("rgb", header("A colour LED", "rgb:17,27,22", &rgb)),
+        ("led", header("Single LED", "gpio:17", &led)),
+        ("rgb", header("RGB LED", "rgb:17,27,22", &rgb)),
         ("blinkt", header("Blinkt!", "blinkt", &blinkt)),
     ]
 }
@@ -137,14 +137,14 @@ fn header(title: &str, line: &str, wires: &[Wire]) -> String {
     }
     let (box_x, box_height, foot) = (MIDDLE - 26, 20 * ROW + 6, height - 10);
     format!(
-        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="{title}: wires to the header" font-family="sans-serif" font-size="12" fill="#1f2937">
-<title>{title}: wires to the header</title>
+        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="{title}: wiring to the GPIO header" font-family="sans-serif" font-size="12" fill="#1f2937">
+<title>{title}: wiring to the GPIO header</title>
 <rect width="{WIDTH}" height="{height}" rx="8" fill="#f9fafb"/>
 <text x="16" y="26" font-size="16" font-weight="bold">{title}</text>
 <text x="16" y="44" font-family="monospace">light = "{line}"</text>
-<text x="{MIDDLE}" y="50" text-anchor="middle">this end is where the card is</text>
+<text x="{MIDDLE}" y="50" text-anchor="middle">SD card end</text>
 <rect x="{box_x}" y="58" width="52" height="{box_height}" rx="4" fill="#e5e7eb"/>
-{shapes}<text x="{MIDDLE}" y="{foot}" text-anchor="middle">this end is where the USB sockets are; ✕ is not for lights</text>
+{shapes}<text x="{MIDDLE}" y="{foot}" text-anchor="middle">USB port end. Do not use pins marked ✕ for lights.</text>
 </svg>
 "##
     )

@@ -102,7 +102,7 @@ fn a_man_in_the_middle_learns_nothing_and_is_reported() {
         ))
         .unwrap_err();
     assert!(matches!(error, JoinError::WrongKey), "{error}");
-    is_told(bramble, "it may have another join key");
+    is_told(bramble, "it may have a different join key");
     assert_eq!((bramble.nodes().len(), bramble.waiting().len()), (1, 0));
 }
 
@@ -154,7 +154,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
         .block_on(asks_to_join(&key, leader.node_port, Some(wrong.clone())))
         .unwrap_err();
     assert!(matches!(error, JoinError::WrongKey), "{error}");
-    is_told(leader, "it may have another join key");
+    is_told(leader, "it may have a different join key");
 
     // At a node that runs no controller: it is the leader that people ask. Each of a kind is told once.
     runtime.block_on(async {
@@ -163,7 +163,9 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
         assert_eq!(hear(&mut stream).await, None, "it is hung up on");
     });
     is_told(leader, "its certificate is not from this bramble");
-    let told = activity(leader).matches("it may have another join key").count();
+    let told = activity(leader)
+        .matches("it may have a different join key")
+        .count();
     assert!(
         runtime
             .block_on(asks_to_join(&key, other.node_port, Some(wrong)))
@@ -196,9 +198,11 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
         }
         assert_ne!(forger.id, key.id());
     });
-    is_told(leader, "the join key is not this bramble's");
+    is_told(leader, "the join key does not match");
     assert_eq!(
-        activity(leader).matches("it may have another join key").count(),
+        activity(leader)
+            .matches("it may have a different join key")
+            .count(),
         told,
         "said once in ten minutes"
     );
@@ -322,7 +326,7 @@ fn a_flood_of_join_requests_logs_few_events_and_nodes_with_the_key_still_join() 
     wait_for("people to be told of the flood", || {
         runtime.block_on(forger.asks_to_join(to, 500));
         activity(&table.pis[0])
-            .contains("it tries to join too often")
+            .contains("it made too many join attempts")
             .then_some(())
     });
     let told = activity(&table.pis[0]).matches("was not admitted").count();

@@ -193,7 +193,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
     sleep(Duration::from_secs(2));
     let complained = complaints(&pi.log());
     assert!(
-        complained.len() == 1 && complained[0].contains("no GPIO pins"),
+        complained.len() == 1 && complained[0].contains("no usable GPIO pins"),
         "{complained:?}"
     );
 

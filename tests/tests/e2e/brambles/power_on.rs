@@ -293,7 +293,7 @@ fn a_node_with_invalid_settings_still_starts_and_reports_them() {
     pi.first_visit();
     let log = pi.log();
     for complaint in [
-        "line 3: `join-key` is not known; it is spelt `join_key`",
+        "line 3: unknown key `join-key`; did you mean `join_key`?",
         "line 4: light must be a list",
     ] {
         assert!(log.contains(complaint), "{complaint}: {log}");

@@ -155,7 +155,7 @@ fn a_pin_that_another_program_uses_is_reported_with_the_fix() {
     assert!(!played.status.success());
     let said = String::from_utf8(played.stderr).unwrap();
     assert!(
-        said.contains("GPIO 17,27,22 is in use by another program or overlay: stop that, or use other pins"),
+        said.contains("GPIO 17,27,22 is in use by another program or overlay: stop it, or use other pins"),
         "{said}"
     );
 }
@@ -166,5 +166,5 @@ fn a_machine_whose_only_chip_is_not_the_headers_has_no_pins() {
     let played = machine.plays("gpio:17");
     assert!(!played.status.success());
     let said = String::from_utf8(played.stderr).unwrap();
-    assert!(said.contains("no GPIO pins that programs can use"), "{said}");
+    assert!(said.contains("no usable GPIO pins"), "{said}");
 }

@@ -47,7 +47,7 @@ fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
     known("Processor", "BCM2837");
     known("Memory", "1 GiB fitted");
     known("Power supply", "strong enough");
-    known("Status light", "The leader");
+    known("Status light", "Leader, ");
     machine_says(&node, &[(ALARM, "1\n")]);
     known("Power supply", "too weak at this moment");
     machine_says(&node, &[(ALARM, "0\n")]);

@@ -9,7 +9,7 @@ use tests::{
 use super::visit::Visit;
 
 const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
-const WEAK: &str = "too weak at this moment";
+const WEAK: &str = "power supply is too weak.";
 
 /// How often the words stand in such elements.
 fn count(browser: &Browser, selector: &str) -> u64 {

@@ -187,7 +187,7 @@ async fn a_node_with_another_key_goes_away_and_the_bramble_is_told() {
         .unwrap_err();
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     assert!(error.to_string().contains("bramble.toml"), "{error}");
-    door.office.is_told("it may have another join key").await;
+    door.office.is_told("it may have a different join key").await;
     assert!(door.office.asked.lock().unwrap().is_empty());
 }
 
@@ -313,7 +313,7 @@ async fn a_made_up_proof_is_refused_and_told() {
         hear(&mut stream).await.unwrap(),
         r#"{"v":1,"body":{"refused":"wrong_key"}}"#
     );
-    door.office.is_told("the join key is not this bramble's").await;
+    door.office.is_told("the join key does not match").await;
     let forger = door.office.attempts.lock().unwrap()[0].clone();
     assert!(forger.node.is_some() && forger.from.ip().is_loopback());
 }

@@ -74,7 +74,7 @@ impl Office {
             .lock()
             .unwrap()
             .iter()
-            .map(|attempt| attempt.why.clone())
+            .map(|attempt| attempt.why.to_string())
             .collect()
     }
 
