@@ -8,8 +8,10 @@ use std::{
 use api::{Cpu, Memory, NodeFacts, NodeId};
 
 use crate::{
+    discovery::rejected_peers::RejectedPeers,
     engine::{EngineFacts, fake::SharedFakeEngine},
-    leader::{members::OwnAddress, rejected_peers::RejectedPeers, report::Machine},
+    leader::members::OwnAddress,
+    machine::facts::Machine,
 };
 
 /// The configuration of an agent.

@@ -47,10 +47,10 @@ pub mod updates;
 
 pub use agent::{Agent, AgentError, LeaveHandle};
 pub use config::{AgentConfig, EngineConfig, VirtualBoard};
+pub use discovery::rejected_peers::RejectedPeers;
 pub use leader::counts::Counts;
 pub use leader::heartbeat::Heartbeat;
 pub use leader::members::{BeforeStart, Members, OwnAddress, OwnController, SavedMembers};
-pub use leader::rejected_peers::RejectedPeers;
 pub use machine::light::{NodeLight, Stage};
 pub use machine::screen_message::ScreenMessage;
 pub use replicas::Replicas;

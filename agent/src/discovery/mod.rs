@@ -20,6 +20,7 @@ mod mdns;
 mod name;
 mod one_name;
 mod peers;
+pub(crate) mod rejected_peers;
 mod txt;
 
 use std::future::Future;

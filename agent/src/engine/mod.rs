@@ -6,7 +6,7 @@
 
 pub mod docker;
 pub mod fake;
-mod last_words;
+pub(crate) mod last_output;
 pub mod process;
 
 use std::{

@@ -3,6 +3,4 @@
 pub(crate) mod counts;
 pub(crate) mod heartbeat;
 pub(crate) mod members;
-pub(crate) mod rejected_peers;
-pub(crate) mod report;
 pub(crate) mod sync;

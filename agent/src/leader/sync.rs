@@ -28,8 +28,9 @@ use transport::{Body, Client, Peer, REMOVED};
 use crate::{
     config::AgentConfig,
     files::sources,
-    leader::{counts::Counts, heartbeat::Heartbeat, members::Members, report::Machine},
+    leader::{counts::Counts, heartbeat::Heartbeat, members::Members},
     machine::{
+        facts::Machine,
         light::{NodeLight, Stage},
         screen_message::ScreenMessage,
     },

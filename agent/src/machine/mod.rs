@@ -1,5 +1,6 @@
 //! Monitors the Pi itself, and drives its status light and screen.
 
+pub(crate) mod facts;
 pub(crate) mod health_monitor;
 pub mod light;
 pub(crate) mod screen_message;

@@ -9,7 +9,7 @@ use crate::{
     engine::{Seen, State},
     replicas::{
         plan::{Actual, Busy, Now, Step},
-        words,
+        reasons,
     },
 };
 
@@ -155,7 +155,7 @@ impl History {
             State::Ended(ending) if !self.end_counted => {
                 self.settle(now);
                 let life = now.saturating_sub(self.run_since);
-                let text = words::death(ending, life, self.deaths + 1);
+                let text = reasons::death(ending, life, self.deaths + 1);
                 self.died(text, actual, now);
                 actual.must_restart = false;
                 self.end_counted = true;
@@ -350,7 +350,7 @@ impl History {
                 } else if silence < PATIENCE {
                     (Phase::Starting, self.last_miss.clone())
                 } else {
-                    (Phase::Failing, words::silence(PATIENCE, &self.last_miss))
+                    (Phase::Failing, reasons::silence(PATIENCE, &self.last_miss))
                 }
             }
             _ => (Phase::Starting, String::new()),

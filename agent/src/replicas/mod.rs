@@ -17,12 +17,12 @@ pub mod logs;
 pub mod plan;
 pub mod probe;
 pub(crate) mod prober;
+pub(crate) mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod sleep;
 #[cfg(test)]
 mod tests;
 pub(crate) mod usage;
-pub(crate) mod words;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

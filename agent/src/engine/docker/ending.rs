@@ -11,7 +11,7 @@ use bollard::{
 };
 use futures_util::StreamExt;
 
-use crate::engine::{Ending, last_words};
+use crate::engine::{Ending, last_output};
 
 /// The known endings of the present containers.
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ async fn last_words(docker: &Docker, id: &str) -> String {
     while let Some(Ok(piece)) = logs.next().await {
         output.extend_from_slice(&piece.into_bytes());
     }
-    last_words::of(&output)
+    last_output::of(&output)
 }
 
 #[cfg(test)]

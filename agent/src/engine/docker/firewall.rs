@@ -8,7 +8,7 @@ use if_addrs::IfAddr;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 
 use super::rules::{Surroundings, hooks, name_servers, own, transaction};
-use crate::engine::last_words;
+use crate::engine::last_output;
 
 /// Longest that a program may take: `iptables-restore` waits for others that change the firewall.
 const LIMIT: Duration = Duration::from_secs(8);
@@ -134,7 +134,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, S
     match output {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         // Who is not root is told so.
-        Ok(output) => Err(last_words::of(&output.stderr)),
+        Ok(output) => Err(last_output::of(&output.stderr)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Err(format!("there is no program {program}; install iptables"))
         }

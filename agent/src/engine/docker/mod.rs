@@ -57,7 +57,7 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 use tracing::warn;
 
 use super::{Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Written};
-use crate::{images::Sources, leader::report::node_platforms, replicas::plan::Step};
+use crate::{images::Sources, machine::facts::node_platforms, replicas::plan::Step};
 use callers::Callers;
 pub use client::connect;
 use client::{forgive, is_gone, start_failed, status, unreachable};

@@ -37,8 +37,9 @@ use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
     Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, SOURCE_FILES, Seen, Sign,
-    State, UNLOAD_GRACE, Written, egress, last_words,
+    State, UNLOAD_GRACE, Written, egress,
 };
+use crate::engine::last_output;
 use crate::{
     images::builtin::{self, Builtins, Programs},
     replicas::plan::Step,
@@ -146,7 +147,7 @@ impl ProcessEngine {
         if output.status.success() {
             return Ok(());
         }
-        Err(last_words::of(&output.stderr))
+        Err(last_output::of(&output.stderr))
     }
 
     async fn start(
@@ -386,7 +387,7 @@ impl Replica {
         if self.unloaded {
             seen.state = State::Unloaded;
         } else if let Some(code) = self.running.code() {
-            let last_words = last_words::of(&self.running.output().tail());
+            let last_words = last_output::of(&self.running.output().tail());
             seen.state = State::Ended(Ending {
                 // The allocator's own last message: the kernel kills no process for reaching this kind of limit.
                 out_of_memory: self.memory_limit.is_some() && last_words.contains("memory allocation of"),
