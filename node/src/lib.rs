@@ -19,47 +19,17 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
-mod alone;
-mod ask;
-mod caller;
-mod candidate;
 pub mod card;
-#[cfg(test)]
-mod card_files;
-mod card_password;
-mod client_stream;
 mod config;
-mod connections;
-mod discovery;
-mod home;
+mod control;
 mod http;
-mod https;
-mod identity_copy;
-mod join_handler;
-mod kv;
-mod lights;
-mod listener;
-mod meanwhile;
-mod meetings;
-mod member;
-mod member_keeper;
-mod metrics;
-mod node;
-mod node_port;
-mod outside;
-mod pass_on;
-mod power;
-mod presence;
-mod raft_peers;
-mod running;
-mod search;
-mod service;
-mod store;
+mod lifecycle;
+mod machine;
+mod membership;
 pub mod traces;
-mod trouble;
 
 pub use cluster::nodes::autopilot::fitting as fitting_controllers;
 pub use config::{NodeConfig, VirtualBoard};
 pub use controller::Plugs;
-pub use node::{End, clear, run};
+pub use lifecycle::{End, clear, run};
 pub use transport::Network;

@@ -1,4 +1,4 @@
-//! SD cards that corrupt data or fail. `node::card_files` tests the individual files.
+//! SD cards that corrupt data or fail. `node::card::damage_tests` tests the individual files.
 
 use std::{collections::BTreeSet, fs, time::Duration};
 

@@ -1,0 +1,229 @@
+//! The files of this node's controller, and their remains when they are damaged or given up.
+//!
+//! ```text
+//! DIR/raft/                 while the node runs a controller
+//! DIR/raft-next/BRAMBLE/    while it runs none any more: the beginning of the next log, with the last one's promises
+//! DIR/raft-damaged/         the unreadable files, until the node is no controller any more
+//! DIR/raft-recovered/       a bramble recovered from DIR/raft, complete, until it takes its place
+//! ```
+//!
+//! A directory moves as a whole, so that a power cut leaves the one or the other and never a part. Why the next log has
+//! to know of the last: `raft`, `succession`.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context, Result};
+use api::{NodeId, join::BrambleId};
+use cluster::{Recovery, State};
+use raft::{Store, begin_alone, begin_successor, log::RealDisk, others_have_it};
+
+use crate::card::home::NodeDirectory;
+
+impl NodeDirectory {
+    /// The directory of the controller's log.
+    pub(crate) fn raft_dir(&self) -> PathBuf {
+        self.path().join("raft")
+    }
+
+    /// The directory of the queued calls' requests.
+    pub(crate) fn queue_dir(&self) -> PathBuf {
+        self.path().join("queue")
+    }
+
+    fn damaged_dir(&self) -> PathBuf {
+        self.path().join("raft-damaged")
+    }
+
+    fn recovered_dir(&self) -> PathBuf {
+        self.path().join("raft-recovered")
+    }
+
+    /// Whether the log of this node's controller replaces a damaged one.
+    pub(crate) fn had_damage(&self) -> bool {
+        self.damaged_dir().exists()
+    }
+
+    /// Whether this node has run a controller.
+    pub(crate) fn has_controller(&self) -> bool {
+        self.raft_dir().exists() || self.recovered_dir().exists()
+    }
+
+    /// Prepares the start of a controller: where this node ran one before, its log is the one that follows.
+    pub(crate) fn resume_controller(&self) -> Result<()> {
+        if self.recovered_dir().exists() {
+            // Goes on where it was interrupted.
+            remove(&self.raft_dir())?;
+            return self.rename(&self.recovered_dir(), &self.raft_dir());
+        }
+        if self.raft_dir().exists() {
+            return Ok(());
+        }
+        match self.next() {
+            Ok((_, next)) if next.exists() => self.rename(&next, &self.raft_dir()),
+            next => next.map(drop),
+        }
+    }
+
+    /// Recovers the bramble from the controller's files. The result takes their place when a controller is started again.
+    pub(crate) fn recover_controller(&self, recovery: &Recovery) -> Result<()> {
+        let new = self.path().join("raft-recovering");
+        remove(&new)?;
+        let disk = |path: &Path| Ok::<_, io::Error>(Arc::new(RealDisk::new(path)?));
+        begin_alone::<State>(recovery.on, disk(&self.raft_dir())?, disk(&new)?, |state| {
+            state.recover(recovery)
+        })
+        .context("failed to recover the bramble from this Pi's copy")?;
+        self.rename(&new, &self.recovered_dir())
+    }
+
+    /// Deletes the controller's files, except for its promises to the others.
+    pub(crate) fn forget_controller(&self) -> Result<()> {
+        remove(&self.recovered_dir())?;
+        if self.raft_dir().exists() {
+            self.begin_next(Store::Whole)?;
+            remove(&self.damaged_dir())?;
+            self.rename(&self.raft_dir(), &self.damaged_dir())?;
+        }
+        remove(&self.queue_dir())?;
+        remove(&self.damaged_dir())
+    }
+
+    /// Replaces a damaged log by a new one, where others can send everything; `false` where they cannot.
+    pub(crate) fn renew_controller(&self) -> Result<bool> {
+        let (node, _) = self.next()?;
+        if !others_have_it::<State>(node, &RealDisk::new(&self.raft_dir())?) {
+            return Ok(false);
+        }
+        let next = self.begin_next(Store::Damaged)?;
+        remove(&self.damaged_dir())?;
+        self.rename(&self.raft_dir(), &self.damaged_dir())?;
+        self.rename(&next, &self.raft_dir())?;
+        Ok(true)
+    }
+
+    /// This node, and the directory of its next log's beginning.
+    fn next(&self) -> Result<(NodeId, PathBuf)> {
+        let (identity, _) = self.membership()?.context("this node is part of no bramble")?;
+        let bramble = BrambleId::from_authority(identity.authority()).to_string();
+        Ok((identity.id(), self.path().join("raft-next").join(bramble)))
+    }
+
+    fn begin_next(&self, state: Store) -> Result<PathBuf> {
+        let (node, next) = self.next()?;
+        remove(&next)?;
+        let last = RealDisk::new(&self.raft_dir())?;
+        begin_successor::<State>(node, &last, state, Arc::new(RealDisk::new(&next)?))
+            .context("failed to begin the controller's next log")?;
+        Ok(next)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> Result<()> {
+        let safely = || {
+            // The names of new directories have to be safe on disk before anything else is removed.
+            if let Some(parent) = from.parent() {
+                File::open(parent)?.sync_all()?;
+            }
+            fs::rename(from, to)?;
+            File::open(self.path())?.sync_all()
+        };
+        safely().with_context(|| format!("failed to rename {} to {}", from.display(), to.display()))
+    }
+}
+
+/// Removes a directory, if it is there.
+fn remove(directory: &Path) -> Result<()> {
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("failed to remove {}", directory.display()))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::log::{Disk, sim::SimDisk};
+
+    use super::*;
+    use crate::card::home::tests::{home, joins};
+
+    /// The content of the log; empty where there is none.
+    fn log(home: &NodeDirectory) -> String {
+        let disk = RealDisk::new(&home.raft_dir()).unwrap();
+        let files = disk
+            .list()
+            .unwrap()
+            .into_iter()
+            .map(|name| disk.read(&name).unwrap());
+        files
+            .map(|file| String::from_utf8_lossy(&file).into_owned())
+            .collect()
+    }
+
+    #[test]
+    fn what_a_controller_promised_is_kept_while_there_is_none_also_outside_of_the_bramble() {
+        let (_folder, home) = home();
+        let (identity, membership) = joins(&home);
+        let promised = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
+        begin_successor::<State>(identity.id(), &SimDisk::new(), Store::Damaged, promised).unwrap();
+        let before = log(&home);
+        assert!(before.contains("acknowledged"), "{before}");
+
+        home.leave().unwrap();
+        assert!(!home.has_controller());
+        home.join(&identity, &membership).unwrap();
+        home.resume_controller().unwrap();
+        assert_eq!(log(&home), before);
+
+        // A promise to one bramble does not bind the node in another.
+        home.leave().unwrap();
+        joins(&home);
+        home.resume_controller().unwrap();
+        assert!(!home.has_controller());
+    }
+
+    #[test]
+    fn a_recovered_bramble_takes_the_place_of_the_old_one_also_after_a_power_cut() {
+        let (_folder, home) = home();
+        let (identity, _) = joins(&home);
+        let recovery = Recovery {
+            on: identity.id(),
+            by: "ada".to_owned(),
+            at: api::Timestamp::default(),
+            after: 0,
+            luck: 0,
+        };
+        for is_cut in [false, true] {
+            let old = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
+            if old.list().unwrap().is_empty() {
+                begin_successor::<State>(identity.id(), &SimDisk::new(), Store::Damaged, old).unwrap();
+            }
+            home.recover_controller(&recovery).unwrap();
+            assert!(!log(&home).contains("was recovered"), "nothing has changed yet");
+            if is_cut {
+                // While the old one was being deleted.
+                remove(&home.raft_dir()).unwrap();
+            }
+            assert!(home.has_controller());
+            home.resume_controller().unwrap();
+            assert!(log(&home).contains("was recovered from the copy on"));
+            home.forget_controller().unwrap();
+            assert!(!home.has_controller());
+        }
+    }
+
+    #[test]
+    fn a_damaged_log_stays_where_nobody_has_another() {
+        let (_folder, home) = home();
+        joins(&home);
+        fs::create_dir(home.raft_dir()).unwrap();
+        fs::write(home.raft_dir().join("log-0000000000000001"), "rubbish").unwrap();
+        assert!(!home.renew_controller().unwrap());
+        assert_eq!(log(&home), "rubbish");
+    }
+}

@@ -1,0 +1,139 @@
+//! Every file of `home`: what the node goes on with when a bit of it has flipped, or its end is missing. The other files on a card are
+//! tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use agent::SavedMembers;
+use api::{NodeId, https::Certificates, join::BrambleId};
+use transport::Authority;
+
+use crate::card::home::{
+    NodeDirectory,
+    tests::{home, joins},
+};
+
+/// What the node goes on with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Then {
+    /// The same as before.
+    Same,
+    /// As if the file was not there.
+    Without,
+}
+
+/// A file, what the node reads there, and what becomes of that.
+type Row = (&'static str, fn(&NodeDirectory) -> Option<String>, Then);
+
+const FILES: &[Row] = &[
+    // Each is there twice.
+    ("identity/key.pem", member, Then::Same),
+    ("identity/certificate.pem", member, Then::Same),
+    ("identity/authority.pem", member, Then::Same),
+    ("identity/copy/key.pem", member, Then::Same),
+    ("identity/copy/certificate.pem", member, Then::Same),
+    ("identity/copy/authority.pem", member, Then::Same),
+    ("identity/copy/member.toml", member, Then::Same),
+    ("member.toml", member, Then::Same),
+    // Written anew.
+    ("name", name, Then::Same),
+    // That it is there is all that counts.
+    ("removed", removed, Then::Same),
+    // The leader sends the list again.
+    ("nodes", members, Then::Without),
+    // The leader sends a new certificate.
+    ("https", certificates, Then::Without),
+    // Another bramble is founded: nobody is part of this one yet.
+    ("founding.pem", authority, Then::Without),
+];
+
+fn member(home: &NodeDirectory) -> Option<String> {
+    let (identity, membership) = home.membership().ok()??;
+    let bramble = BrambleId::from_authority(identity.authority());
+    Some(format!("{} of {bramble}: {membership:?}", identity.id()))
+}
+
+fn name(home: &NodeDirectory) -> Option<String> {
+    home.tell_name("pi-4b-7f2a").ok()?;
+    fs::read_to_string(home.path().join("name")).ok()
+}
+
+fn removed(home: &NodeDirectory) -> Option<String> {
+    home.removed_from().map(|_| "it was".to_owned())
+}
+
+fn members(home: &NodeDirectory) -> Option<String> {
+    Some(format!("{:?}", home.known().ok()??))
+}
+
+fn certificates(home: &NodeDirectory) -> Option<String> {
+    serde_json::to_string(&home.certificates()?).ok()
+}
+
+fn authority(home: &NodeDirectory) -> Option<String> {
+    Some(format!("{:?}", home.founding()?.certificate()))
+}
+
+/// The files below `folder`, as they are called from `home` on.
+fn files(folder: &Path, home: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = entries.flat_map(|path| match path.is_dir() {
+        true => files(&path, home),
+        false => [path.strip_prefix(home).unwrap().display().to_string()].into(),
+    });
+    files.collect()
+}
+
+#[test]
+fn no_flipped_bit_and_no_missing_end_makes_a_node_another_one() {
+    let (_folder, home) = home();
+    joins(&home);
+    home.note_name("window").unwrap();
+    let known = SavedMembers {
+        nodes: [NodeId::from_number(1), NodeId::from_number(2)].into(),
+        removed: [NodeId::from_number(3)].into(),
+        epoch: 1,
+    };
+    home.keep_known(&known).unwrap();
+    let certificates = Certificates {
+        revision: 7,
+        only: true,
+        names: ["bramble.local".to_owned()].into(),
+        own: transport::https::new_authority("garden").unwrap(),
+        given: None,
+    };
+    home.keep_certificates(&certificates).unwrap();
+    home.note_removed("garden").unwrap();
+    home.begin_founding(&Authority::create().unwrap()).unwrap();
+    let listed: BTreeSet<String> = FILES.iter().map(|(file, ..)| (*file).to_owned()).collect();
+    assert_eq!(files(home.path(), home.path()), listed, "each file has a row");
+
+    for (file, read, then) in FILES {
+        let path = home.path().join(file);
+        let whole = fs::read(&path).unwrap();
+        let before = read(&home);
+        assert!(before.is_some(), "{file}");
+        // Each bit and each length is tested with the checksums (`api::checksum`, `api::versioned`).
+        for at in (0..whole.len()).step_by(whole.len() / 25 + 1) {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 1 << (at % 8);
+            for damaged in [&whole[..at], &flipped] {
+                fs::write(&path, damaged).unwrap();
+                let after = read(&home);
+                let is_right = after == before || (after.is_none() && *then == Then::Without);
+                assert!(is_right, "{file}, byte {at}: {after:?}");
+            }
+        }
+        fs::write(&path, whole).unwrap();
+    }
+}
+
+#[test]
+fn a_founder_whose_authority_was_damaged_begins_anew_as_the_same_node() {
+    let (_folder, home) = home();
+    let (identity, _) = joins(&home);
+    home.begin_founding(&Authority::create().unwrap()).unwrap();
+    fs::write(home.path().join("founding.pem"), "damaged").unwrap();
+    let home = NodeDirectory::open(home.path()).unwrap();
+    assert!(home.membership().unwrap().is_none() && home.founding().is_none());
+    assert_eq!(home.key().unwrap().id(), identity.id());
+}

@@ -1,0 +1,489 @@
+//! The files that a node keeps on its card, apart from those of its parts: its identity, and its membership.
+//!
+//! ```text
+//! DIR/identity/key.pem                            its identity, from its first start
+//! DIR/identity/certificate.pem, authority.pem     once it is part of a bramble
+//! DIR/identity/copy/                              the same once more, and member.toml: see `identity_copy`
+//! DIR/name                                        its name, for the system's host name
+//! DIR/member.toml                                 that bramble's name and controllers
+//! DIR/founding.pem                                while it founds: the authority, until the bramble keeps it itself
+//! DIR/raft…/                                      its controller's files: see `store`
+//! DIR/totals                                      from a planned stop to the next start: how often functions were invoked
+//! DIR/nodes                                       the members of the bramble, as this node last heard
+//! DIR/https                                       once HTTPS was used: its certificate for browsers, and whether HTTP is served
+//! DIR/removed                                     once it was removed: the name of that bramble
+//! DIR/leaving                                     while it deletes all of the above but its key
+//! ```
+//!
+//! Written at a few moments in a node's life, so that a power cut between any two of them does no harm: a founder
+//! that was interrupted founds the same bramble again. What a flipped bit does to each file is in
+//! docs/internals/decisions/0031-files-on-the-card.md, and tested in `card_files`.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    net::SocketAddr,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+};
+
+use agent::SavedMembers;
+use anyhow::{Context, Result};
+use api::{
+    NodeId, checksum,
+    https::Certificates,
+    settings::DEFAULT_NAME,
+    text::replace,
+    versioned::{decode, encode_checked},
+};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+use transport::{Authority, Identity, NodeKey};
+
+use crate::card::identity_copy;
+
+/// The node's directory.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeDirectory(PathBuf);
+
+/// A node's membership in a bramble, for the first contact after a start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Membership {
+    /// The bramble's name.
+    pub(crate) name: String,
+    /// Whether a person is known to have changed anything in it: this node never leaves it by itself then.
+    #[serde(default)]
+    pub(crate) work: bool,
+    /// This node's name in the bramble, where it was reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) node_name: Option<String>,
+    /// The nodes that ran a controller when this one joined.
+    #[serde(default)]
+    pub(crate) controllers: Vec<Contact>,
+}
+
+/// A node, and the address at which it was reached.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contact {
+    pub(crate) id: NodeId,
+    pub(crate) address: SocketAddr,
+}
+
+impl Membership {
+    /// The membership in this file; `None` if it is damaged.
+    pub(crate) fn read(file: &Path) -> Option<Self> {
+        toml::from_str(checksum::check(&fs::read_to_string(file).ok()?)?).ok()
+    }
+}
+
+impl NodeDirectory {
+    /// Opens the directory `path`, creating it if necessary.
+    pub(crate) fn open(path: &Path) -> Result<Self> {
+        let doing = || format!("failed to use {} as this node's folder", path.display());
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(path)
+            .with_context(doing)?;
+        let home = Self(path.canonicalize().with_context(doing)?);
+        if home.leaving_file().exists() {
+            home.leave()?;
+        }
+        identity_copy::keep(&home);
+        if home.founding_file().exists() && home.founding().is_none() && !home.has_controller() {
+            // Nobody else has ever been part of that bramble: this node founds another one.
+            home.leave()?;
+        }
+        Ok(home)
+    }
+
+    /// Does `work` in a thread of its own: a failing card takes its time, and functions go on meanwhile.
+    pub(crate) async fn in_a_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let home = self.clone();
+        tokio::task::spawn_blocking(move || work(&home)).await?
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    pub(crate) fn identity_dir(&self) -> PathBuf {
+        self.0.join("identity")
+    }
+
+    pub(crate) fn membership_file(&self) -> PathBuf {
+        self.0.join("member.toml")
+    }
+
+    fn founding_file(&self) -> PathBuf {
+        self.0.join("founding.pem")
+    }
+
+    fn nodes_file(&self) -> PathBuf {
+        self.0.join("nodes")
+    }
+
+    fn https_file(&self) -> PathBuf {
+        self.0.join("https")
+    }
+
+    fn removed_file(&self) -> PathBuf {
+        self.0.join("removed")
+    }
+
+    fn leaving_file(&self) -> PathBuf {
+        self.0.join("leaving")
+    }
+
+    /// The node's key; created at its first start.
+    pub(crate) fn key(&self) -> Result<NodeKey> {
+        let directory = self.identity_dir();
+        if directory.join("key.pem").exists() {
+            let key = identity_copy::whole(&directory, NodeKey::load);
+            return key.context("failed to read the node's key");
+        }
+        let key = NodeKey::generate().context("failed to make the node's key")?;
+        key.save(&directory).context("failed to keep the node's key")?;
+        identity_copy::keep(self);
+        Ok(key)
+    }
+
+    /// The node's identity and membership, if it is part of a bramble.
+    pub(crate) fn membership(&self) -> Result<Option<(Identity, Membership)>> {
+        let directory = self.identity_dir();
+        if !directory.join("certificate.pem").exists() || !directory.join("authority.pem").exists() {
+            return Ok(None);
+        }
+        let file = self.membership_file();
+        if matches!(file.try_exists(), Ok(false)) {
+            return Ok(None);
+        }
+        let identity = identity_copy::whole(&directory, Identity::load);
+        let identity = identity.context("failed to read the node's identity")?;
+        let membership = [file, identity_copy::of_membership(&directory)];
+        let membership = membership.iter().find_map(|file| Membership::read(file));
+        let membership = membership.unwrap_or_else(|| {
+            warn!("member.toml is damaged: this node has to find the others of its bramble by looking");
+            Membership {
+                name: DEFAULT_NAME.to_owned(),
+                work: true,
+                node_name: None,
+                controllers: Vec::new(),
+            }
+        });
+        Ok(Some((identity, membership)))
+    }
+
+    fn save_membership(&self, membership: &Membership) -> Result<()> {
+        let text = toml::to_string(membership).context("failed to write the membership as TOML")?;
+        write(&self.membership_file(), &checksum::add(&text))
+    }
+
+    /// Saves that a person has changed something in the bramble: written once in a membership.
+    pub(crate) fn note_work(&self) -> Result<()> {
+        self.note(|membership| membership.work = true)
+    }
+
+    /// Saves this node's name in the bramble.
+    pub(crate) fn note_name(&self, name: &str) -> Result<()> {
+        self.note(|membership| membership.node_name = Some(name.to_owned()))?;
+        self.tell_name(name)
+    }
+
+    /// Saves this node's name for the system, which makes it the host name: the bramble's name for it, or else its own.
+    /// Written only where it has changed.
+    pub(crate) fn tell_name(&self, own: &str) -> Result<()> {
+        let given = self
+            .membership()?
+            .and_then(|(_, membership)| membership.node_name);
+        let line = format!("{}\n", given.as_deref().unwrap_or(own));
+        let file = self.0.join("name");
+        match fs::read_to_string(&file) {
+            Ok(before) if before == line => Ok(()),
+            _ => write(&file, &line),
+        }
+    }
+
+    /// Changes the membership, if there is one; written only where that makes a difference.
+    fn note(&self, change: impl FnOnce(&mut Membership)) -> Result<()> {
+        let Some((_, before)) = self.membership()? else {
+            return Ok(());
+        };
+        let mut membership = before.clone();
+        change(&mut membership);
+        if membership == before {
+            return Ok(());
+        }
+        self.save_membership(&membership)?;
+        identity_copy::keep(self);
+        Ok(())
+    }
+
+    /// The members of the bramble, as this node last heard; `None` where it has heard nothing yet.
+    pub(crate) fn known(&self) -> Result<Option<SavedMembers>> {
+        match fs::read(self.nodes_file()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            text => {
+                let text = text.context("failed to read the list of nodes")?;
+                decode(&text).map(Some).context("the list of nodes is damaged")
+            }
+        }
+    }
+
+    /// Saves the members.
+    pub(crate) fn keep_known(&self, known: &SavedMembers) -> Result<()> {
+        let text = String::from_utf8(encode_checked(known)).expect("JSON is text");
+        write(&self.nodes_file(), &text)
+    }
+
+    /// What this node last served HTTPS with; `None` if it never did, or the file is damaged: the leader sends it again.
+    pub(crate) fn certificates(&self) -> Option<Certificates> {
+        decode(&fs::read(self.https_file()).ok()?).ok()
+    }
+
+    /// Saves that.
+    pub(crate) fn keep_certificates(&self, certificates: &Certificates) -> Result<()> {
+        let text = String::from_utf8(encode_checked(certificates)).expect("JSON is text");
+        write(&self.https_file(), &text)
+    }
+
+    /// Saves that this node was removed from the bramble of this name.
+    pub(crate) fn note_removed(&self, bramble: &str) -> Result<()> {
+        write(&self.removed_file(), bramble)
+    }
+
+    /// The bramble that this node was removed from, until it is admitted again. What counts is that there is such a file.
+    pub(crate) fn removed_from(&self) -> Option<String> {
+        match fs::read(self.removed_file()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            name => Some(String::from_utf8_lossy(&name.unwrap_or_default()).into_owned()),
+        }
+    }
+
+    /// Deletes the membership, and the files that belong to it. The node's key stays. Continues where it was
+    /// interrupted.
+    pub(crate) fn leave(&self) -> Result<()> {
+        write(&self.leaving_file(), "")?;
+        self.forget_controller()?;
+        let identity = self.identity_dir();
+        for file in [
+            self.founding_file(),
+            identity_copy::of_membership(&identity),
+            self.membership_file(),
+            self.https_file(),
+            self.nodes_file(),
+            identity.join("certificate.pem"),
+            identity.join("authority.pem"),
+            self.leaving_file(),
+        ] {
+            remove(&file)?;
+        }
+        Ok(())
+    }
+
+    /// Saves that this node is part of a bramble.
+    pub(crate) fn join(&self, identity: &Identity, membership: &Membership) -> Result<()> {
+        self.save_membership(membership)?;
+        identity
+            .save(&self.identity_dir())
+            .context("failed to keep the node's certificate")?;
+        identity_copy::keep(self);
+        remove(&self.removed_file())
+    }
+
+    /// Saves the authority of the bramble that this node begins to found.
+    pub(crate) fn begin_founding(&self, authority: &Authority) -> Result<()> {
+        let text = format!("{}{}", authority.certificate_pem(), authority.key_pem());
+        write(&self.founding_file(), &checksum::add(&text))
+    }
+
+    /// The authority of the bramble that this node founds, until the bramble keeps it itself. A damaged one is of no use:
+    /// nobody but this node knows it yet.
+    pub(crate) fn founding(&self) -> Option<Authority> {
+        let file = match fs::read_to_string(self.founding_file()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+            file => file.unwrap_or_default(),
+        };
+        let authority = checksum::check(&file).and_then(|text| {
+            let (certificate, key) = text.split_at(text.find("-----BEGIN PRIVATE KEY")?);
+            Authority::from_pem(certificate, key).ok()
+        });
+        if authority.is_none() {
+            warn!("founding.pem is damaged, and counts as if it was not there");
+        }
+        authority
+    }
+
+    /// Deletes the authority's file, as the bramble now keeps the authority itself.
+    pub(crate) fn end_founding(&self) -> Result<()> {
+        remove(&self.founding_file())
+    }
+}
+
+/// Removes a file, if it is there.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("failed to remove {}", path.display()))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Writes a file that only its owner may read, whole or not at all.
+pub(crate) fn write(path: &Path, text: &str) -> Result<()> {
+    let written = replace(path, 0o600, |file| file.write_all(text.as_bytes()));
+    written.with_context(|| format!("failed to write {}", path.display()))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn home() -> (tempfile::TempDir, NodeDirectory) {
+        let folder = tempfile::tempdir().unwrap();
+        let home = NodeDirectory::open(&folder.path().join("state")).unwrap();
+        (folder, home)
+    }
+
+    #[test]
+    fn a_node_keeps_its_key_and_is_part_of_nothing_at_first() {
+        let (_folder, home) = home();
+        let id = home.key().unwrap().id();
+        assert_eq!(home.key().unwrap().id(), id);
+        assert!(home.membership().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_founder_that_was_interrupted_finds_its_authority_again() {
+        let (_folder, home) = home();
+        assert!(home.founding().is_none());
+        let authority = Authority::create().unwrap();
+        home.begin_founding(&authority).unwrap();
+        let again = home.founding().unwrap();
+        assert_eq!(again.certificate(), authority.certificate());
+        home.end_founding().unwrap();
+        home.end_founding().unwrap();
+        assert!(home.founding().is_none());
+    }
+
+    /// Makes the node a member of a bramble of its own.
+    pub(crate) fn joins(home: &NodeDirectory) -> (Identity, Membership) {
+        let authority = Authority::create().unwrap();
+        let key = home.key().unwrap();
+        let (_, certificate) = authority.issue(&key.request().unwrap()).unwrap();
+        let identity = Identity::new(key, certificate, authority.certificate().clone()).unwrap();
+        let membership = Membership {
+            name: "garden".to_owned(),
+            work: false,
+            node_name: None,
+            controllers: vec![Contact {
+                id: NodeId::from_number(1),
+                address: "192.168.1.20:7443".parse().unwrap(),
+            }],
+        };
+        home.join(&identity, &membership).unwrap();
+        (identity, membership)
+    }
+
+    #[test]
+    fn a_member_stays_one_after_a_restart() {
+        let (_folder, home) = home();
+        let (identity, membership) = joins(&home);
+        let (kept, again) = home.membership().unwrap().unwrap();
+        assert_eq!((kept.id(), again), (identity.id(), membership));
+    }
+
+    #[test]
+    fn a_member_whose_file_is_damaged_founds_no_bramble_of_its_own() {
+        let (_folder, home) = home();
+        let (identity, _) = joins(&home);
+        for damaged in [&b"name = \"g\xe1rden\""[..], b"\0\0\0", b""] {
+            for file in ["member.toml", "identity/copy/member.toml"] {
+                fs::write(home.path().join(file), damaged).unwrap();
+            }
+            let (kept, membership) = home.membership().unwrap().unwrap();
+            assert!(kept.id() == identity.id() && membership.work);
+        }
+    }
+
+    #[test]
+    fn who_takes_part_is_kept_and_forgotten_with_the_bramble() {
+        let (_folder, home) = home();
+        joins(&home);
+        assert_eq!(home.known().unwrap(), None);
+        let known = SavedMembers {
+            nodes: [NodeId::from_number(1)].into(),
+            removed: [NodeId::from_number(2)].into(),
+            epoch: 1,
+        };
+        home.keep_known(&known).unwrap();
+        assert_eq!(home.known().unwrap(), Some(known));
+        home.leave().unwrap();
+        assert_eq!(home.known().unwrap(), None);
+    }
+
+    #[test]
+    fn that_somebody_worked_with_a_bramble_and_what_it_calls_a_node_is_kept() {
+        let (_folder, home) = home();
+        joins(&home);
+        home.note_work().unwrap();
+        home.note_name("window").unwrap();
+        home.note_work().unwrap();
+        let (_, membership) = home.membership().unwrap().unwrap();
+        assert!(membership.work && membership.node_name.as_deref() == Some("window"));
+        assert_eq!(membership.controllers.len(), 1);
+    }
+
+    #[test]
+    fn the_system_hears_what_a_node_is_called_by_its_bramble_and_by_itself_without_one() {
+        let (_folder, home) = home();
+        let told = || fs::read_to_string(home.path().join("name")).unwrap();
+        home.tell_name("pi-4b-7f2a").unwrap();
+        assert_eq!(told(), "pi-4b-7f2a\n");
+        joins(&home);
+        home.note_name("window").unwrap();
+        home.tell_name("pi-4b-7f2a").unwrap();
+        assert_eq!(told(), "window\n");
+        home.leave().unwrap();
+        home.tell_name("pi-4b-7f2a").unwrap();
+        assert_eq!(told(), "pi-4b-7f2a\n");
+    }
+
+    #[test]
+    fn who_leaves_forgets_the_bramble_and_stays_who_it_is() {
+        let (_folder, home) = home();
+        let (identity, _) = joins(&home);
+        fs::create_dir_all(home.raft_dir().join("log")).unwrap();
+        home.begin_founding(&Authority::create().unwrap()).unwrap();
+        home.leave().unwrap();
+        assert!(home.membership().unwrap().is_none() && home.founding().is_none());
+        assert!(!home.has_controller());
+        assert_eq!(home.key().unwrap().id(), identity.id());
+    }
+
+    #[test]
+    fn who_was_removed_knows_it_until_somebody_lets_it_in_again() {
+        let (_folder, home) = home();
+        joins(&home);
+        home.note_removed("garden").unwrap();
+        home.leave().unwrap();
+        assert_eq!(home.removed_from().as_deref(), Some("garden"));
+        joins(&home);
+        assert_eq!(home.removed_from(), None);
+    }
+
+    #[test]
+    fn leaving_that_was_interrupted_goes_on_at_the_next_start() {
+        let (_folder, home) = home();
+        joins(&home);
+        fs::create_dir_all(home.raft_dir()).unwrap();
+        write(&home.leaving_file(), "").unwrap();
+        let again = NodeDirectory::open(home.path()).unwrap();
+        assert!(again.membership().unwrap().is_none() && !again.has_controller());
+        assert!(!again.leaving_file().exists());
+    }
+}

@@ -1,0 +1,168 @@
+//! A second copy of the node's key, certificates and membership, so that one flipped bit on the card makes it neither another node
+//! nor one that is lost.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Result;
+use api::checksum;
+use tracing::warn;
+use transport::{Identity, NodeKey};
+
+use crate::card::home::{Membership, NodeDirectory, remove, write};
+
+const FILES: [&str; 3] = ["key.pem", "certificate.pem", "authority.pem"];
+
+/// The folder of the copy, in that of the identity.
+const COPY: &str = "copy";
+
+/// Makes the files and their copy equal: the copy replaces damaged files, and is renewed otherwise. Written only where they differ. A
+/// card that takes nothing more is no reason to stop.
+pub(crate) fn keep(home: &NodeDirectory) {
+    let kept = restore_missing(home)
+        .and_then(|()| keep_identity(&home.identity_dir()))
+        .and_then(|()| keep_membership(home));
+    if let Err(error) = kept {
+        warn!(error = %format!("{error:#}"), "failed to copy the node's identity");
+    }
+}
+
+/// Loads the identity in `directory`, or its copy: on a card that takes nothing more, the damaged one stays.
+pub(crate) fn whole<T, E>(directory: &Path, load: impl Fn(&Path) -> Result<T, E>) -> Result<T, E> {
+    load(directory).or_else(|error| load(&directory.join(COPY)).map_err(|_| error))
+}
+
+/// The copy of the membership of the node whose identity is in `directory`.
+pub(crate) fn of_membership(directory: &Path) -> PathBuf {
+    directory.join(COPY).join("member.toml")
+}
+
+/// Brings back files of a member that the repair of a file system dropped. A node that leaves has removed the copy of its membership.
+fn restore_missing(home: &NodeDirectory) -> Result<()> {
+    let directory = home.identity_dir();
+    let membership = of_membership(&directory);
+    if !membership.exists() {
+        return Ok(());
+    }
+    let files = FILES.map(|file| (directory.join(file), directory.join(COPY).join(file)));
+    for (file, copy) in files.into_iter().chain([(home.membership_file(), membership)]) {
+        if !file.exists()
+            && let Some(text) = text_in(&copy)
+        {
+            write(&file, &text)?;
+        }
+    }
+    Ok(())
+}
+
+fn keep_identity(directory: &Path) -> Result<()> {
+    let copy = directory.join(COPY);
+    let (from, to) = match (is_whole(directory), is_whole(&copy)) {
+        (true, _) => (directory, copy.as_path()),
+        (false, true) if directory.join(FILES[0]).exists() => {
+            warn!("the node's identity was damaged on its card, and is read from its copy");
+            (copy.as_path(), directory)
+        }
+        _ => return Ok(()),
+    };
+    for file in FILES {
+        let other = to.join(file);
+        match text_in(&from.join(file)) {
+            Some(text) => {
+                put(&from.join(file), &text)?;
+                put(&other, &text)?;
+            }
+            None if other.exists() => remove(&other)?,
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+fn keep_membership(home: &NodeDirectory) -> Result<()> {
+    let (file, copy) = (home.membership_file(), of_membership(&home.identity_dir()));
+    match file.exists() {
+        true => {
+            let both = [&file, &copy];
+            let whole = both.into_iter().find(|file| Membership::read(file).is_some());
+            let text = whole.and_then(|file| text_in(file));
+            text.map_or(Ok(()), |text| {
+                both.into_iter().try_for_each(|file| put(file, &text))
+            })
+        }
+        false if copy.exists() => remove(&copy),
+        false => Ok(()),
+    }
+}
+
+/// The text in a file, with a checksum, which earlier versions did not write; `None` if it is damaged, or not there.
+fn text_in(file: &Path) -> Option<String> {
+    checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
+}
+
+/// Writes a file, unless it says that already.
+fn put(file: &Path, text: &str) -> Result<()> {
+    if fs::read(file).is_ok_and(|there| there == text.as_bytes()) {
+        return Ok(());
+    }
+    if let Some(folder) = file.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    write(file, text)
+}
+
+fn is_whole(directory: &Path) -> bool {
+    let is_member = FILES[1..].iter().all(|file| directory.join(file).exists());
+    match is_member {
+        true => Identity::load(directory).is_ok(),
+        false => NodeKey::load(directory).is_ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::card::home::tests::{home, joins};
+
+    #[test]
+    fn a_node_stays_itself_when_a_bit_of_its_identity_flips() {
+        let (_folder, home) = home();
+        let (identity, membership) = joins(&home);
+        for file in FILES {
+            let path = home.path().join("identity").join(file);
+            let mut bytes = fs::read(&path).unwrap();
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 0x80;
+            fs::write(&path, bytes).unwrap();
+            let home = NodeDirectory::open(home.path()).unwrap();
+            let (kept, again) = home.membership().unwrap().unwrap();
+            assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file}");
+        }
+    }
+
+    #[test]
+    fn a_node_stays_itself_when_a_file_of_its_identity_is_gone() {
+        let (_folder, home) = home();
+        let (identity, membership) = joins(&home);
+        let files = FILES.map(|file| home.identity_dir().join(file));
+        for file in files.into_iter().chain([home.membership_file()]) {
+            fs::remove_file(&file).unwrap();
+            let home = NodeDirectory::open(home.path()).unwrap();
+            let (kept, again) = home.membership().unwrap().unwrap();
+            assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file:?}");
+        }
+    }
+
+    #[test]
+    fn the_copy_forgets_a_bramble_with_the_node() {
+        let (_folder, home) = home();
+        joins(&home);
+        home.leave().unwrap();
+        let home = NodeDirectory::open(home.path()).unwrap();
+        assert!(home.membership().unwrap().is_none());
+        let copy = home.path().join("identity/copy");
+        assert!(copy.join("key.pem").exists() && !copy.join("certificate.pem").exists());
+    }
+}

@@ -1,0 +1,160 @@
+//! Finds the card's `bramble.toml`, and reports the mistakes in it.
+
+pub(crate) mod controller_files;
+#[cfg(test)]
+mod damage_tests;
+pub(crate) mod home;
+pub(crate) mod identity_copy;
+
+use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc};
+
+use api::{
+    settings::{self, Settings, SettingsProblem, Written},
+    text,
+};
+use tracing::{info, warn};
+use transport::join::JoinSecret;
+
+/// The paths at which the file is searched where none is given; the first one that exists counts.
+const PLACES: [&str; 3] = [
+    "/boot/firmware/bramble.toml",
+    "/boot/bramble.toml",
+    "/etc/bramble/bramble.toml",
+];
+
+/// Reads the settings, from `told` where it is given. Mistakes are logged, and the rest counts.
+pub fn read(told: Option<PathBuf>) -> Settings {
+    let place = told.or_else(|| PLACES.iter().map(PathBuf::from).find(|place| place.exists()));
+    let Some(place) = place else {
+        info!("no bramble.toml: uses the defaults");
+        return Settings::default();
+    };
+    match fs::read(&place) {
+        Ok(bytes) => {
+            let (settings, doubts) = understand(&bytes);
+            doubts.iter().for_each(|doubt| warn!("{doubt}"));
+            settings
+        }
+        Err(error) => {
+            warn!(place = %place.display(), %error, "failed to read bramble.toml; uses the defaults");
+            Settings::default()
+        }
+    }
+}
+
+/// The settings in a file, and its mistakes: read as `bramble-firstboot` reads the file on a card.
+fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
+    let (text, wrong) = text::decode(bytes);
+    let (text, _) = text::straighten(&text);
+    let (settings, complaints) = settings::read(&text);
+    let wrong = wrong.map(|words| format!("{}: {words}", settings::FILE_NAME));
+    let doubts = wrong
+        .into_iter()
+        .chain(complaints.iter().map(ToString::to_string));
+    (settings, doubts.collect())
+}
+
+fn complain(complaint: &SettingsProblem) {
+    warn!("{complaint}");
+}
+
+/// Logs a mistake in a setting of the card that could only be checked here.
+pub(crate) fn complain_of(written: &Written, words: impl Into<String>) {
+    complain(&SettingsProblem {
+        line: written.line,
+        words: words.into(),
+    });
+}
+
+/// Logs the interfaces that the card names and that do not exist. They count as soon as they do: a Wi-Fi stick may be
+/// plugged in later.
+pub(crate) fn check_interfaces(settings: &Settings) {
+    let there = agent::discovery::interfaces::all();
+    for written in &settings.interfaces {
+        if !there.contains(&written.text) {
+            complain_of(written, not_there(&written.text, &there));
+        }
+    }
+}
+
+fn not_there(name: &str, there: &BTreeSet<String>) -> String {
+    let there: Vec<_> = there
+        .iter()
+        .filter(|name| *name != "lo")
+        .map(String::as_str)
+        .collect();
+    let there = match there.is_empty() {
+        true => "this machine has none".to_owned(),
+        false => format!("there are {}", there.join(", ")),
+    };
+    format!("interfaces: `{name}` does not exist at the moment; {there}: check the spelling, or plug it in")
+}
+
+/// The join key, ready for use. One that is too short is reported and does not count.
+pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
+    let key = settings.join_key.as_ref()?;
+    if let Some(warning) = settings::weak_join_key(key) {
+        warn!("bramble.toml, join_key: {warning}");
+    }
+    match JoinSecret::stretch(key) {
+        Ok(secret) => Some(Arc::new(secret)),
+        // Its length was checked when the card was read.
+        Err(error) => {
+            warn!("bramble.toml, join_key: {error}");
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_join_key_is_the_same_however_an_editor_saved_it() {
+        let clean = "bramble = \"klasse-4b\"\njoin_key = \"Müller Straße fünf rote Äpfel\"\nnode_name = \"fenster\"\n";
+        let (expected, doubts) = understand(clean.as_bytes());
+        assert_eq!(doubts, [] as [&str; 0]);
+        assert_eq!(
+            expected.join_key.as_deref(),
+            Some("Müller Straße fünf rote Äpfel")
+        );
+        let windows = clean.replace('\n', "\r\n");
+        let windows: Vec<u8> = windows
+            .chars()
+            .map(|letter| u8::try_from(letter).unwrap())
+            .collect();
+        let notepad = [0xfeff].into_iter().chain(clean.encode_utf16());
+        let notepad: Vec<u8> = notepad.flat_map(u16::to_le_bytes).collect();
+        let phone = clean.replace("= \"", "= “").replace("\"\n", "”\n").into_bytes();
+        let mac = clean
+            .replace('ü', "u\u{308}")
+            .replace('Ä', "A\u{308}")
+            .into_bytes();
+        let page = clean.replace("Müller ", "Müller\u{a0}").into_bytes();
+        let read = |settings: Settings| {
+            let tag = join_secret(&settings).unwrap().tag();
+            let rest = Settings {
+                join_key: None,
+                ..settings
+            };
+            (tag, rest)
+        };
+        let expected = read(expected);
+        assert_eq!(expected.1.node_name.as_deref(), Some("fenster"));
+        for saved in [windows, notepad, phone, mac, page] {
+            assert_eq!(read(understand(&saved).0), expected, "{saved:?}");
+        }
+    }
+
+    #[test]
+    fn an_interface_that_is_not_there_is_named_with_those_that_are() {
+        let there = ["eth0", "lo", "wlan0"].map(str::to_owned).into();
+        assert_eq!(
+            not_there("eht0", &there),
+            "interfaces: `eht0` does not exist at the moment; there are eth0, wlan0: check the spelling, or plug it in"
+        );
+        let words = not_there("eth0", &["lo".to_owned()].into());
+        assert!(words.contains("this machine has none"), "{words}");
+    }
+}

@@ -1,0 +1,24 @@
+//! Asks a controller what nodes may ask it, on this node or on another.
+
+use bytes::Bytes;
+use gateway::Body;
+use http::{Request, Response};
+use transport::{Client, Peer};
+
+use crate::control::supervisor::Running;
+
+/// The answer of the controller on `peer`, if it gives any.
+pub(crate) async fn controller(
+    peer: Peer,
+    request: Request<Bytes>,
+    client: &Client,
+    running: &Running,
+) -> Option<Response<Body>> {
+    if peer.id == client.id() {
+        let controller = running.controller()?;
+        let answer = controller.node_request(peer.id, request.map(axum::body::Body::from));
+        return Some(answer.await.map(Body::other));
+    }
+    let answer = client.request(peer, request.map(transport::Body::from));
+    Some(answer.await.ok()?.map(Body::from))
+}

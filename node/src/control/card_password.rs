@@ -1,0 +1,50 @@
+//! Sends the admin password on this node's card, if there is one, to the leader: for people who forgot theirs.
+
+use std::time::Duration;
+
+use agent::Members;
+use controller::CARD_PASSWORD_PATH;
+use http::{Request, StatusCode};
+use http_body_util::BodyExt as _;
+use tokio::time::sleep;
+use tracing::{info, warn};
+use transport::{Client, Peer};
+
+use crate::control::supervisor::Running;
+
+/// Pause before the controllers are asked again.
+const AGAIN: Duration = Duration::from_secs(2);
+
+/// Sends `password` until a leader has answered.
+pub(crate) async fn send(password: String, client: Client, members: Members, running: Running) {
+    loop {
+        for (id, address) in members.controllers() {
+            let answer = ask(&password, Peer { id, address }, &client, &running).await;
+            match answer {
+                Some((StatusCode::CREATED, _)) => info!("the admin password is the one in bramble.toml now"),
+                Some((StatusCode::OK, _)) => info!(
+                    "admin_password in bramble.toml has counted before, and has no effect any more: remove the line, or write another \
+                     password"
+                ),
+                Some((StatusCode::BAD_REQUEST, words)) => {
+                    warn!("bramble.toml, admin_password: {words}");
+                }
+                _ => continue,
+            }
+            return;
+        }
+        sleep(AGAIN).await;
+    }
+}
+
+/// The answer of a controller, if it gives any.
+async fn ask(password: &str, peer: Peer, client: &Client, running: &Running) -> Option<(StatusCode, String)> {
+    let request = Request::post(CARD_PASSWORD_PATH)
+        .body(password.to_owned().into())
+        .ok()?;
+    let (head, body) = crate::control::ask::controller(peer, request, client, running)
+        .await?
+        .into_parts();
+    let words = body.collect().await.ok()?.to_bytes();
+    Some((head.status, String::from_utf8_lossy(&words).into_owned()))
+}

@@ -1,0 +1,301 @@
+//! The controller of this node: started and stopped as the bramble wants it.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use agent::{Members, OwnController};
+use anyhow::{Context, Result};
+use api::{Generation, NodeId, sensors::Warning, settings::Settings};
+use axum::{Extension, Router};
+use cluster::Recovery;
+use controller::{Controller, ControllerConfig, ControllerError, Founding, Plugs};
+use tokio::{
+    sync::watch,
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::{
+    card::home::NodeDirectory,
+    control::{raft_peers::RaftPeers, warnings},
+};
+
+/// Time between checks whether the bramble wants a controller here.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// Pause before a controller that failed is started again.
+const AGAIN: Duration = Duration::from_secs(10);
+
+/// The same for one that lacks an update: that starts the whole program again, so this is only for an update of others
+/// that was undone.
+const AFTER_UPDATE: Duration = Duration::from_secs(600);
+
+/// How long a damaged controller waits for a leader until that is told.
+const WITHOUT_LEADER: Duration = Duration::from_secs(60);
+
+/// A controller and its HTTP router.
+#[derive(Clone, Debug)]
+struct Served {
+    controller: Controller,
+    router: Router,
+}
+
+/// The controller of this node, if it runs one at the moment. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Running(watch::Receiver<Option<Served>>);
+
+impl Running {
+    /// The controller.
+    pub(crate) fn controller(&self) -> Option<Controller> {
+        self.0.borrow().as_ref().map(|served| served.controller.clone())
+    }
+
+    /// The router for management and portal, and whether its controller leads; none for one that has no complete copy of the state.
+    pub(crate) fn router(&self) -> Option<(Router, bool)> {
+        let served = self.0.borrow();
+        let served = served.as_ref().filter(|served| !served.controller.is_behind())?;
+        let leads = served.controller.leadership().borrow().is_me;
+        Some((served.router.clone(), leads))
+    }
+}
+
+impl OwnController for Running {
+    fn admits(&self, node: NodeId) -> Option<(Generation, bool)> {
+        self.controller()?.admits(node)
+    }
+
+    fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.controller()?.address(node)
+    }
+
+    fn is_voter_or_learner(&self, node: NodeId) -> bool {
+        self.controller()
+            .is_some_and(|controller| controller.is_member(node))
+    }
+
+    fn has_removed(&self, node: NodeId) -> bool {
+        self.controller()
+            .is_some_and(|controller| controller.has_removed(node))
+    }
+}
+
+/// Where [`Running`] hears of the controller.
+#[derive(Debug, Default)]
+pub(crate) struct Serves(watch::Sender<Option<Served>>);
+
+impl Serves {
+    pub(crate) fn running(&self) -> Running {
+        Running(self.0.subscribe())
+    }
+}
+
+impl Drop for Serves {
+    /// A controller knows the members, who ask it in turn: without this, neither would ever be freed.
+    fn drop(&mut self) {
+        self.0.send_replace(None);
+    }
+}
+
+/// Why a controller that works is stopped.
+enum Ending {
+    /// The bramble wants none here any more, or its log is of no use.
+    Unwanted,
+    /// It leads, though the bramble was recovered without it.
+    Misleads,
+    /// A user asked to recover the bramble from its copy.
+    Recovers(Recovery),
+}
+
+/// Starts and stops the controller.
+pub(crate) struct ControllerSupervisor {
+    pub(crate) home: NodeDirectory,
+    pub(crate) config: ControllerConfig,
+    pub(crate) peers: Arc<RaftPeers>,
+    pub(crate) members: Members,
+    /// The problem of the controller; the node goes on without one.
+    pub(crate) trouble: watch::Sender<Option<Warning>>,
+    /// The plugs of all nodes, in the demo.
+    pub(crate) plugs: Option<Arc<dyn Plugs>>,
+    serves: Serves,
+}
+
+impl ControllerSupervisor {
+    pub(crate) fn new(
+        home: NodeDirectory,
+        config: ControllerConfig,
+        peers: Arc<RaftPeers>,
+        members: Members,
+        serves: Serves,
+    ) -> Self {
+        Self {
+            home,
+            config,
+            peers,
+            members,
+            trouble: watch::Sender::default(),
+            plugs: None,
+            serves,
+        }
+    }
+
+    /// Runs the controller as the bramble wants it until `stop`.
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
+        while !stop.is_cancelled() {
+            let mut pause = LOOK;
+            if self.is_wanted() {
+                match self.run_controller(&stop).await {
+                    Ok(()) => {
+                        self.config.founding = None;
+                        self.trouble.send_replace(None);
+                    }
+                    Err(error) => pause = self.see_to(&error).await,
+                }
+            }
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = sleep(pause) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the error, and repairs it where possible; returns when to start again.
+    async fn see_to(&self, error: &anyhow::Error) -> Duration {
+        let reason = format!("{error:#}");
+        let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
+        let renewed = match is(ControllerError::is_damage) {
+            true => Some(self.home.in_a_thread(NodeDirectory::renew_controller).await),
+            false => None,
+        };
+        let (trouble, pause) = match renewed {
+            Some(Ok(true)) => (warnings::fetches(), Duration::ZERO),
+            Some(Ok(false)) => (warnings::lost(&reason, &self.config.dir), AGAIN),
+            Some(Err(error)) => (warnings::stopped(&format!("{reason}; {error:#}")), AGAIN),
+            None if is(ControllerError::is_outdated) => (warnings::outdated(), AFTER_UPDATE),
+            None => (warnings::stopped(&reason), AGAIN),
+        };
+        // Logged once: logs are written to the card.
+        let is_news = self
+            .trouble
+            .send_if_modified(|last| last.replace(trouble.clone()) != Some(trouble.clone()));
+        if is_news {
+            warn!(reason, "{trouble}");
+        }
+        pause
+    }
+
+    /// Whether a controller is to run here: it did before and the bramble has not said otherwise, or the bramble wants
+    /// one.
+    fn is_wanted(&self) -> bool {
+        self.config.founding.is_some()
+            || self.home.has_controller()
+            || self.members.is_controller(self.config.id) == Some(true)
+    }
+
+    /// Runs a controller until `stop`, or until the bramble wants none here any more; then deletes its files. Also ends when the
+    /// controller has to begin anew.
+    async fn run_controller(&self, stop: &CancellationToken) -> Result<()> {
+        if self.members.is_controller(self.config.id) == Some(false) {
+            // The others went on without it while it could not run.
+            return self.home.in_a_thread(NodeDirectory::forget_controller).await;
+        }
+        self.home.in_a_thread(NodeDirectory::resume_controller).await?;
+        let controller = Controller::open(self.config.clone(), self.peers.clone()).await?;
+        info!("runs a controller");
+        let mut router = controller.router(web::router(controller.clone()));
+        if let Some(plugs) = &self.plugs {
+            router = router.layer(Extension(Arc::clone(plugs)));
+        }
+        self.serves.0.send_replace(Some(Served {
+            controller: controller.clone(),
+            router,
+        }));
+        let stop_controller = stop.child_token();
+        let mut running: JoinHandle<_> = tokio::spawn({
+            let (controller, stop) = (controller.clone(), stop_controller.clone());
+            async move { controller.run(stop).await }
+        });
+        let founding = self.end_founding(&controller);
+        let mut founding = std::pin::pin!(founding);
+        let mut standing = std::pin::pin!(controller.stand());
+        let mut founded = false;
+        let mut leadership = controller.leadership();
+        let began = Instant::now();
+        let mut led = began;
+        let ending = loop {
+            tokio::select! {
+                ended = &mut running => {
+                    self.members.set_leader(None);
+                    self.serves.0.send_replace(None);
+                    return Ok(ended.context("the controller broke down")??);
+                }
+                () = &mut founding, if !founded => founded = true,
+                () = &mut standing => break Ending::Misleads,
+                recovery = controller.asked_to_recover() => break Ending::Recovers(recovery),
+                Ok(()) = leadership.changed() => {}
+                () = sleep(LOOK) => {}
+            }
+            let leader = leadership.borrow_and_update().leader;
+            self.members.set_leader(leader);
+            if leader.is_some() {
+                led = Instant::now();
+            }
+            let is_news = self.trouble.send_if_modified(|trouble| {
+                let now = match (&trouble, controller.is_behind()) {
+                    _ if controller.card_stalls() => Some(warnings::stalls()),
+                    (_, true) if led.elapsed() >= WITHOUT_LEADER && self.home.had_damage() => {
+                        Some(warnings::nobody_leads(&self.config.dir))
+                    }
+                    (Some(_), true) => Some(warnings::fetches()),
+                    (Some(_), false) if began.elapsed() < AGAIN => return false,
+                    _ => None,
+                };
+                std::mem::replace(trouble, now.clone()) != now
+            });
+            if is_news && let Some(trouble) = &*self.trouble.borrow() {
+                warn!("{trouble}");
+            }
+            // The routes say so only after the other controllers have removed it.
+            if self.members.is_controller(self.config.id) == Some(false) || controller.is_left_behind() {
+                break Ending::Unwanted;
+            }
+        };
+        self.serves.0.send_replace(None);
+        stop_controller.cancel();
+        running.await.context("the controller broke down")??;
+        self.members.set_leader(None);
+        match ending {
+            Ending::Unwanted => {
+                info!("runs no controller any more");
+                self.home.in_a_thread(NodeDirectory::forget_controller).await
+            }
+            Ending::Misleads => Ok(()),
+            Ending::Recovers(recovery) => {
+                let recover = move |home: &NodeDirectory| home.recover_controller(&recovery);
+                self.home.in_a_thread(recover).await
+            }
+        }
+    }
+
+    /// Removes the founder's files, once the bramble keeps their content itself.
+    async fn end_founding(&self, controller: &Controller) {
+        if self.config.founding.is_none() {
+            return std::future::pending().await;
+        }
+        controller.keeps_authority().await;
+        if let Err(error) = self.home.end_founding() {
+            warn!(error = %format!("{error:#}"), "failed to delete the founding files; they are deleted at the next start");
+        }
+    }
+}
+
+/// The settings for founding a bramble, where this node is the founder.
+pub(crate) fn founding(home: &NodeDirectory, name: &str, settings: &Settings) -> Option<Founding> {
+    home.founding().map(|authority| Founding {
+        name: name.to_owned(),
+        authority: Arc::new(authority),
+        first_visit_code: settings.first_visit_code.clone(),
+        admin_password_hash: settings.admin_password_hash.clone(),
+    })
+}

@@ -1,0 +1,469 @@
+//! The open connections of one listener for people and functions.
+//!
+//! There may be only so many, and only so many long requests in memory: who opens a lot of them, and whoever sends or reads slowly,
+//! must not take the node away from others. A request costs setting a few numbers here, and nothing else.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    net::{IpAddr, Ipv6Addr},
+    pin::Pin,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::task::AtomicWaker;
+use gateway::Body;
+use hyper::{
+    Response, StatusCode,
+    body::{Body as HttpBody, Frame, SizeHint},
+    header::{CONNECTION, HeaderValue},
+};
+use tokio::{
+    io::AsyncRead,
+    sync::{Notify, Semaphore},
+};
+
+use crate::http::client_stream::ClientStream;
+
+/// Most open connections. One that hyper serves keeps some 15 kB for its next request, and one that sends its headers up to 30.
+const MOST: usize = 2048;
+
+/// How many more there are while others end to make room.
+const SPARE: usize = 512;
+
+/// Most requests at once that are kept in memory and are long; each has up to 1 MB of headers, and mostly 1 MB more.
+const LONG_REQUESTS: usize = 32;
+
+/// While there are so few connections, invocations go through hyper in pieces of 64 KB, and else in small ones: some of them wait in
+/// memory if the function or the client takes them slowly.
+const FEW: usize = 256;
+const LARGE_PIECE: usize = 64 << 10;
+const SMALL_PIECE: usize = 4 << 10;
+
+/// How long an invocation may go on whose connection has to make room.
+const MAKING_ROOM: Duration = Duration::from_secs(30);
+
+/// How long connections may take to finish when the node stops.
+const DRAIN: Duration = Duration::from_secs(5);
+
+/// The connections of one listener. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct Connections(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    open: Mutex<Open>,
+    /// How many there are. Changes only while `open` is locked.
+    count: AtomicUsize,
+    /// Whether the listener is about to end.
+    is_leaving: AtomicBool,
+    /// Turns of long requests.
+    turns: Arc<Semaphore>,
+}
+
+#[derive(Debug, Default)]
+struct Open {
+    /// Those that may stay, by where they come from, the oldest first.
+    staying: HashMap<IpAddr, BTreeMap<u64, Arc<Connection>>>,
+    next: u64,
+}
+
+/// The present request of a connection.
+#[derive(Debug, Default)]
+pub(crate) struct Connection {
+    /// Told when it has to end.
+    end: Notify,
+    /// Whether it is an invocation, which goes through the node piece by piece.
+    pub(crate) is_invocation: AtomicBool,
+    /// How many bytes of any other request, or of its headers, are in memory.
+    pub(crate) kept: AtomicUsize,
+    /// Whether all of that request has been read.
+    pub(crate) is_whole: AtomicBool,
+    /// How many bytes of its answer wait for the client.
+    unsent: AtomicUsize,
+    /// Goes on with the answer when the client has taken some.
+    answering: AtomicWaker,
+}
+
+impl Connection {
+    /// Takes in that the client was sent so many bytes.
+    pub(crate) fn sent(&self, bytes: usize) {
+        let before = self.unsent.load(Relaxed);
+        if before > 0 {
+            // Only the task of this connection changes it. Headers were not counted.
+            self.unsent.store(before.saturating_sub(bytes), Relaxed);
+            self.answering.wake();
+        }
+    }
+}
+
+impl Default for Connections {
+    fn default() -> Self {
+        Self::new(LONG_REQUESTS)
+    }
+}
+
+impl Connections {
+    /// Connections that may send so many long requests at once.
+    pub(crate) fn new(long_requests: usize) -> Self {
+        Self(Arc::new(Inner {
+            open: Mutex::default(),
+            count: AtomicUsize::new(0),
+            is_leaving: AtomicBool::new(false),
+            turns: Arc::new(Semaphore::new(long_requests)),
+        }))
+    }
+
+    /// Turns of long requests.
+    pub(crate) fn turns(&self) -> &Arc<Semaphore> {
+        &self.0.turns
+    }
+
+    /// How many bytes may wait in memory on either side of an invocation.
+    pub(crate) fn piece(&self) -> usize {
+        match self.0.count.load(Relaxed) > FEW {
+            true => SMALL_PIECE,
+            false => LARGE_PIECE,
+        }
+    }
+
+    fn open(&self) -> MutexGuard<'_, Open> {
+        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes in a connection from `address`; `None` if there are too many that cannot end at once.
+    pub(crate) fn admit(&self, address: IpAddr) -> Option<Place> {
+        let from = origin(address);
+        let mut open = self.open();
+        let count = self.0.count.load(Relaxed);
+        if count >= MOST {
+            open.make_room();
+        }
+        if count >= MOST + SPARE {
+            return None;
+        }
+        self.0.count.store(count + 1, Relaxed);
+        let connection = Arc::<Connection>::default();
+        let number = open.next;
+        open.next += 1;
+        let its = open.staying.entry(from).or_default();
+        its.insert(number, Arc::clone(&connection));
+        Some(Place {
+            connections: self.clone(),
+            from,
+            number,
+            connection,
+        })
+    }
+
+    /// Ends a connection, so that there are file descriptors for another one.
+    pub(crate) fn make_room(&self) {
+        self.open().make_room();
+    }
+
+    /// From now on, each answer says that it is the last one of its connection.
+    pub(crate) fn leave(&self) {
+        self.0.is_leaving.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.0.is_leaving.load(Relaxed)
+    }
+
+    /// Ends all of them, each after its present request.
+    pub(crate) fn end(&self) {
+        let staying = std::mem::take(&mut self.open().staying);
+        let all = staying.values().flat_map(BTreeMap::values);
+        all.for_each(|connection| connection.end.notify_one());
+    }
+}
+
+impl Open {
+    /// Ends the oldest connection of the address that has the most.
+    fn make_room(&mut self) {
+        let most = self.staying.values_mut().max_by_key(|its| its.len());
+        if let Some((_, oldest)) = most.and_then(BTreeMap::pop_first) {
+            oldest.end.notify_one();
+        }
+    }
+}
+
+/// An IPv6 host can use any address of its network, so each network counts as one.
+fn origin(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),
+        v4 => v4,
+    }
+}
+
+/// The place of a connection, free again when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Place {
+    connections: Connections,
+    from: IpAddr,
+    number: u64,
+    connection: Arc<Connection>,
+}
+
+impl Place {
+    /// Returns when the connection has to end, however often that is asked.
+    pub(crate) async fn ends(&self) {
+        self.connection.end.notified().await;
+        self.connection.end.notify_one();
+    }
+
+    /// How long its request may go on then; `None` if it ends at once.
+    pub(crate) fn patience(&self) -> Option<Duration> {
+        let goes_on = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
+        goes_on.then(|| self.invocation_patience())
+    }
+
+    /// The same if that request is an invocation.
+    pub(crate) fn invocation_patience(&self) -> Duration {
+        match self.connections.is_leaving() {
+            true => DRAIN,
+            false => MAKING_ROOM,
+        }
+    }
+
+    /// Reads from `stream` within the limits for all connections.
+    pub(crate) fn limit<S: AsyncRead>(&self, stream: S) -> ClientStream<S> {
+        ClientStream::new(stream, Arc::clone(&self.connection), self.connections.clone())
+    }
+
+    /// What requests on this connection begin with.
+    pub(crate) fn requests(&self) -> Requests {
+        Requests {
+            connections: self.connections.clone(),
+            connection: Arc::clone(&self.connection),
+        }
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut open = self.connections.open();
+        self.connections.0.count.fetch_sub(1, Relaxed);
+        if let Some(its) = open.staying.get_mut(&self.from) {
+            its.remove(&self.number);
+            if its.is_empty() {
+                open.staying.remove(&self.from);
+            }
+        }
+    }
+}
+
+/// Begins the requests of one connection.
+#[derive(Debug)]
+pub(crate) struct Requests {
+    connections: Connections,
+    connection: Arc<Connection>,
+}
+
+impl Requests {
+    /// Notes that a request has come.
+    pub(crate) fn begin(&self, is_invocation: bool) -> Exchange {
+        self.connection.is_invocation.store(is_invocation, Relaxed);
+        self.connection.is_whole.store(false, Relaxed);
+        self.connection.unsent.store(0, Relaxed);
+        Exchange {
+            connection: Arc::clone(&self.connection),
+            is_last: self.connections.is_leaving(),
+            most_unsent: self.connections.piece(),
+        }
+    }
+}
+
+/// One request and its answer.
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    connection: Arc<Connection>,
+    is_last: bool,
+    most_unsent: usize,
+}
+
+/// The part of a request that is still to come.
+#[derive(Debug)]
+pub(crate) struct Coming(Arc<Connection>);
+
+impl Drop for Coming {
+    fn drop(&mut self) {
+        self.0.is_whole.store(true, Relaxed);
+    }
+}
+
+impl Exchange {
+    /// What is to be dropped when the whole request has been read.
+    pub(crate) fn coming(&self) -> Coming {
+        Coming(Arc::clone(&self.connection))
+    }
+
+    /// Ties its end to that of the answer.
+    pub(crate) fn answer(self, mut answer: Response<Body>) -> Response<Answer> {
+        let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
+        if self.is_last && !is_tunnel {
+            let close = HeaderValue::from_static("close");
+            answer.headers_mut().insert(CONNECTION, close);
+        }
+        // What goes through a tunnel is never kept, and has no end here.
+        let exchange = (!is_tunnel).then(|| Ending(self.connection));
+        answer.map(|body| Answer {
+            body,
+            exchange,
+            most_unsent: self.most_unsent,
+        })
+    }
+}
+
+/// The end of an exchange: what comes next are the headers of another request.
+#[derive(Debug)]
+struct Ending(Arc<Connection>);
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        self.0.is_invocation.store(false, Relaxed);
+        self.0.is_whole.store(false, Relaxed);
+        self.0.kept.store(0, Relaxed);
+    }
+}
+
+/// The body of an answer.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    body: Body,
+    exchange: Option<Ending>,
+    /// When so much of it waits for the client, the rest waits elsewhere.
+    most_unsent: usize,
+}
+
+impl HttpBody for Answer {
+    type Data = Bytes;
+    type Error = <Body as HttpBody>::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let this = &mut *self;
+        let Some(Ending(connection)) = &this.exchange else {
+            return Pin::new(&mut this.body).poll_frame(context);
+        };
+        if connection.unsent.load(Relaxed) >= this.most_unsent {
+            connection.answering.register(context.waker());
+            return Poll::Pending;
+        }
+        let frame = Pin::new(&mut this.body).poll_frame(context);
+        if let Poll::Ready(Some(Ok(frame))) = &frame {
+            let bytes = frame.data_ref().map_or(0, Bytes::len);
+            connection.unsent.fetch_add(bytes, Relaxed);
+        }
+        frame
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::{BodyExt as _, StreamBody};
+    use tokio::time::timeout;
+
+    use super::*;
+
+    fn address(last: u8) -> IpAddr {
+        IpAddr::from([10, 0, 0, last])
+    }
+
+    async fn ends(place: &Place) -> bool {
+        timeout(Duration::ZERO, place.ends()).await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn whoever_has_most_connections_makes_room_with_the_oldest() {
+        let connections = Connections::default();
+        let quiet = connections.admit(address(1)).unwrap();
+        let mut many: Vec<_> = (1..MOST)
+            .map(|_| connections.admit(address(2)).unwrap())
+            .collect();
+        assert!(!ends(&many[0]).await);
+        let other = connections.admit(address(3)).unwrap();
+        assert!(ends(&many[0]).await && !ends(&many[1]).await);
+        assert!(!ends(&quiet).await && !ends(&other).await);
+        assert_eq!(many[0].patience(), None, "it has no invocation");
+
+        // Those that do not end, because of an invocation, keep others out only when there are very many.
+        many.extend((1..SPARE).map(|_| connections.admit(address(2)).unwrap()));
+        assert!(connections.admit(address(3)).is_none());
+        many.clear();
+        assert!(connections.admit(address(3)).is_some());
+        drop((quiet, other));
+        assert!(connections.open().staying.is_empty());
+        assert_eq!(connections.0.count.load(Relaxed), 0);
+    }
+
+    #[tokio::test]
+    async fn all_end_after_their_requests_when_the_node_stops() {
+        let connections = Connections::default();
+        let place = connections.admit(address(1)).unwrap();
+        let answer = |exchange: Exchange| exchange.answer(Response::new(Body::empty()));
+        let usual = answer(place.requests().begin(true));
+        assert!(usual.headers().is_empty());
+        connections.leave();
+        let last = answer(place.requests().begin(true));
+        assert_eq!(last.headers()["connection"], "close");
+        assert!(!ends(&place).await);
+        connections.end();
+        assert!(ends(&place).await && place.patience() == Some(DRAIN));
+    }
+
+    #[test]
+    fn what_goes_through_a_tunnel_is_an_invocation_to_its_end() {
+        let connections = Connections::default();
+        let place = connections.admit(address(1)).unwrap();
+        let is_invocation = || place.connection.is_invocation.load(Relaxed);
+        for (status, stays) in [(StatusCode::OK, false), (StatusCode::SWITCHING_PROTOCOLS, true)] {
+            let mut answer = Response::new(Body::empty());
+            *answer.status_mut() = status;
+            let answer = place.requests().begin(true).answer(answer);
+            assert!(is_invocation());
+            drop(answer);
+            assert_eq!(is_invocation(), stays, "{status}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_is_not_read_is_not_taken_into_memory() {
+        let connections = Connections::default();
+        let place = connections.admit(address(1)).unwrap();
+        let pieces = (0..4).map(|_| Ok::<_, std::io::Error>(Frame::data(Bytes::from(vec![0; LARGE_PIECE]))));
+        let endless = Body::other(StreamBody::new(futures_util::stream::iter(pieces)));
+        let mut answer = place.requests().begin(true).answer(Response::new(endless));
+        let body = answer.body_mut();
+        assert!(body.frame().await.is_some());
+        let next = timeout(Duration::from_millis(50), body.frame()).await;
+        assert!(next.is_err(), "the first piece waits for the client");
+        let (next, ()) = tokio::join!(timeout(Duration::from_secs(5), body.frame()), async {
+            place.connection.sent(1000);
+        });
+        assert!(next.is_ok_and(|frame| frame.is_some()));
+    }
+
+    #[test]
+    fn a_network_of_ipv6_counts_as_one_address() {
+        let origin = |text: &str| origin(text.parse().unwrap());
+        assert_eq!(origin("2001:db8:0:1::9"), origin("2001:db8:0:1:ffff::1"));
+        assert_ne!(origin("2001:db8:0:1::9"), origin("2001:db8:0:2::9"));
+        assert_eq!(origin("::ffff:10.0.0.1"), address(1));
+    }
+}

@@ -1,0 +1,272 @@
+//! Forwards requests that only a controller answers to one: management API and portal, over the node-to-node port.
+
+use std::{
+    net::IpAddr,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use agent::{LeaderNotice, Members};
+use api::{NodeId, sensors::Warning};
+use cluster::nodes::standstill::UNHEARD;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use gateway::{Body, DrainedBody, RequestBody, RequestSource, text_response};
+use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
+use tokio::{sync::watch, time::sleep};
+use transport::{Client, ClientError, Peer};
+use web::meanwhile::Meanwhile;
+
+use crate::{
+    control::warnings,
+    http::{meanwhile, no_controller::Alone},
+};
+
+/// Time between checks for a new leader.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// How long an answer of a replaced leader may still be on its way.
+const LAST_WORDS: Duration = Duration::from_millis(500);
+
+/// How long one controller may take, while nobody leads, until the next is asked as well.
+const HEAD_START: Duration = Duration::from_millis(300);
+
+/// Prefix of the path of a forwarded request.
+pub(crate) const PREFIX: &str = "/v1/http";
+
+/// The answer of a node that runs no controller, perhaps for a moment only: others may.
+pub(crate) const NO_CONTROLLER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+
+/// The header in which the forwarding node reports the address at which it took the request.
+pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visitor");
+
+/// Knows the controllers and how to reach them.
+#[derive(Clone, Debug)]
+pub(crate) struct PassOn {
+    /// What the cards call the bramble.
+    bramble: Arc<str>,
+    client: Client,
+    members: Members,
+    /// The problem that keeps this node's own controller from running.
+    trouble: watch::Receiver<Option<Warning>>,
+    /// When this node's agent last heard from a leader.
+    told: watch::Receiver<LeaderNotice>,
+    /// The controller that answered last. While nobody leads it goes on to do so: a session that began there counts only there.
+    answered: Arc<Mutex<Option<NodeId>>>,
+}
+
+impl PassOn {
+    pub(crate) fn new(
+        bramble: &str,
+        client: Client,
+        members: Members,
+        trouble: watch::Receiver<Option<Warning>>,
+        told: watch::Receiver<LeaderNotice>,
+    ) -> Self {
+        Self {
+            bramble: bramble.into(),
+            client,
+            members,
+            trouble,
+            told,
+            answered: Arc::default(),
+        }
+    }
+
+    /// The controllers to try, never this node itself: the leader first, or without one the controller that answered last.
+    fn candidates(&self) -> Vec<Peer> {
+        let me = self.client.id();
+        let mut all = self.members.controllers();
+        all.retain(|(id, _)| *id != me);
+        if self.leader().is_none() {
+            let last = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+            all.sort_by_key(|(id, _)| Some(*id) != last);
+        }
+        all.into_iter()
+            .map(|(id, address)| Peer { id, address })
+            .collect()
+    }
+
+    /// The leader, where it is another node, and was heard of lately.
+    pub(crate) fn leader(&self) -> Option<Peer> {
+        let leader = self.members.leader().filter(|_| self.silence() < UNHEARD);
+        let id = leader.filter(|leader| *leader != self.client.id())?;
+        let address = self.members.address(id)?;
+        Some(Peer { id, address })
+    }
+
+    /// How long this node has heard from no leader.
+    fn silence(&self) -> Duration {
+        self.told.borrow().heard.elapsed()
+    }
+
+    /// Sends `request`, which came from `visitor`, to the leader, or to `any` controller without one, and returns the answer; the
+    /// request, if certainly nobody took it.
+    pub(crate) async fn send(
+        &self,
+        request: Request<DrainedBody>,
+        visitor: IpAddr,
+        any: bool,
+    ) -> Result<Response<Body>, Box<Request<RequestBody>>> {
+        let (original, body) = request.into_parts();
+        // Else each file of a page would wait for every controller that is off.
+        if self.leader().is_none()
+            && let Some(file) = meanwhile::file(&original).await
+        {
+            return Ok(file);
+        }
+        let mut parts = original.clone();
+        let path = parts.uri.path_and_query().map_or("/", PathAndQuery::as_str);
+        match format!("{PREFIX}{path}").parse::<Uri>() {
+            Ok(uri) => parts.uri = uri,
+            Err(_) => {
+                return Ok(text_response(
+                    StatusCode::BAD_REQUEST,
+                    "this is not a valid address",
+                ));
+            }
+        }
+        // The nodes use HTTP/2 among themselves, which has none of these.
+        gateway::remove_hop_by_hop(&mut parts.headers);
+        let visitor = visitor.to_string();
+        let visitor = HeaderValue::try_from(visitor).expect("an address has plain characters");
+        parts.headers.insert(VISITOR, visitor);
+        parts.extensions.clear();
+        let source = RequestSource::new(body);
+        // Repeating such a request changes nothing.
+        let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
+        let answer = match only_asks {
+            true => self.ask(&parts, any).await,
+            false => self.order(&parts, &source, any).await,
+        };
+        if let Some(answer) = answer {
+            return Ok(answer);
+        }
+        match source.reader() {
+            Some(body) => Err(Box::new(Request::from_parts(original, body))),
+            // Its beginning is not there any more.
+            None => Ok(self.answer_alone(original).await),
+        }
+    }
+
+    /// The answer to a request that changes nothing: the leader's, or without one that of the quickest controller.
+    async fn ask(&self, parts: &Parts, any: bool) -> Option<Response<Body>> {
+        let leader = self.leader();
+        if let Some(leader) = leader {
+            tokio::select! {
+                answer = self.attempt(leader, parts, transport::Body::empty()) => if let Ok(Some(answer)) = answer {
+                    return Some(answer);
+                },
+                () = self.gone(leader) => {}
+            }
+        }
+        if !any {
+            return None;
+        }
+        let mut others = self.candidates();
+        others.retain(|peer| leader.is_none_or(|leader| leader.id != peer.id));
+        let mut asked = FuturesUnordered::new();
+        for (place, peer) in (0..).zip(others) {
+            asked.push(async move {
+                sleep(HEAD_START * place).await;
+                self.attempt(peer, parts, transport::Body::empty()).await
+            });
+        }
+        while let Some(answer) = asked.next().await {
+            if let Ok(Some(answer)) = answer {
+                return Some(answer);
+            }
+        }
+        None
+    }
+
+    /// The answer to a request that may change something, and must not be made twice.
+    async fn order(&self, parts: &Parts, source: &RequestSource, any: bool) -> Option<Response<Body>> {
+        let peers = match any {
+            true => self.candidates(),
+            false => self.leader().into_iter().collect(),
+        };
+        for peer in peers {
+            let body = source.reader()?;
+            match self.attempt(peer, parts, body.into()).await {
+                Ok(Some(answer)) => {
+                    source.settle();
+                    return Some(answer);
+                }
+                Ok(None) => {}
+                // A follower waits for a new leader better than the client.
+                Err(error) if error.nothing_was_begun() => {}
+                Err(_) => {
+                    return Some(text_response(
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        "the controller stopped answering, and it is not known whether the change was made: check before you try again",
+                    ));
+                }
+            }
+        }
+        None
+    }
+
+    /// Sends a request to `peer`; the answer is `None` if no controller runs there.
+    async fn attempt(
+        &self,
+        peer: Peer,
+        parts: &Parts,
+        body: transport::Body,
+    ) -> Result<Option<Response<Body>>, ClientError> {
+        let mut request = Request::new(body);
+        *request.method_mut() = parts.method.clone();
+        *request.uri_mut() = parts.uri.clone();
+        *request.headers_mut() = parts.headers.clone();
+        let answer = self.client.request(peer, request).await?;
+        if answer.status() == NO_CONTROLLER {
+            return Ok(None);
+        }
+        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some(peer.id);
+        Ok(Some(answer.map(Body::from)))
+    }
+
+    /// Whether this node's controller has no complete copy of the bramble's state, and nobody leads who could send one.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.trouble.borrow().as_ref().is_some_and(warnings::is_lost)
+    }
+
+    /// The answer to a `request` where no controller can give any: what this node knows by itself.
+    pub(crate) async fn answer_alone(&self, request: Parts) -> Response<Body> {
+        if let Some(file) = meanwhile::file(&request).await {
+            return file;
+        }
+        let routes = self.members.gateway().routes();
+        let mut asked = FuturesUnordered::new();
+        for (id, address) in routes.nodes.iter().filter(|(id, _)| **id != self.client.id()) {
+            let (id, address) = (*id, *address);
+            asked.push(async move { (id, self.client.is_there(Peer { id, address }).await) });
+        }
+        let mut alone = Alone {
+            me: self.client.id(),
+            there: [self.client.id()].into(),
+            trouble: self.trouble.borrow().clone(),
+            silence: self.silence(),
+            routes: &routes,
+        };
+        while let Some((id, is_there)) = asked.next().await {
+            if is_there {
+                alone.there.insert(id);
+            }
+        }
+        meanwhile::answer(
+            request,
+            &self.bramble,
+            Meanwhile::Alone(alone.page()),
+            alone.why(),
+        )
+        .await
+    }
+
+    /// Returns some time after `leader` was replaced by another node, or fell silent.
+    async fn gone(&self, leader: Peer) {
+        while self.leader().is_some_and(|now| now.id == leader.id) {
+            sleep(LOOK).await;
+        }
+        sleep(LAST_WORDS).await;
+    }
+}

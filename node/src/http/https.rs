@@ -1,0 +1,90 @@
+//! HTTPS on this node: what it is served with, at which port, and whether plain HTTP is served beside it (docs/operating/https.md).
+//!
+//! `keeper` gets the certificates, `plain` answers plain HTTP while only HTTPS is served. Not here: the listener (`listener`).
+
+pub(crate) mod certificates;
+pub(crate) mod plain;
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+    },
+};
+
+use api::https::PORT;
+use tokio::{
+    net::TcpStream,
+    sync::{Notify, watch},
+};
+use tokio_rustls::{TlsAcceptor, rustls::ServerConfig, server::TlsStream};
+
+/// Most bytes that wait in TLS for a slow client: one record.
+const UNSENT: usize = 16 << 10;
+
+/// The port for HTTPS, by the `setting` and the addresses for `http`. A node without port 80 shares its machine, perhaps with a
+/// proxy that the Internet reaches, and leaves 443 alone.
+pub(crate) fn port(setting: Option<u16>, http: &[SocketAddr]) -> Option<u16> {
+    let is_usual = http.iter().any(|address| address.port() == 80);
+    setting.or(is_usual.then_some(PORT)).filter(|port| *port != 0)
+}
+
+/// HTTPS on this node. Clones share everything.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Https(Arc<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// `None` until the node has a certificate.
+    config: watch::Sender<Option<Arc<ServerConfig>>>,
+    /// Told when a client waits for that.
+    wanted: Notify,
+    /// The bramble's setting.
+    only: AtomicBool,
+    /// The port that the node listens on; 0 while there is none.
+    port: AtomicU16,
+}
+
+impl Https {
+    /// The port that the node listens on.
+    pub(crate) fn port(&self) -> Option<u16> {
+        Some(self.0.port.load(Relaxed)).filter(|port| *port != 0)
+    }
+
+    pub(crate) fn listens_on(&self, port: u16) {
+        self.0.port.store(port, Relaxed);
+    }
+
+    /// The port to which plain HTTP is sent away. A node without one serves HTTP whatever the setting is: that is the way back in.
+    pub(crate) fn only_port(&self) -> Option<u16> {
+        self.0.only.load(Relaxed).then(|| self.port()).flatten()
+    }
+
+    /// Makes the handshake with a client, once there is a certificate.
+    pub(crate) async fn accept(&self, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
+        let mut config = self.0.config.subscribe();
+        if config.borrow().is_none() {
+            self.0.wanted.notify_one();
+        }
+        let config = config.wait_for(Option::is_some).await.ok()?.clone()?;
+        let mut stream = TlsAcceptor::from(config).accept(stream).await.ok()?;
+        stream.get_mut().1.set_buffer_limit(Some(UNSENT));
+        Some(stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cards_have_port_443_and_others_the_one_that_they_are_given() {
+        let at = |port| SocketAddr::from(([0, 0, 0, 0], port));
+        assert_eq!(port(None, &[]), None);
+        assert_eq!(port(None, &[at(8080), at(80)]), Some(443));
+        assert_eq!(port(None, &[at(9000)]), None);
+        assert_eq!(port(Some(8443), &[at(9000)]), Some(8443));
+        assert_eq!(port(Some(0), &[at(80)]), None);
+    }
+}

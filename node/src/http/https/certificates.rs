@@ -1,0 +1,155 @@
+//! Keeps this node's certificates up to date: asks the leader when somebody first wants HTTPS, and whenever the bramble's settings or
+//! this node's names change.
+//!
+//! The node's own certificate is saved on its card, for a start at which nobody leads. A given one stays in memory, like secrets.
+
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    sync::atomic::Ordering::Relaxed,
+    time::Duration,
+};
+
+use agent::{Members, OwnAddress};
+use anyhow::Result;
+use api::{
+    https::{CERTIFICATES_PATH, Certificates, CertificatesRequest},
+    versioned::{decode, encode},
+};
+use bytes::Bytes;
+use http::{Request, StatusCode};
+use http_body_util::BodyExt as _;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+use transport::{
+    Client, Peer,
+    https::{can_certify, fingerprint, server_config},
+};
+
+use super::Https;
+use crate::{
+    card::home::NodeDirectory,
+    control::{ask, supervisor::Running},
+};
+
+/// Time between two looks whether this node has other names or addresses.
+const LOOK: Duration = Duration::from_secs(10);
+
+/// Pause before the leader is asked again.
+const AGAIN: Duration = Duration::from_secs(2);
+
+/// Time limit for its answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// Keeps the certificates of `https`.
+#[derive(Debug)]
+pub(crate) struct Keeper {
+    pub(crate) https: Https,
+    pub(crate) home: NodeDirectory,
+    pub(crate) client: Client,
+    pub(crate) members: Members,
+    pub(crate) running: Running,
+    /// The `.local` name that the leader answers for.
+    pub(crate) portal: String,
+    pub(crate) address: OwnAddress,
+    /// Addresses at which the node was told to listen.
+    pub(crate) listens_at: Vec<IpAddr>,
+}
+
+impl Keeper {
+    /// Serves what the card has, from now on; the future keeps it up to date, and never ends.
+    pub(crate) fn start(self) -> impl Future<Output = ()> {
+        let saved = self.home.certificates().filter(|saved| self.serve(saved).is_ok());
+        self.run(saved)
+    }
+
+    async fn run(self, mut saved: Option<Certificates>) {
+        let gateway = self.members.gateway();
+        let mut changes = gateway.changes();
+        let revision = || gateway.routes().https;
+        if saved.is_none() {
+            tokio::select! {
+                () = self.https.0.wanted.notified() => {}
+                () = async { while revision().is_none() && changes.changed().await.is_ok() {} } => {}
+            }
+        }
+        let mut served = None;
+        loop {
+            let wanted = (revision(), self.names());
+            if served.as_ref() != Some(&wanted) {
+                let answer = timeout(ANSWER_LIMIT, self.ask(wanted.1.clone())).await;
+                let Ok(Some(certificates)) = answer else {
+                    sleep(AGAIN).await;
+                    continue;
+                };
+                if let Err(error) = self.take(certificates, &mut saved).await {
+                    warn!(
+                        error = format!("{error:#}"),
+                        "failed to keep the certificates for HTTPS"
+                    );
+                }
+            }
+            let changed = async { while revision() == wanted.0 && changes.changed().await.is_ok() {} };
+            _ = timeout(LOOK, changed).await;
+            served = Some(wanted);
+        }
+    }
+
+    /// The names and addresses at which people reach this node.
+    fn names(&self) -> BTreeSet<String> {
+        let mut addresses = match &self.address {
+            OwnAddress::Fixed(address) => [address.ip()].into(),
+            OwnAddress::Of(interfaces, _) => interfaces.addresses(),
+        };
+        addresses.extend(&self.listens_at);
+        addresses.extend([IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()]);
+        let node = self.members.gateway().name();
+        let names = [
+            format!("{}.local", self.portal),
+            format!("{node}.local"),
+            "localhost".to_owned(),
+        ];
+        let all = names.into_iter().chain(addresses.iter().map(IpAddr::to_string));
+        all.filter(|name| can_certify(name)).collect()
+    }
+
+    async fn ask(&self, names: BTreeSet<String>) -> Option<Certificates> {
+        let id = self.members.leader()?;
+        let question = Bytes::from(encode(&CertificatesRequest { names }));
+        let request = Request::post(CERTIFICATES_PATH).body(question).ok()?;
+        let peer = Peer {
+            id,
+            address: self.members.address(id)?,
+        };
+        let answer = ask::controller(peer, request, &self.client, &self.running).await?;
+        let answer = Some(answer).filter(|answer| answer.status() == StatusCode::OK)?;
+        decode(&answer.into_body().collect().await.ok()?.to_bytes()).ok()
+    }
+
+    /// Serves `new`, and saves it unless the card has the same.
+    async fn take(&self, mut new: Certificates, saved: &mut Option<Certificates>) -> Result<()> {
+        // People who made an exception for a certificate would be warned of the next one.
+        if let Some(saved) = saved
+            && saved.names == new.names
+            && fingerprint(&saved.own.chain) == fingerprint(&new.own.chain)
+        {
+            new.own.clone_from(&saved.own);
+        }
+        self.serve(&new)?;
+        new.given = None;
+        if saved.as_ref() != Some(&new) {
+            *saved = Some(new.clone());
+            self.home
+                .in_a_thread(move |home| home.keep_certificates(&new))
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn serve(&self, certificates: &Certificates) -> Result<()> {
+        let config = server_config(&certificates.own, certificates.given.as_ref())?;
+        self.https.0.config.send_replace(Some(config));
+        self.https.0.only.store(certificates.only, Relaxed);
+        Ok(())
+    }
+}

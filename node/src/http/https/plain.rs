@@ -1,0 +1,135 @@
+//! Plain HTTP while only HTTPS is served: browsers are sent on, programs are refused, and what never leaves this machine goes on.
+
+use std::net::IpAddr;
+
+use agent::engine::GATEWAY_NAMES;
+use api::{gateway::GatewaySettings, https::PORT};
+use gateway::{Body, text_response};
+use http::{
+    Method, Request, Response, StatusCode,
+    header::{ACCEPT, CACHE_CONTROL, HOST, HeaderValue, LOCATION},
+    uri::{Authority, PathAndQuery},
+};
+
+use crate::http::proxy::says_https;
+
+/// The answer to a plain `request` of `client`, where HTTPS is at `port`; `None` if it is served all the same.
+///
+/// Names are taken on trust: the setting keeps people from sending a password in the clear by mistake, and opens or closes nothing else.
+pub(crate) fn send_away<B>(
+    request: &Request<B>,
+    client: IpAddr,
+    port: u16,
+    settings: &GatewaySettings,
+) -> Option<Response<Body>> {
+    let headers = request.headers();
+    let authority = headers
+        .get(HOST)
+        .and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let host = authority.as_ref().map(Authority::host);
+    let is_inside = host.is_some_and(|host| {
+        GATEWAY_NAMES.contains(&host) || (is_loopback(host) && client.to_canonical().is_loopback())
+    });
+    let was_encrypted = settings.trusts(client) && says_https(headers);
+    if is_inside || was_encrypted || request.uri().path() == "/healthz" {
+        return None;
+    }
+    let origin = match (host.unwrap_or("bramble.local"), port) {
+        (host, PORT) => format!("https://{host}"),
+        (host, port) => format!("https://{host}:{port}"),
+    };
+    let words = format!("this bramble serves only HTTPS: use {origin}\n");
+    let mut answer = text_response(StatusCode::FORBIDDEN, words);
+    // A program that followed would go on sending its password in the clear first, and nobody would notice.
+    let opens_page = request.method() == Method::GET
+        && headers
+            .get(ACCEPT)
+            .is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
+    let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
+    if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}")) {
+        // No browser may remember it: the setting can be switched off again.
+        *answer.status_mut() = StatusCode::TEMPORARY_REDIRECT;
+        answer.headers_mut().insert(LOCATION, location);
+        answer
+            .headers_mut()
+            .insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    }
+    Some(answer)
+}
+
+fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Status and location of the answer to a request with these headers.
+    fn answer(client: &str, path: &str, headers: &[(&str, &str)]) -> Option<(u16, String)> {
+        let settings = GatewaySettings {
+            trusted_proxies: ["10.0.0.1".parse().unwrap()].into(),
+            ..GatewaySettings::default()
+        };
+        let request = headers.iter().fold(Request::get(path), |request, (name, value)| {
+            request.header(*name, *value)
+        });
+        let answer = send_away(
+            &request.body(()).unwrap(),
+            client.parse().unwrap(),
+            443,
+            &settings,
+        )?;
+        let location = answer
+            .headers()
+            .get(LOCATION)
+            .map_or("", |to| to.to_str().unwrap());
+        Some((answer.status().as_u16(), location.to_owned()))
+    }
+
+    #[test]
+    fn browsers_are_sent_to_the_same_page_and_programs_are_refused() {
+        for (host, to) in [
+            ("class-4b.local:8080", "class-4b.local"),
+            ("[fd00::7]", "[fd00::7]"),
+        ] {
+            let page = answer(
+                "10.0.0.9",
+                "/ui/store?q=a",
+                &[("host", host), ("accept", "text/html,*/*")],
+            );
+            assert_eq!(page, Some((307, format!("https://{to}/ui/store?q=a"))));
+        }
+        for headers in [
+            &[][..],
+            &[("host", "localhost")],
+            &[("x-forwarded-proto", "https")],
+        ] {
+            assert_eq!(
+                answer("10.0.0.9", "/function/env", headers),
+                Some((403, String::new())),
+                "{headers:?}"
+            );
+        }
+        assert!(answer("10.0.0.1", "/function/env", &[("x-forwarded-proto", "http")]).is_some());
+    }
+
+    #[test]
+    fn functions_this_machine_health_checks_and_a_proxy_with_tls_go_on() {
+        for (client, path, header) in [
+            ("172.20.0.5", "/function/env", ("host", "gateway:8080")),
+            ("172.20.0.5", "/kv/a", ("host", "gateway.openfaas:8080")),
+            (
+                "::ffff:127.0.0.1",
+                "/system/functions",
+                ("host", "127.3.2.1:8080"),
+            ),
+            ("::1", "/ui/", ("host", "[::1]")),
+            ("10.0.0.9", "/healthz", ("host", "10.0.0.5")),
+            ("10.0.0.1", "/ui/", ("x-forwarded-proto", "https")),
+        ] {
+            assert_eq!(answer(client, path, &[header]), None, "{header:?}");
+        }
+    }
+}

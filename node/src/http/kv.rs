@@ -1,0 +1,210 @@
+//! `http://gateway:8080/kv/…`, the key-value store of functions: recognises the function that asks, and passes its request on
+//! to the leader.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use agent::{Callers, Members, engine::Sign};
+use api::FunctionName;
+use bytes::Bytes;
+use cluster::kv::MAX_VALUE;
+use controller::{KV_ANSWER, KV_PREFIX};
+use gateway::{Body, DrainedBody, text_response};
+use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, timeout},
+};
+use transport::{Client, Peer};
+
+use crate::{
+    control::supervisor::Running,
+    http::{caller, forward::NO_CONTROLLER},
+};
+
+/// The path of the store. Keys follow; behind `~` and a slash those of a replica that shares its address with others.
+const PATH: &str = "/kv";
+
+/// How many requests of one function a node passes on at once: each may hold a whole value in memory.
+const AT_ONCE: usize = 32;
+
+/// How long a value may take to arrive.
+const BODY_LIMIT: Duration = Duration::from_secs(10);
+
+/// How long a request waits for a leader: several elections.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Time between two attempts to reach the leader.
+const AGAIN: Duration = Duration::from_millis(50);
+
+/// Passes requests on. Clones share the limits.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyValueRequests {
+    client: Client,
+    members: Members,
+    running: Running,
+    callers: Callers,
+    turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
+}
+
+/// Whether a request for `path` is one to the store.
+pub(crate) fn is_for_store(path: &str) -> bool {
+    path.strip_prefix(PATH)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+impl KeyValueRequests {
+    pub(crate) fn new(client: Client, members: Members, running: Running, callers: Callers) -> Self {
+        Self {
+            client,
+            members,
+            running,
+            callers,
+            turns: Arc::default(),
+        }
+    }
+
+    pub(crate) fn callers(&self) -> &Callers {
+        &self.callers
+    }
+
+    /// Answers a request that came from `client`.
+    pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
+        let (parts, body) = request.into_parts();
+        let Some((function, key)) = self.recognise(client.to_canonical(), parts.uri.path()).await else {
+            return text_response(
+                StatusCode::FORBIDDEN,
+                "only functions have a key-value store, each its own: ask from inside one, at the address in its variable kv_url, \
+                 or else at http://gateway:8080/kv\n",
+            );
+        };
+        let turns = self.turns(&function);
+        let _turn = turns.acquire().await.expect("never closed");
+        let body = Limited::new(body, MAX_VALUE).collect();
+        let body = match timeout(BODY_LIMIT, body).await {
+            Ok(Ok(body)) => body.to_bytes(),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => {
+                let words = format!(
+                    "a value may have {} KB: spread it over several keys\n",
+                    MAX_VALUE >> 10
+                );
+                return text_response(StatusCode::PAYLOAD_TOO_LARGE, words);
+            }
+            _ => {
+                return text_response(
+                    StatusCode::REQUEST_TIMEOUT,
+                    "the value did not arrive whole: send it again\n",
+                );
+            }
+        };
+        let query = parts
+            .uri
+            .query()
+            .map_or_else(String::new, |query| format!("?{query}"));
+        let path = format!("{KV_PREFIX}{function}/{key}{query}");
+        let deadline = Instant::now() + PATIENCE;
+        while Instant::now() < deadline {
+            // The leader comes first, as far as this node knows. The others tell that they do not lead.
+            for (id, address) in self.members.controllers() {
+                if let Some(answer) = self.ask(Peer { id, address }, &parts, &path, &body).await {
+                    return answer;
+                }
+            }
+            sleep(AGAIN).await;
+        }
+        let words =
+            "no controller leads at the moment, so nothing was read or written: try again in a moment\n";
+        let mut answer = text_response(StatusCode::SERVICE_UNAVAILABLE, words);
+        let soon = HeaderValue::from_static("1");
+        answer.headers_mut().insert(header::RETRY_AFTER, soon);
+        answer
+    }
+
+    /// The function that asks, and the key in `path`.
+    async fn recognise<'a>(&self, client: IpAddr, path: &'a str) -> Option<(FunctionName, &'a str)> {
+        let rest = path.strip_prefix(PATH)?;
+        let key = rest.strip_prefix('/').unwrap_or(rest);
+        let token = key
+            .strip_prefix('~')
+            .map(|rest| rest.split_once('/').unwrap_or((rest, "")));
+        let look = || {
+            if let Some(function) = self.callers.function(Sign::Address(client)) {
+                return Some((function, key));
+            }
+            let (token, key) = token.filter(|_| client.is_loopback())?;
+            Some((self.callers.function(Sign::Token(token))?, key))
+        };
+        caller::wait_for(look).await
+    }
+
+    fn turns(&self, function: &FunctionName) -> Arc<Semaphore> {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let its = turns.entry(function.clone());
+        Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
+    }
+
+    /// The answer of a controller; `None` if it does not lead, and the request certainly had no effect.
+    async fn ask(&self, peer: Peer, parts: &Parts, path: &str, body: &Bytes) -> Option<Response<Body>> {
+        let mut request = Request::new(body.clone());
+        *request.method_mut() = parts.method.clone();
+        *request.uri_mut() = path.parse().ok()?;
+        for name in [header::IF_MATCH, header::IF_NONE_MATCH] {
+            if let Some(value) = parts.headers.get(&name) {
+                request.headers_mut().insert(name, value.clone());
+            }
+        }
+        let mut answer = if peer.id == self.client.id() {
+            let controller = self.running.controller()?;
+            let answer = controller
+                .node_request(peer.id, request.map(axum::body::Body::from))
+                .await;
+            answer.map(Body::other)
+        } else {
+            match self
+                .client
+                .request(peer, request.map(transport::Body::from))
+                .await
+            {
+                Ok(answer) => answer.map(Body::from),
+                Err(error) if parts.method.is_safe() || error.nothing_was_begun() => return None,
+                Err(_) => {
+                    return Some(text_response(
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        "the leading controller stopped answering, and it is not known whether the value was written: read it before \
+                         you write it again\n",
+                    ));
+                }
+            }
+        };
+        if answer.status() == NO_CONTROLLER {
+            return None;
+        }
+        if answer.headers_mut().remove(KV_ANSWER).is_none() {
+            return Some(text_response(
+                StatusCode::NOT_IMPLEMENTED,
+                "the leading controller knows no key-value store yet: update its Pi\n",
+            ));
+        }
+        Some(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_store_has_one_path_and_all_below_it() {
+        for path in ["/kv", "/kv/", "/kv/visits", "/kv/~secret/visits"] {
+            assert!(is_for_store(path), "{path}");
+        }
+        for path in ["/", "/kvs", "/ui/kv/", "/function/kv"] {
+            assert!(!is_for_store(path), "{path}");
+        }
+    }
+}

@@ -1,0 +1,336 @@
+//! The listeners for people and functions: on the node's addresses, plain and with TLS, inside its container network, and for public
+//! functions alone.
+//!
+//! A connection is served on one of the threads for invocations as long as it brings ordinary ones. Handshakes, and
+//! connections that have brought any other request, go to the node's own runtime.
+
+use std::{
+    convert::Infallible,
+    net::{IpAddr, SocketAddr},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::Result;
+use futures_util::future::BoxFuture;
+use gateway::{Admission, Caller, IDLE_PATIENCE};
+use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpListener, TcpStream},
+    runtime::{self, Handle},
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_util::{
+    sync::CancellationToken,
+    task::{AbortOnDropHandle, TaskTracker},
+};
+use tracing::{debug, info, warn};
+use transport::Stream;
+
+use crate::{
+    http::{
+        connections::{Connections, Place},
+        router::{Door, RequestRouter},
+    },
+    lifecycle::bind,
+};
+
+/// Largest size of a request's headers: OpenFaaS' own limit, and its slack for the first line.
+const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
+
+/// Most headers of one request. OpenFaaS has no limit; hyper's default is 100.
+const MAX_HEADERS: usize = 1024;
+
+/// How long requests are still taken when the node stops: the answers tell clients to use other connections.
+const LEAVING: Duration = Duration::from_millis(250);
+
+/// Time until a port for HTTPS or public functions is tried again that another program had.
+const PORT_RETRY: Duration = Duration::from_secs(10);
+
+/// The port on which functions reach the gateway from inside their network (docs/reference/openfaas.md).
+const INSIDE_PORT: u16 = 8080;
+
+/// Serves `front` on `listener` until `stop`, then lets connections finish.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    front: RequestRouter,
+    stop: CancellationToken,
+) -> Result<()> {
+    let (listener, invocations) = (listener.into_std()?, front.invocations().first().clone());
+    let shared = Arc::new(Shared {
+        front,
+        connections: Connections::default(),
+        serving: TaskTracker::new(),
+        others: Handle::current(),
+    });
+    AbortOnDropHandle::new(invocations.spawn(shared.listen(listener, stop))).await?
+}
+
+/// What the connections of one listener share.
+struct Shared {
+    front: RequestRouter,
+    connections: Connections,
+    serving: TaskTracker,
+    /// The runtime for all but ordinary invocations.
+    others: Handle,
+}
+
+/// One connection of a listener.
+struct Accepted {
+    listener: Arc<Shared>,
+    client: SocketAddr,
+    place: Place,
+}
+
+impl Shared {
+    async fn listen(self: Arc<Self>, listener: std::net::TcpListener, stop: CancellationToken) -> Result<()> {
+        let listener = TcpListener::from_std(listener)?;
+        stop.run_until_cancelled(self.accept(&listener)).await;
+        self.connections.leave();
+        _ = timeout(LEAVING, self.accept(&listener)).await;
+        drop(listener);
+        self.connections.end();
+        self.serving.close();
+        self.serving.wait().await;
+        Ok(())
+    }
+
+    /// Takes in connections, and never returns.
+    async fn accept(self: &Arc<Self>, listener: &TcpListener) {
+        loop {
+            match listener.accept().await {
+                Ok((stream, client)) => {
+                    let Some(place) = self.connections.admit(client.ip()) else {
+                        continue;
+                    };
+                    _ = stream.set_nodelay(true);
+                    let accepted = Accepted {
+                        listener: Arc::clone(self),
+                        client,
+                        place,
+                    };
+                    match self.front.door() {
+                        Door::Encrypted => {
+                            _ = self.serving.spawn_on(accepted.shake_hands(stream), &self.others)
+                        }
+                        Door::Plain | Door::Public => accepted.start(Box::new(stream)),
+                    }
+                }
+                Err(error) => {
+                    // Out of file descriptors, or the client is gone: the next connection may work.
+                    debug!(%error, "failed to accept a connection");
+                    self.connections.make_room();
+                    sleep(Duration::from_millis(50)).await;
+                }
+            }
+        }
+    }
+}
+
+impl Accepted {
+    async fn shake_hands(self, mut stream: TcpStream) {
+        let listener = Arc::clone(&self.listener);
+        stream.move_here();
+        let handshake = async {
+            stream.readable().await.ok()?;
+            listener.front.https().accept(stream).await
+        };
+        let stream = tokio::select! {
+            made = timeout(IDLE_PATIENCE, handshake) => made.ok().flatten(),
+            () = self.place.ends() => None,
+        };
+        if let Some(stream) = stream {
+            self.start(Box::new(stream));
+        }
+    }
+
+    fn start(self, stream: Box<dyn Stream>) {
+        let listener = Arc::clone(&self.listener);
+        let serve = listener
+            .serving
+            .track_future(self.serve(stream, Handle::current().id()));
+        listener.front.invocations().spawn(serve);
+    }
+
+    /// Serves ordinary invocations on a stream that comes `from` that runtime, and hands it on when it brings another request.
+    async fn serve(self, mut stream: Box<dyn Stream>, from: runtime::Id) {
+        if from != Handle::current().id() {
+            stream.move_here();
+        }
+        let listener = Arc::clone(&self.listener);
+        let caller = Caller::new(self.client, listener.front.door() == Door::Encrypted);
+        if let Some(mut rest) = listener.front.gateway().serve(stream, &caller, &self).await {
+            let serve = async move {
+                rest.get_mut().move_here();
+                serve_requests(rest, self.client, self.place, self.listener.front.clone()).await;
+            };
+            listener.serving.spawn_on(serve, &listener.others);
+        }
+    }
+}
+
+impl Admission for Accepted {
+    fn takes(&self, path: &str) -> bool {
+        self.listener.front.invokes_at_once(path)
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.listener.connections.is_leaving()
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async {
+            self.place.ends().await;
+            self.place.invocation_patience()
+        })
+    }
+}
+
+/// Serves requests of every kind, by hyper.
+async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, front: RequestRouter)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let requests = place.requests();
+    let service = service_fn(move |request: Request<Incoming>| {
+        let is_invocation = front.is_invocation(request.uri().path());
+        let exchange = requests.begin(is_invocation);
+        let coming = (!is_invocation).then(|| exchange.coming());
+        let answer = front.clone().answer(request, client, coming);
+        async move { Ok::<_, Infallible>(exchange.answer(answer.await)) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_PATIENCE)
+        .max_buf_size(MAX_HEADER_BYTES)
+        .max_header_size(MAX_HEADER_BYTES)
+        .max_headers(MAX_HEADERS)
+        .serve_connection(TokioIo::new(place.limit(stream)), service)
+        .with_upgrades();
+    let mut connection = pin!(connection);
+    tokio::select! {
+        // A request that is there is read first.
+        biased;
+        // A client that disconnects early is nothing unusual.
+        _ = connection.as_mut() => {}
+        () = place.ends() => if let Some(patience) = place.patience() {
+            connection.as_mut().graceful_shutdown();
+            _ = timeout(patience, connection).await;
+        }
+    }
+}
+
+/// Serves `front` inside the node's container network, at the address in `bridge`, so that functions reach
+/// `http://gateway:8080`.
+pub(crate) async fn serve_inside(
+    mut bridge: watch::Receiver<Option<IpAddr>>,
+    front: RequestRouter,
+    stop: CancellationToken,
+) -> Result<()> {
+    while !stop.is_cancelled() {
+        let address = *bridge.borrow_and_update();
+        let mut listeners = Vec::new();
+        if let Some(address) = address {
+            match dns::listen(Some((address, INSIDE_PORT).into()), INSIDE_PORT) {
+                Ok(listener) => {
+                    info!(%address, "functions reach the gateway");
+                    listeners.push(listener);
+                }
+                // On a Pi the node's own listener has this port on all addresses already.
+                Err(error) => debug!(%address, %error, "no listener of its own inside the container network"),
+            }
+        }
+        let changed = async {
+            if bridge.changed().await.is_err() {
+                stop.cancelled().await;
+            }
+        };
+        serve_during(changed, listeners, &front, &stop).await;
+    }
+    Ok(())
+}
+
+/// Serves HTTPS on `port` at `address`; `None` is all addresses. The node does without it as long as it cannot have that port.
+pub(crate) async fn serve_https(
+    address: Option<IpAddr>,
+    port: u16,
+    front: RequestRouter,
+    stop: CancellationToken,
+) -> Result<()> {
+    let mut is_told = false;
+    while !stop.is_cancelled() {
+        match bind(address.map(|address| SocketAddr::new(address, port)), port) {
+            Ok(listener) => {
+                front.https().listens_on(port);
+                return serve(listener, front.at(Door::Encrypted), stop).await;
+            }
+            // Told once, since logs are written to the card.
+            Err(error) if !std::mem::replace(&mut is_told, true) => {
+                warn!(port, cause = %error.root_cause(), "no HTTPS here: free the port, or set https_port in bramble.toml");
+            }
+            Err(_) => {}
+        }
+        stop.run_until_cancelled(sleep(PORT_RETRY)).await;
+    }
+    Ok(())
+}
+
+/// Serves public functions at the port that the bramble has for them, if it has one, at `address`; `None` is all addresses.
+pub(crate) async fn serve_public(
+    address: Option<IpAddr>,
+    front: RequestRouter,
+    stop: CancellationToken,
+) -> Result<()> {
+    let front = front.at(Door::Public);
+    let mut changes = front.gateway().changes();
+    let wanted = || front.gateway().routes().gateway.public_port;
+    // The port that another program was found to have: told once, since logs are written to the card.
+    let mut taken = None;
+    while !stop.is_cancelled() {
+        changes.mark_unchanged();
+        let port = wanted();
+        let listener = match port {
+            Some(port) => match bind(address.map(|address| SocketAddr::new(address, port)), port) {
+                Ok(listener) => Some(listener),
+                Err(error) => {
+                    if taken != Some(port) {
+                        warn!(error = format!("{error:#}"), "public functions have no port here");
+                    }
+                    taken = Some(port);
+                    None
+                }
+            },
+            None => None,
+        };
+        let patience = match (port, &listener) {
+            (Some(_), None) => PORT_RETRY,
+            _ => Duration::MAX,
+        };
+        let changed = async { while wanted() == port && changes.changed().await.is_ok() {} };
+        let changed = async { _ = timeout(patience, changed).await };
+        serve_during(changed, listener.into_iter().collect(), &front, &stop).await;
+    }
+    Ok(())
+}
+
+/// Serves `front` on `listeners` until `changed` completes, or until `stop`; then lets connections finish.
+async fn serve_during(
+    changed: impl Future<Output = ()>,
+    listeners: Vec<TcpListener>,
+    front: &RequestRouter,
+    stop: &CancellationToken,
+) {
+    let stop_these = stop.child_token();
+    let mut serving = JoinSet::new();
+    for listener in listeners {
+        serving.spawn(serve(listener, front.clone(), stop_these.clone()));
+    }
+    stop.run_until_cancelled(changed).await;
+    stop_these.cancel();
+    while serving.join_next().await.is_some() {}
+}

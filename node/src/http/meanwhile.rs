@@ -1,0 +1,74 @@
+//! What a node answers while it reaches no controller: to people a page of the portal (`web::meanwhile`), to programs 503 and a text.
+
+use std::{convert::Infallible, time::Duration};
+
+use gateway::{Body, text_response};
+use hyper::{
+    Request, Response, StatusCode,
+    body::Incoming,
+    header::{self, HeaderValue},
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{net::TcpListener, time::sleep};
+use tokio_util::sync::CancellationToken;
+use web::meanwhile::{self, Meanwhile};
+
+use crate::membership::search::Search;
+
+/// The answer to a request for one of the portal's static files; `None` to all others.
+pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body>> {
+    match meanwhile::is_for_file(request) {
+        true => Some(meanwhile::file(request.clone()).await.map(Body::other)),
+        false => None,
+    }
+}
+
+/// The answer of a node of the bramble `name`, which knows what `page` says; `words` are the same for programs.
+pub(crate) async fn answer(
+    request: http::request::Parts,
+    name: &str,
+    page: Meanwhile,
+    words: String,
+) -> Response<Body> {
+    if meanwhile::is_for_page(&request) {
+        return meanwhile::page(request, name, page).await.map(Body::other);
+    }
+    let mut response = text_response(StatusCode::SERVICE_UNAVAILABLE, words);
+    let soon = HeaderValue::from_static("3");
+    response.headers_mut().insert(header::RETRY_AFTER, soon);
+    response
+}
+
+/// Shows visitors how the `search` for a bramble goes, until `stop`.
+pub(crate) async fn show(listener: TcpListener, search: Search, stop: CancellationToken) {
+    loop {
+        let stream = tokio::select! {
+            () = stop.cancelled() => return,
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => stream,
+                Err(_) => {
+                    sleep(Duration::from_millis(50)).await;
+                    continue;
+                }
+            },
+        };
+        let search = search.clone();
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (search, (request, _)) = (search.clone(), request.into_parts());
+            async move {
+                if let Some(file) = file(&request).await {
+                    return Ok::<_, Infallible>(file);
+                }
+                let (joining, words) = search.shown();
+                Ok(answer(request, search.bramble(), Meanwhile::Joining(joining), words).await)
+            }
+        });
+        let connection = hyper::server::conn::http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(gateway::IDLE_PATIENCE)
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(connection));
+    }
+}

@@ -1,0 +1,73 @@
+//! The listener for Prometheus.
+
+use std::{convert::Infallible, future::ready, time::Duration};
+
+use api::text::metrics::{CONTENT_TYPE, Metrics};
+use bytes::Bytes;
+use gateway::{Body, Gateway, text_response};
+use hyper::{
+    Method, Request, Response, StatusCode,
+    body::Incoming,
+    header::{CONTENT_TYPE as KIND, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{
+    net::TcpListener,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::control::supervisor::Running;
+
+/// How long a connection may last: whoever reads metrics comes again.
+const LONGEST: Duration = Duration::from_secs(60);
+
+/// Answers until `stop`.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    gateway: Gateway,
+    running: Running,
+    stop: CancellationToken,
+) {
+    let accept = async {
+        loop {
+            let Ok((stream, _)) = listener.accept().await else {
+                sleep(Duration::from_millis(50)).await;
+                continue;
+            };
+            let (gateway, running) = (gateway.clone(), running.clone());
+            let service = service_fn(move |request: Request<Incoming>| {
+                ready(Ok::<_, Infallible>(answer(&request, &gateway, &running)))
+            });
+            let connection = http1::Builder::new()
+                .timer(TokioTimer::new())
+                .serve_connection(TokioIo::new(stream), service);
+            tokio::spawn(timeout(LONGEST, connection));
+        }
+    };
+    stop.run_until_cancelled(accept).await;
+}
+
+fn answer(request: &Request<Incoming>, gateway: &Gateway, running: &Running) -> Response<Body> {
+    match request.uri().path() {
+        "/metrics" => {}
+        // As OpenFaaS's gateway has it there.
+        "/healthz" => return text_response(StatusCode::OK, "OK"),
+        _ => return text_response(StatusCode::NOT_FOUND, "metrics are at /metrics"),
+    }
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return text_response(StatusCode::METHOD_NOT_ALLOWED, "metrics are read with GET");
+    }
+    let mut metrics = Metrics::default();
+    gateway.write_metrics(&mut metrics);
+    if let Some(controller) = running.controller() {
+        controller.write_metrics(&mut metrics);
+    }
+    let mut response = Response::new(Body::from(Bytes::from(metrics.into_text())));
+    response
+        .headers_mut()
+        .insert(KIND, HeaderValue::from_static(CONTENT_TYPE));
+    response
+}

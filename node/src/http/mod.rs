@@ -1,0 +1,15 @@
+//! Serves HTTP: the listeners for users and functions, the node-to-node port, and the metrics port.
+
+pub(crate) mod caller;
+pub(crate) mod client_stream;
+pub(crate) mod connections;
+pub(crate) mod forward;
+pub(crate) mod https;
+pub(crate) mod kv;
+pub(crate) mod listener;
+pub(crate) mod meanwhile;
+pub(crate) mod metrics;
+pub(crate) mod no_controller;
+pub(crate) mod node_port;
+pub(crate) mod proxy;
+pub(crate) mod router;

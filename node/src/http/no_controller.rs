@@ -1,0 +1,160 @@
+//! What a node tells people while it reaches no controller: why nothing can be changed, and what goes on.
+
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+
+use api::{NodeId, ids::DEFAULT_NAMESPACE, sensors::Warning, sync::Routes};
+use cluster::nodes::standstill::{Standstill, UNHEARD};
+use web::meanwhile::{self, KnownPi};
+
+use crate::control::warnings;
+
+/// What such a node knows.
+#[derive(Debug)]
+pub(crate) struct Alone<'a> {
+    pub(crate) me: NodeId,
+    /// The nodes that answer, this one among them.
+    pub(crate) there: BTreeSet<NodeId>,
+    /// The problem that keeps this node's own controller from running.
+    pub(crate) trouble: Option<Warning>,
+    /// How long it has heard from no leader.
+    pub(crate) silence: Duration,
+    /// What the leader told its gateway last.
+    pub(crate) routes: &'a Routes,
+}
+
+impl Alone<'_> {
+    /// Why nobody leads; `None` while somebody else may be about to.
+    fn standstill(&self) -> Option<Standstill> {
+        let silent = |id: &&NodeId| !self.there.contains(id);
+        let missed: Vec<&NodeId> = self.routes.controllers.iter().filter(silent).collect();
+        let is_lost = self.trouble.as_ref().is_some_and(warnings::is_lost);
+        let too_few = !is_lost && (!missed.is_empty() || self.routes.controllers.is_empty());
+        let names = missed.iter().filter_map(|id| self.routes.names.get(id).cloned());
+        (self.silence >= UNHEARD).then(|| Standstill::new(too_few, names.collect(), self.silence))
+    }
+
+    /// Why nothing can be changed.
+    pub(crate) fn why(&self) -> String {
+        let mut words = match self.standstill() {
+            Some(standstill) => standstill.to_string(),
+            None => "No controller answers at the moment. Functions go on.".to_owned(),
+        };
+        if let Some(trouble) = &self.trouble {
+            words.push_str(&format!("\n{trouble}"));
+        }
+        words
+    }
+
+    /// The same for a page, with all nodes and the functions that can be called.
+    pub(crate) fn page(&self) -> meanwhile::Alone {
+        let is_there = |node: &NodeId| self.there.contains(node);
+        let functions = self.routes.functions.iter();
+        let functions: Vec<String> = functions
+            .filter(|(_, route)| route.ready.values().any(is_there))
+            .map(|(name, _)| match name.namespace() {
+                DEFAULT_NAMESPACE => name.name().to_owned(),
+                _ => name.to_string(),
+            })
+            .collect();
+        let pi = |(id, address): (&NodeId, &SocketAddr)| KnownPi {
+            // The leader of an earlier version names only controllers.
+            name: self.routes.names.get(id).cloned().unwrap_or_else(|| id.tail()),
+            address: address.ip(),
+            answers: is_there(id),
+            is_me: *id == self.me,
+        };
+        let mut pis: Vec<KnownPi> = self.routes.nodes.iter().map(pi).collect();
+        pis.sort_by(|one, other| one.name.cmp(&other.name));
+        meanwhile::Alone {
+            standstill: self.standstill(),
+            trouble: self.trouble.as_ref().map(|trouble| trouble.to_string().into()),
+            silence: self.silence,
+            pis,
+            functions,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{ReplicaId, sync::FunctionRoute};
+
+    use super::*;
+
+    fn id(number: u128) -> NodeId {
+        NodeId::from_number(number)
+    }
+
+    /// Three nodes, of which the second and the third run a controller; a replica of `cows` on each of the first two, and one of `env`
+    /// in another namespace on the third.
+    fn routes() -> Routes {
+        let function = |nodes: &[u128]| FunctionRoute {
+            ready: nodes
+                .iter()
+                .map(|node| (ReplicaId(u64::try_from(*node).unwrap()), id(*node)))
+                .collect(),
+            ..FunctionRoute::default()
+        };
+        Routes {
+            nodes: (1..=3)
+                .map(|node| {
+                    let address = format!("192.168.1.{node}:7443").parse().unwrap();
+                    (id(node), address)
+                })
+                .collect(),
+            controllers: [id(2), id(3)].into(),
+            names: [(id(2), "window".to_owned()), (id(3), "desk".to_owned())].into(),
+            functions: [
+                ("cows".parse().unwrap(), function(&[1, 2])),
+                ("env.lab".parse().unwrap(), function(&[3])),
+            ]
+            .into(),
+            ..Routes::default()
+        }
+    }
+
+    fn alone<'a>(routes: &'a Routes, there: &[u128], seconds: u64) -> Alone<'a> {
+        Alone {
+            me: id(1),
+            there: there.iter().copied().map(id).collect(),
+            trouble: None,
+            silence: Duration::from_secs(seconds),
+            routes,
+        }
+    }
+
+    #[test]
+    fn a_node_without_controllers_names_those_that_are_missed() {
+        let routes = routes();
+        let why = |there: &[u128], seconds| alone(&routes, there, seconds).why();
+        assert!(why(&[1], 1).starts_with("No controller answers at the moment"));
+        assert!(why(&[1, 2], 5).ends_with("Plug one back in. Missing: desk."));
+        assert!(why(&[1], 5).ends_with("Plug one back in. Missing: window, desk."));
+        assert!(
+            why(&[1, 2, 3], 5).starts_with("No Pi can lead"),
+            "they are on, and their controllers do not run"
+        );
+        assert!(
+            alone(&Routes::default(), &[1], 5)
+                .why()
+                .starts_with("Too many Pis are off")
+        );
+    }
+
+    #[test]
+    fn it_says_which_functions_still_answer_and_who_else_is_there() {
+        let routes = routes();
+        assert_eq!(alone(&routes, &[1], 5).page().functions, ["cows"]);
+        let page = alone(&routes, &[1, 3], 5).page();
+        assert_eq!(page.functions, ["env.lab", "cows"]);
+        let pis = page.pis.iter().map(|pi| (pi.name.as_str(), pi.answers, pi.is_me));
+        assert_eq!(
+            pis.collect::<Vec<_>>(),
+            [
+                ("0001", true, true),
+                ("desk", true, false),
+                ("window", false, false)
+            ]
+        );
+    }
+}

@@ -1,0 +1,238 @@
+//! What people and functions ask a node: HTTP/1.1, plain or with TLS.
+//!
+//! Invocations go straight to the gateway; everything else goes to a controller, also what functions keep. Not here: the listeners
+//! (`listener`).
+
+use std::net::SocketAddr;
+
+use axum::Router;
+use bytes::Bytes;
+use hyper::{Request, Response, StatusCode, body::Incoming};
+use tower::ServiceExt;
+
+use crate::{
+    control::supervisor::Running,
+    http::{
+        caller,
+        connections::Coming,
+        forward::{self, PassOn},
+        https::{Https, plain},
+        kv::{KeyValueRequests, is_for_store},
+        proxy::{self, Way},
+    },
+};
+use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
+use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, refuse_bad_host, sandbox_data, text_response};
+
+/// The answer to a recovery where it can begin from nothing.
+const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
+                       if that does not help";
+
+/// What the path of every invocation begins with.
+const INVOCATIONS: &str = "/function/";
+
+/// Routes HTTP requests.
+#[derive(Clone, Debug)]
+pub(crate) struct RequestRouter {
+    gateway: Gateway,
+    running: Running,
+    pass_on: PassOn,
+    kv: KeyValueRequests,
+    https: Https,
+    door: Door,
+    invocations: Threads,
+}
+
+/// The kind of listener at which requests come in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Door {
+    /// Plain HTTP.
+    Plain,
+    /// HTTPS.
+    Encrypted,
+    /// Plain HTTP for everybody outside: only functions that say that they are public.
+    Public,
+}
+
+impl RequestRouter {
+    /// Requests other than invocations go to the leading controller, which alone knows the nodes' state; to this node's
+    /// own where there is no leader, or to another one where this node has none.
+    pub(crate) fn new(
+        gateway: Gateway,
+        running: Running,
+        pass_on: PassOn,
+        kv: KeyValueRequests,
+        https: Https,
+        invocations: Threads,
+    ) -> Self {
+        Self {
+            gateway,
+            running,
+            pass_on,
+            kv,
+            https,
+            door: Door::Plain,
+            invocations,
+        }
+    }
+
+    /// The same at another kind of listener.
+    pub(crate) fn at(&self, door: Door) -> Self {
+        Self { door, ..self.clone() }
+    }
+
+    pub(crate) fn door(&self) -> Door {
+        self.door
+    }
+
+    pub(crate) fn https(&self) -> &Https {
+        &self.https
+    }
+
+    pub(crate) fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    /// The threads for ordinary invocations.
+    pub(crate) fn invocations(&self) -> &Threads {
+        &self.invocations
+    }
+
+    /// Whether [`Self::answer`] would do nothing with an invocation of `path` but give it to the gateway.
+    pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
+        match self.door {
+            Door::Plain => self.https.only_port().is_none(),
+            Door::Encrypted => true,
+            Door::Public => self.gateway.is_public(path),
+        }
+    }
+
+    /// Whether a request for `path` is an invocation.
+    pub(crate) fn is_invocation(&self, path: &str) -> bool {
+        let below_base_path = || {
+            let routes = self.gateway.routes();
+            let path = routes.gateway.below_base_path(path);
+            path.is_some_and(|path| path.starts_with(INVOCATIONS))
+        };
+        path.starts_with(INVOCATIONS) || below_base_path()
+    }
+
+    /// Answers a request of `client`. `coming` ends when all of it has been read, if it is no invocation.
+    pub(crate) async fn answer(
+        self,
+        mut request: Request<Incoming>,
+        client: SocketAddr,
+        coming: Option<Coming>,
+    ) -> Response<Body> {
+        if let Some(answer) = refuse_bad_host(&request) {
+            drop(request.map(DrainedBody::from));
+            return answer;
+        }
+        if self.door == Door::Encrypted {
+            request.extensions_mut().insert(OverHttps);
+        } else if self.door == Door::Plain
+            && let Some(port) = self.https.only_port()
+            && let Some(answer) =
+                plain::send_away(&request, client.ip(), port, &self.gateway.routes().gateway)
+        {
+            drop(request.map(DrainedBody::from));
+            return answer;
+        }
+        match request.uri().path().starts_with(INVOCATIONS) {
+            true => self.invoke(request, client).await,
+            // Apart, so that invocations do not take its memory.
+            false => Box::pin(self.answer_other(request, client, coming)).await,
+        }
+    }
+
+    async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
+        if self.door == Door::Public {
+            match Box::pin(self.gateway.confirm_public(request.uri().path())).await {
+                Ok(true) => {}
+                Ok(false) => return nothing_here(request.map(DrainedBody::from)),
+                Err(answer) => {
+                    drop(request.map(DrainedBody::from));
+                    return *answer;
+                }
+            }
+        }
+        self.gateway.invoke(request, client).await
+    }
+
+    async fn answer_other(
+        &self,
+        mut request: Request<Incoming>,
+        client: SocketAddr,
+        coming: Option<Coming>,
+    ) -> Response<Body> {
+        let routes = self.gateway.routes();
+        if let Some(uri) = proxy::without_base_path(request.uri(), &routes.gateway) {
+            *request.uri_mut() = uri;
+            if request.uri().path().starts_with(INVOCATIONS) {
+                drop(routes);
+                return self.invoke(request, client).await;
+            }
+        }
+        let mut request = request.map(|body| DrainedBody::from(body).with_guard(coming));
+        if self.door == Door::Public {
+            return nothing_here(request);
+        }
+        if is_for_store(request.uri().path()) {
+            let mut answer = self.kv.answer(request, client.ip()).await;
+            sandbox_data(answer.headers_mut());
+            return answer;
+        }
+        let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
+        drop(routes);
+        // Only nodes may set this header, for the visitors whose requests they pass on.
+        request.headers_mut().remove(forward::VISITOR);
+        request.extensions_mut().insert(Visitor::at(visitor));
+        caller::identify(&mut request, client.ip(), self.kv.callers()).await;
+        match self
+            .https
+            .port()
+            .filter(|_| request.uri().path() == "/api/v1/https")
+        {
+            Some(port) => request.headers_mut().insert(HTTPS_PORT, port.into()),
+            None => request.headers_mut().remove(HTTPS_PORT),
+        };
+        let own = self.running.router();
+        // The bramble is recovered where there is a copy, whoever led it.
+        let recovers = request.uri().path() == RECOVER_PATH;
+        let is_led = self.pass_on.leader().is_some();
+        let answer = match own {
+            Some((router, leads)) if leads || recovers => answer_here(router, request).await,
+            _ if !is_led && !recovers && self.pass_on.is_lost() => {
+                self.pass_on.answer_alone(request.into_parts().0).await
+            }
+            Some((router, _)) if !is_led => answer_here(router, request).await,
+            own => match (self.pass_on.send(request, visitor, own.is_none()).await, own) {
+                (Ok(answer), _) => answer,
+                // It waits for the next leader, and knows no less than others that follow.
+                (Err(request), Some((router, _))) => answer_here(router, *request).await,
+                (Err(_), None) if recovers => text_response(StatusCode::SERVICE_UNAVAILABLE, NO_COPY),
+                (Err(request), None) => self.pass_on.answer_alone(request.into_parts().0).await,
+            },
+        };
+        way.back(answer).await
+    }
+}
+
+/// The answer of this node's own controller.
+async fn answer_here<B>(router: Router, request: Request<B>) -> Response<Body>
+where
+    B: hyper::body::Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<axum::BoxError>,
+{
+    let response = router
+        .oneshot(request.map(axum::body::Body::new))
+        .await
+        .unwrap_or_else(|never| match never {});
+    response.map(Body::other)
+}
+
+/// The answer at the port for public functions to all other requests: it does not tell what else there is.
+fn nothing_here(request: Request<DrainedBody>) -> Response<Body> {
+    drop(request);
+    text_response(StatusCode::NOT_FOUND, "there is nothing here\n")
+}

@@ -1,0 +1,30 @@
+//! The end of a node whose machine is to shut down or reboot. Whoever started the node's program does that, by its exit code.
+
+use std::time::Duration;
+
+use agent::{LeaderNotice, NodeLight, Stage};
+use api::power::PowerAction;
+use tokio::{sync::watch, time::sleep};
+use tracing::info;
+
+use crate::{control::supervisor::Running, membership::presence::stays};
+
+/// How long all gateways may take to hear that they have to pass this node over.
+const PASSED_OVER: Duration = Duration::from_secs(1);
+
+/// Completes when the node has to end, because the leader told it what its machine has to do. A leader is the last to go.
+pub(crate) async fn ordered(
+    mut told: watch::Receiver<LeaderNotice>,
+    running: Running,
+    light: NodeLight,
+) -> PowerAction {
+    let order = told.wait_for(|told| told.power.is_some()).await;
+    let Some(action) = order.ok().and_then(|told| told.power) else {
+        // The agent has ended, and the node with it.
+        return std::future::pending().await;
+    };
+    info!("ends, for this machine is to {action}");
+    light.stage(Stage::Leaving);
+    sleep(stays(&running).max(PASSED_OVER)).await;
+    action
+}

@@ -1,0 +1,84 @@
+//! Handles join attempts at a member of a bramble: the leader decides, here or elsewhere.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use agent::{Members, RejectedPeers};
+use api::{NodeId, join::Announcement};
+use controller::Controller;
+use futures_util::future::BoxFuture;
+use rustls_pki_types::CertificateDer;
+use tracing::info;
+use transport::join::{Admission, Attempt, Decision, HostSelf, JoinRequest, JoinSecret, Refusal};
+
+use crate::{control::supervisor::Running, membership::candidate::rejected_peer};
+
+/// This node's present announcement.
+pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
+
+/// The join handler of a member.
+pub(crate) struct MemberJoinHandler {
+    pub(crate) said: OwnAnnouncement,
+    pub(crate) authority: CertificateDer<'static>,
+    pub(crate) secret: Option<Arc<JoinSecret>>,
+    pub(crate) running: Running,
+    pub(crate) members: Members,
+    /// Rejected peers, for the report to the leader where that is another node.
+    pub(crate) rejected_peers: RejectedPeers,
+}
+
+impl MemberJoinHandler {
+    /// The controller of this node, if it leads.
+    fn leader(&self) -> Option<Controller> {
+        let leads = |controller: &Controller| controller.leadership().borrow().is_me;
+        self.running.controller().filter(leads)
+    }
+}
+
+impl Admission for MemberJoinHandler {
+    fn host(&self) -> HostSelf {
+        HostSelf {
+            announcement: self.said.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            authority: Some(self.authority.clone()),
+            secret: self.secret.clone(),
+        }
+    }
+
+    fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision> {
+        Box::pin(async move {
+            if let Some(controller) = self.running.controller() {
+                return controller.decide(request).await;
+            }
+            let mut controllers = self.members.controllers();
+            for (id, address) in &mut controllers {
+                // The candidate has not discovered the nodes itself.
+                *address = self.members.seen_at(*id).unwrap_or(*address);
+            }
+            match controllers.is_empty() {
+                true => Decision::Refused(Refusal::Busy),
+                false => Decision::Elsewhere(controllers),
+            }
+        })
+    }
+
+    fn refused(&self, attempt: &Attempt) {
+        // A node that was just admitted may connect before this one has heard of it.
+        let strange = |node: NodeId| !attempt.certified || self.members.is_removed(node);
+        if !attempt.node.is_none_or(strange) {
+            return;
+        }
+        match self.leader() {
+            Some(leader) => leader.record_rejected_peer(&rejected_peer(attempt)),
+            None => {
+                if self.rejected_peers.note(rejected_peer(attempt)) {
+                    info!(from = %attempt.from, why = %attempt.why, "turned away");
+                }
+            }
+        }
+    }
+
+    fn waits_no_longer(&self, node: NodeId) {
+        if let Some(controller) = self.running.controller() {
+            controller.waits_no_longer(node);
+        }
+    }
+}

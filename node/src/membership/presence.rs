@@ -1,0 +1,272 @@
+//! A member's presence on the network: announces this node, tracks the others, answers for the bramble's name while it
+//! leads, and notices when its bramble has ended.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use agent::{
+    LeaderNotice, LeaveHandle, Members,
+    discovery::{Event, OneName},
+};
+use api::{
+    NodeId,
+    join::{Announcement, BrambleId, KeyTag, Role, Standing},
+};
+use cluster::nodes::bootstrap::{BootstrapTimings, SeenBramble};
+use futures_util::future::BoxFuture;
+use gateway::Gateway;
+use tokio::{
+    sync::watch,
+    time::{Instant, MissedTickBehavior, interval, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+use transport::{Client, NodeKey};
+
+use crate::{
+    card::home::NodeDirectory,
+    control::supervisor::Running,
+    membership::{
+        discovery::{CALMLY, DiscoveryConfig, NodeDiscovery},
+        join_handler::OwnAnnouncement,
+        meetings::{self, Meetings},
+    },
+};
+
+/// Time between checks whether this node's announcement has changed.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Time between checks of other brambles.
+const MEET_EVERY: Duration = Duration::from_secs(5);
+
+/// How long a leader that leaves waits until the other nodes have been told, too: they hear it from the leader, and the
+/// leader needs the other controllers for that.
+const LEADER_STAYS: Duration = Duration::from_secs(5);
+const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
+
+/// How long stopping the remaining replicas may take then.
+const STOPPING: Duration = Duration::from_secs(30);
+
+/// How long a node stays that leaves together with others.
+pub(crate) fn stays(running: &Running) -> Duration {
+    match running.controller() {
+        Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
+        Some(_) => CONTROLLER_STAYS,
+        None => Duration::ZERO,
+    }
+}
+
+/// Announces a member, and follows the others.
+pub(crate) struct Presence {
+    pub(crate) key: Arc<NodeKey>,
+    pub(crate) discovery_config: DiscoveryConfig,
+    pub(crate) bramble: BrambleId,
+    pub(crate) key_tag: Option<KeyTag>,
+    /// The `.local` name that the leader answers for.
+    pub(crate) name: String,
+    /// The port that people use.
+    pub(crate) http_port: u16,
+    pub(crate) said: OwnAnnouncement,
+    pub(crate) running: Running,
+    pub(crate) gateway: Gateway,
+    pub(crate) members: Members,
+    /// Clients that are given the addresses of discovered nodes.
+    pub(crate) clients: Vec<Client>,
+    /// The leader's reports about the bramble.
+    pub(crate) told: watch::Receiver<LeaderNotice>,
+    /// Stops all replicas here, where this node leaves alone.
+    pub(crate) leave: LeaveHandle,
+    /// Completes when nothing runs here any more.
+    pub(crate) empty: BoxFuture<'static, ()>,
+    pub(crate) meetings: Meetings,
+    pub(crate) home: NodeDirectory,
+    /// Whether it is saved that a person worked with this bramble.
+    pub(crate) modification_saved: bool,
+    pub(crate) timings: BootstrapTimings,
+}
+
+impl Presence {
+    /// This node's standing at this moment, for its announcement.
+    fn standing(&self, before: Standing) -> Standing {
+        let controller = self.running.controller();
+        let leadership = controller
+            .as_ref()
+            .map(|controller| *controller.leadership().borrow());
+        let role = match leadership {
+            Some(leadership) if leadership.is_me => Role::Leader(leadership.term),
+            Some(_) => Role::Controller,
+            None => Role::Node,
+        };
+        let had_work = matches!(
+            before,
+            Standing::Member {
+                modified_by_user: true,
+                ..
+            }
+        );
+        let is_modified_by_user = controller.is_some_and(|controller| controller.is_modified_by_user());
+        Standing::Member {
+            bramble: self.bramble,
+            key: self.key_tag,
+            role,
+            modified_by_user: had_work || is_modified_by_user || self.told.borrow().work,
+        }
+    }
+
+    /// Runs until `stop`, or until this node is to leave its bramble: then returns `true`.
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> bool {
+        tokio::select! {
+            () = stop.cancelled() => return false,
+            alone = self.watch_membership() => if alone {
+                // No other part stops the replicas.
+                self.leave.leave();
+                return self.stopped().await;
+            },
+        }
+        if self.told.borrow().removed {
+            // Before the certificate is deleted: a node that was interrupted here is told again.
+            if let Err(error) = self.home.note_removed(&self.name) {
+                warn!(%error, "failed to save that this node was removed");
+            }
+            return self.stopped().await;
+        }
+        info!("the bramble has ended in favour of another one");
+        sleep(stays(&self.running)).await;
+        self.stopped().await
+    }
+
+    /// Completes once nothing runs here any more, or cannot be stopped.
+    async fn stopped(self) -> bool {
+        if timeout(STOPPING, self.empty).await.is_err() {
+            warn!("some replicas did not stop");
+        }
+        true
+    }
+
+    /// The present state of this node's bramble.
+    fn own(&self, standing: Standing) -> Option<meetings::OwnBramble> {
+        let controller = self.running.controller();
+        Some(meetings::OwnBramble {
+            bramble: SeenBramble::of(&standing)?,
+            silence: self.told.borrow().heard.elapsed(),
+            leader: controller.filter(|controller| controller.leadership().borrow().is_me),
+            timings: self.timings,
+        })
+    }
+
+    fn tell_clients(&self, node: NodeId) {
+        let address = self.members.seen_at(node);
+        self.clients
+            .iter()
+            .for_each(|client| client.seen_at(node, address));
+    }
+
+    /// Runs until the bramble has ended or goes on without this node; `true` where this node leaves it alone.
+    async fn watch_membership(&mut self) -> bool {
+        let began = Instant::now();
+        let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, CALMLY);
+        looking.announce(&self.announcement());
+        let mut bramble_name = looking.bramble_name(&self.name, self.http_port);
+        let mut one_name = OneName::new(self.bramble);
+        let mut look = interval(LOOK);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut meet = interval(MEET_EVERY);
+        meet.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut meeting = meetings::MeetingChecks::new();
+        loop {
+            tokio::select! {
+                event = looking.next() => match event {
+                    Event::Sighted(sighting) => {
+                        self.members.add_sighting(&sighting, self.bramble);
+                        self.tell_clients(sighting.announcement.node);
+                        self.meetings.sighted(&sighting, self.bramble);
+                        let node = sighting.announcement.node;
+                        // Claims of nodes that are not members do not count.
+                        if self.members.is_reported(node) == Some(true) {
+                            one_name.sighted(&sighting.announcement, began.elapsed());
+                        }
+                    }
+                    Event::Lost(node) => {
+                        self.members.remove_sighting(node);
+                        self.tell_clients(node);
+                        self.meetings.lost(node);
+                        one_name.lost(node);
+                    }
+                },
+                Some(goes_over) = meeting.join_next() => if goes_over.unwrap_or(false) {
+                    return true;
+                },
+                _ = meet.tick(), if meeting.is_empty() => {
+                    if let Some(own) = self.own(self.announcement().standing) {
+                        meeting = self.meetings.look(own);
+                    }
+                }
+                _ = look.tick() => {}
+            }
+            let told = self.told.borrow().clone();
+            if told.dissolved.is_some() || told.removed {
+                return false;
+            }
+            if let Some(name) = told.name.filter(|name| *name != self.discovery_config.name) {
+                info!(name, "has a new name");
+                let note = {
+                    let name = name.clone();
+                    move |home: &NodeDirectory| home.note_name(&name)
+                };
+                if let Err(error) = self.home.in_a_thread(note).await {
+                    warn!(%error, "failed to save this node's name");
+                }
+                looking.rename(&name);
+                self.gateway.rename(&name);
+                self.discovery_config.name = name;
+            }
+            let before = self.announcement();
+            let standing = self.standing(before.standing);
+            if matches!(
+                standing,
+                Standing::Member {
+                    modified_by_user: true,
+                    ..
+                }
+            ) && !std::mem::replace(&mut self.modification_saved, true)
+                && let Err(error) = self.home.in_a_thread(NodeDirectory::note_work).await
+            {
+                warn!(%error, "failed to save that this bramble is in use");
+            }
+            if standing != before.standing {
+                let now = Announcement { standing, ..before };
+                *self.said.write().unwrap_or_else(PoisonError::into_inner) = now.clone();
+                looking.announce(&now);
+            }
+            let term = match standing {
+                Standing::Member {
+                    role: Role::Leader(term),
+                    ..
+                } if self.is_followed() => Some(term),
+                _ => None,
+            };
+            one_name.leads(term);
+            let step = one_name.decide(began.elapsed());
+            if let Some(name) = &mut bramble_name
+                && let Err(error) = name.carry_out(step)
+            {
+                debug!(%error, "the bramble's name cannot be published");
+            } else if matches!(step, agent::discovery::NameStep::Publish(_)) {
+                info!(name = %format!("{}.local", self.name), "answers for the bramble's name");
+            }
+        }
+    }
+
+    /// Whether this node may answer for the bramble's name: a leader that hears no other node is not the leader any
+    /// more, though it does not know.
+    fn is_followed(&self) -> bool {
+        let controller = self.running.controller();
+        controller.is_some_and(|controller| controller.is_followed())
+    }
+
+    fn announcement(&self) -> Announcement {
+        self.said.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}

@@ -1,0 +1,62 @@
+//! Saves the bramble's members for the next start, and keeps removed nodes out.
+
+use std::time::Duration;
+
+use agent::{Members, SavedMembers};
+use api::Generation;
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+use transport::Client;
+
+use crate::card::home::NodeDirectory;
+
+/// Time between checks for changed members. A removed node is to be cut off within a second.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// The members of the last start; none where they cannot be read.
+pub(crate) fn saved(home: &NodeDirectory) -> Option<SavedMembers> {
+    home.known().unwrap_or_else(|error| {
+        warn!(error = %format!("{error:#}"), "the saved list of members cannot be read; waits for the leader's");
+        None
+    })
+}
+
+/// Until `stop`, keeps these clients from talking to removed nodes, and saves the members for the next start.
+/// Written only when a node is added or removed.
+pub(crate) async fn run(
+    members: Members,
+    home: NodeDirectory,
+    clients: Vec<Client>,
+    stop: CancellationToken,
+) {
+    if let Some(before) = members.before() {
+        clients.iter().for_each(|client| client.block(&before.removed));
+    }
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut kept, mut seen) = (members.before().cloned(), Generation::default());
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            _ = look.tick() => {}
+        }
+        let routes = members.gateway().routes();
+        if routes.nodes.is_empty() || routes.revision == seen {
+            continue;
+        }
+        seen = routes.revision;
+        clients.iter().for_each(|client| client.block(&routes.removed));
+        let known = SavedMembers::from(&*routes);
+        if kept.as_ref() == Some(&known) {
+            continue;
+        }
+        let (home, keep) = (home.clone(), known.clone());
+        let written = tokio::task::spawn_blocking(move || home.keep_known(&keep)).await;
+        let Ok(written) = written else { return };
+        if let Err(error) = written {
+            warn!(error = %format!("{error:#}"), "failed to save the list of members");
+        }
+        kept = Some(known);
+    }
+}
