@@ -23,6 +23,7 @@ use crate::{
     headers, last_error, path,
     request::{AttemptError, Outgoing},
     request_body::Source,
+    retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     sandbox,
     table::{Entry, ReplicaLocation, Table},
     tunnel,
@@ -32,9 +33,6 @@ use crate::{
 /// How long a call that every replica refused waits for the leader to notice and to place others: nodes are marked
 /// down after 4.5 s, and a replica starts in a few.
 const REFUSED_LIMIT: Duration = Duration::from_secs(10);
-
-/// Replicas that are tried before a call waits for new routes: one, and one other.
-const ATTEMPTS: u32 = 2;
 
 /// Pause before a replica that refused is tried again although no new routes came: it may have been restarted in
 /// place before its absence was noticed.
@@ -173,8 +171,7 @@ impl Inner {
         entry.wait_limit(self.config.wait_limit).max(least)
     }
 
-    /// Tries replicas until one accepts the call; waits for its turn if they take only so many at once, and for a replica
-    /// if there is none.
+    /// Sends the call to replicas until one accepts it or [`Retry`] gives up.
     async fn carry(
         &self,
         call: &mut Call,
@@ -183,81 +180,27 @@ impl Inner {
         outgoing: &Outgoing,
         least: Duration,
     ) -> Answer {
-        let mut refused_by = None;
-        let mut refusals = 0;
-        let mut news: Option<Box<RouteChanges>> = None;
-        // Until when to try replicas that other gateways keep busy.
-        let mut busy_until: Option<Instant> = None;
-        let mut was_busy = false;
+        let mut retry = Retry::default();
+        let mut changes = None;
         loop {
-            let limit = entry.invoke_limit(self.config.invoke_limit).max(least);
             let has_turn = !entry.is_limited || call.has_turn();
-            let found = if has_turn && !was_busy {
-                choose(&entry.targets, refused_by, self.now_ms(), |below| {
+            let pick = |skip| {
+                choose(&entry.targets, skip, self.now_ms(), |below| {
                     fastrand::usize(..below)
                 })
-            } else {
-                None
             };
-            let Some(target) = found.filter(|_| refusals < ATTEMPTS) else {
-                match &mut news {
-                    _ if std::mem::take(&mut was_busy) => {}
-                    _ if !has_turn => {
-                        call.wait_no_more();
-                        let turn = async {
-                            tokio::select! {
-                                has_turn = call.wait_for_turn(self.turn_limit(&entry, least)) => Some(has_turn),
-                                () = outgoing.source.client_left() => None,
-                            }
-                        };
-                        match Box::pin(turn).await {
-                            Some(true) => {}
-                            Some(false) => {
-                                let limit = self.turn_limit(&entry, least);
-                                return answers::all_busy(entry.function.name(), limit);
-                            }
-                            None => return answers::client_left(),
-                        }
-                    }
-                    // Checks once more after subscribing and before waiting, so that no change is missed in between.
-                    None => {
-                        let limit = if refusals > 0 {
-                            REFUSED_LIMIT
-                        } else {
-                            entry.wait_limit(self.config.wait_limit)
-                        };
-                        news = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
-                    }
-                    Some(news) => {
-                        if call.wait() {
-                            self.wake.notify_one();
-                        }
-                        if refusals == 0
-                            && let Some(answer) = Box::pin(self.wait(news, &entry)).await
-                        {
-                            return answer;
-                        }
-                        if refusals > 0 && !Box::pin(news.came_or_passes(REFUSED_PAUSE)).await {
-                            return answers::unreachable(entry.function.name());
-                        }
-                        refused_by = None;
-                        refusals = refusals.min(ATTEMPTS - 1);
-                    }
+            let target = match retry.next(has_turn, pick) {
+                Next::Attempt(target) => target,
+                Next::Wait(wait) => {
+                    // Boxed, so that calls that never wait do not pay for the size of this future.
+                    let waiting = Box::pin(self.wait_for(wait, call, &entry, outgoing, &mut changes, least));
+                    entry = match waiting.await {
+                        Ok(entry) => entry,
+                        Err(answer) => return answer,
+                    };
+                    retry.routes_loaded(entry.targets.len());
+                    continue;
                 }
-                let name = entry.function.to_string();
-                entry = match self.table.load().find(&name) {
-                    Some(entry) => entry.clone(),
-                    None => return answers::unknown_function(&name),
-                };
-                if refusals == 0 && entry.targets.len() == 1 {
-                    // It was only busy, and there is no other any more.
-                    refused_by = None;
-                }
-                if refusals > 0 && entry.targets.is_empty() {
-                    // The leader has noticed as well: from now on the call waits as any other for another replica.
-                    (refusals, news) = (0, None);
-                }
-                continue;
             };
             call.wait_no_more();
             call.go_to(&target.load);
@@ -271,35 +214,102 @@ impl Inner {
                     }
                 }
             });
-            let is_other_left = refusals == 0 && entry.targets.len() > 1;
-            match in_time(outgoing, answer, limit).await {
-                None => return answers::timed_out(entry.function.name(), limit),
-                Some(Ok(answer))
-                    if !(headers::is_busy(&answer) && is_other_left && outgoing.source.is_short()) =>
-                {
+            let limit = entry.invoke_limit(self.config.invoke_limit).max(least);
+            let Some(outcome) = in_time(outgoing, answer, limit).await else {
+                return answers::timed_out(entry.function.name(), limit);
+            };
+            if let Some(failure) = self.failure(&outcome, &entry, least) {
+                let attempt = Attempt {
+                    replica: target.replica,
+                    replicas: entry.targets.len(),
+                    is_short: outgoing.source.is_short(),
+                    is_repeatable: outgoing.is_repeatable(),
+                };
+                if retry.failed(failure, attempt) == Verdict::Retry {
+                    target.load.avoid(self.now_ms());
+                    continue;
+                }
+            }
+            let name = entry.function.name();
+            return match outcome {
+                Ok(answer) => {
                     outgoing.source.settle();
-                    return answer;
+                    answer
                 }
-                Some(Err(AttemptError::Broken)) if refusals > 0 || !outgoing.is_repeatable() => {
-                    return answers::broken(entry.function.name());
+                Err(AttemptError::Busy) => answers::all_busy(name, self.turn_limit(&entry, least)),
+                Err(AttemptError::Broken) => answers::broken(name),
+                Err(AttemptError::Refused) => answers::unreachable(name),
+            };
+        }
+    }
+
+    /// Classifies the outcome of an attempt. Returns `None` if the replica handled the call.
+    fn failure(
+        &self,
+        outcome: &Result<Answer, AttemptError>,
+        entry: &Entry,
+        least: Duration,
+    ) -> Option<Failure> {
+        match outcome {
+            Ok(answer) => headers::is_busy(answer).then_some(Failure::Throttled),
+            Err(AttemptError::Refused) => Some(Failure::Refused),
+            Err(AttemptError::Broken) => Some(Failure::Broken),
+            Err(AttemptError::Busy) => Some(Failure::Busy {
+                now: Instant::now(),
+                limit: self.turn_limit(entry, least),
+            }),
+        }
+    }
+
+    /// Carries out `wait`, then returns the function's current route.
+    ///
+    /// # Errors
+    /// Returns the response for the client if the wait times out, the client disconnects or the function was removed.
+    async fn wait_for(
+        &self,
+        wait: Wait,
+        call: &mut Call,
+        entry: &Entry,
+        outgoing: &Outgoing,
+        changes: &mut Option<Box<RouteChanges>>,
+        least: Duration,
+    ) -> Result<Arc<Entry>, Answer> {
+        match wait {
+            Wait::Nothing => {}
+            Wait::Turn => {
+                call.wait_no_more();
+                let limit = self.turn_limit(entry, least);
+                tokio::select! {
+                    has_turn = call.wait_for_turn(limit) => if !has_turn {
+                        return Err(answers::all_busy(entry.function.name(), limit));
+                    },
+                    () = outgoing.source.client_left() => return Err(answers::client_left()),
                 }
-                Some(Err(AttemptError::Busy)) => {
-                    let (now, limit) = (Instant::now(), self.turn_limit(&entry, least));
-                    let is_late = now >= *busy_until.get_or_insert(now + limit);
-                    if is_late || !outgoing.source.is_short() {
-                        return answers::all_busy(entry.function.name(), limit);
+            }
+            Wait::Subscribe { was_refused } => {
+                let limit = match was_refused {
+                    true => REFUSED_LIMIT,
+                    false => entry.wait_limit(self.config.wait_limit),
+                };
+                *changes = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
+            }
+            Wait::Replica | Wait::AfterRefusal => {
+                let changes = changes.as_mut().expect("a call subscribes before it waits");
+                if call.wait() {
+                    self.wake.notify_one();
+                }
+                if wait == Wait::Replica {
+                    if let Some(answer) = Box::pin(self.wait(changes, entry)).await {
+                        return Err(answer);
                     }
-                    target.load.avoid(self.now_ms());
-                    refused_by = Some(target.replica).filter(|_| entry.targets.len() > 1);
-                    was_busy = true;
-                }
-                Some(Ok(_) | Err(AttemptError::Refused | AttemptError::Broken)) => {
-                    target.load.avoid(self.now_ms());
-                    refused_by = Some(target.replica);
-                    refusals += 1;
+                } else if !changes.came_or_passes(REFUSED_PAUSE).await {
+                    return Err(answers::unreachable(entry.function.name()));
                 }
             }
         }
+        let name = entry.function.to_string();
+        let current = self.table.load().find(&name).cloned();
+        current.ok_or_else(|| answers::unknown_function(&name))
     }
 }
 

@@ -43,6 +43,7 @@ mod pool;
 mod remote;
 mod request;
 mod request_body;
+mod retry;
 mod sandbox;
 mod table;
 mod threads;

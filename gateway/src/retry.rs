@@ -1,0 +1,160 @@
+//! The retry policy for one call, as a pure state machine.
+//!
+//! ```text
+//! next ──► Attempt ──► failed ──► Retry, or GiveUp
+//!   └────► Wait ─────► routes_loaded
+//! ```
+//!
+//! [`Retry`] only makes decisions. `invoke` chooses the replicas, sends the request and does the waiting.
+
+use std::time::Duration;
+
+use api::ReplicaId;
+use tokio::time::Instant;
+
+/// The number of refusals after which a call waits for new routes: one replica is tried, then one other.
+const ATTEMPTS: u32 = 2;
+
+/// The retry state of one call.
+#[derive(Debug, Default)]
+pub(crate) struct Retry {
+    /// The replica to skip in the next attempt.
+    skip: Option<ReplicaId>,
+    refusals: u32,
+    /// Whether the call has subscribed to route changes.
+    is_subscribed: bool,
+    /// The deadline for retrying replicas that other gateways keep busy.
+    busy_until: Option<Instant>,
+    /// Whether the last attempt found its replica busy.
+    was_busy: bool,
+}
+
+/// The next step of a call.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Next<T> {
+    /// Send the request to this replica. If that fails, call [`Retry::failed`].
+    Attempt(T),
+    /// Wait, load the routes again and call [`Retry::routes_loaded`].
+    Wait(Wait),
+}
+
+/// The event that a call waits for before it loads the routes again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// Nothing: load the routes immediately.
+    Nothing,
+    /// A free slot in a function that limits its concurrent calls.
+    Turn,
+    /// Nothing yet, but subscribe to route changes. Loading the routes between subscribing and waiting ensures that no
+    /// change is missed.
+    Subscribe { was_refused: bool },
+    /// A replica, because the function has none that is ready.
+    Replica,
+    /// New routes or the end of a short pause, because the replicas refused the call.
+    AfterRefusal,
+}
+
+/// The reason why an attempt failed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Failure {
+    /// The replica did not receive the request.
+    Refused,
+    /// The connection broke, so the replica may have processed the request.
+    Broken,
+    /// The replica's own limiter responded with status 429.
+    Throttled,
+    /// The replica's node reported at `now` that the replica is at its limit. The call may wait for `limit` in total.
+    Busy { now: Instant, limit: Duration },
+}
+
+/// The circumstances of a failed attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    pub(crate) replica: ReplicaId,
+    /// The number of replicas in the function's route.
+    pub(crate) replicas: usize,
+    /// Whether the request body is short enough to be sent again.
+    pub(crate) is_short: bool,
+    /// Whether the request may safely be processed twice.
+    pub(crate) is_repeatable: bool,
+}
+
+/// The decision after a failed attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Continue with [`Retry::next`].
+    Retry,
+    /// Report the failure to the client.
+    GiveUp,
+}
+
+impl Retry {
+    /// Decides the next step. `choose` picks a replica other than its argument, if there is one.
+    pub(crate) fn next<T>(
+        &mut self,
+        has_turn: bool,
+        choose: impl FnOnce(Option<ReplicaId>) -> Option<T>,
+    ) -> Next<T> {
+        if std::mem::take(&mut self.was_busy) {
+            return Next::Wait(Wait::Nothing);
+        }
+        if !has_turn {
+            return Next::Wait(Wait::Turn);
+        }
+        if self.refusals < ATTEMPTS
+            && let Some(replica) = choose(self.skip)
+        {
+            return Next::Attempt(replica);
+        }
+        let was_refused = self.refusals > 0;
+        if !std::mem::replace(&mut self.is_subscribed, true) {
+            return Next::Wait(Wait::Subscribe { was_refused });
+        }
+        // After the wait, the call gets at least one more attempt, at any replica.
+        self.skip = None;
+        self.refusals = self.refusals.min(ATTEMPTS - 1);
+        Next::Wait(if was_refused {
+            Wait::AfterRefusal
+        } else {
+            Wait::Replica
+        })
+    }
+
+    /// Records that the routes were loaded again, and now list this many `replicas`.
+    pub(crate) fn routes_loaded(&mut self, replicas: usize) {
+        match (self.refusals, replicas) {
+            // The skipped replica was only busy, and no other one is left.
+            (0, 1) => self.skip = None,
+            // The leader has noticed the failure too, so the call now waits for a new replica like any other call.
+            (1.., 0) => (self.refusals, self.is_subscribed) = (0, false),
+            _ => {}
+        }
+    }
+
+    /// Records a failed attempt, and decides whether to retry.
+    pub(crate) fn failed(&mut self, failure: Failure, attempt: Attempt) -> Verdict {
+        let (is_first, has_others) = (self.refusals == 0, attempt.replicas > 1);
+        let may_retry = match failure {
+            Failure::Refused => true,
+            Failure::Broken => is_first && attempt.is_repeatable,
+            Failure::Throttled => is_first && has_others && attempt.is_short,
+            Failure::Busy { now, limit } => {
+                now < *self.busy_until.get_or_insert(now + limit) && attempt.is_short
+            }
+        };
+        if !may_retry {
+            return Verdict::GiveUp;
+        }
+        if matches!(failure, Failure::Busy { .. }) {
+            self.skip = has_others.then_some(attempt.replica);
+            self.was_busy = true;
+        } else {
+            self.skip = Some(attempt.replica);
+            self.refusals += 1;
+        }
+        Verdict::Retry
+    }
+}
+
+#[cfg(test)]
+mod tests;
