@@ -14,7 +14,7 @@ use crate::{
     config::{AgentConfig, EngineConfig},
     engine::{
         Engine,
-        docker::{DockerConfig, DockerEngine, ImageBuilder, ImageStore},
+        docker::{DockerConfig, DockerEngine, DockerImageBuilder, DockerImageStore},
         process::{ProcessConfig, ProcessEngine},
     },
     files::{
@@ -79,7 +79,7 @@ pub struct Agent {
     counts: Counts,
     sources: Sources,
     /// Docker's images, where this node runs Docker.
-    image_store: Option<ImageStore>,
+    image_store: Option<DockerImageStore>,
     logs: Logs,
     callers: Callers,
     secrets: Secrets,
@@ -121,7 +121,7 @@ impl Agent {
         let secrets = Secrets::new(kept::home(config.node), client.clone(), gateway.clone());
         let source_code = SourceCode::new(code::home(config.node), client.clone(), gateway.clone());
         let image_store = match &config.engine {
-            EngineConfig::Docker { place } => Some(ImageStore::new(place.clone())),
+            EngineConfig::Docker { place } => Some(DockerImageStore::new(place.clone())),
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
         };
         Ok(Self {
@@ -181,10 +181,10 @@ impl Agent {
     pub fn images(&self) -> ImagePort {
         let builder = |image_store| {
             let (builtin_dir, sources) = (self.config.builtin_dir.clone(), self.sources.clone());
-            ImageBuilder::new(builtin_dir, image_store, sources)
+            Arc::new(DockerImageBuilder::new(builtin_dir, image_store, sources)) as _
         };
         ImagePort::new(
-            self.image_store.clone(),
+            self.image_store.clone().map(|store| Arc::new(store) as _),
             self.image_store.clone().map(builder),
             Arc::clone(&self.shared),
             self.sources.clone(),
@@ -275,7 +275,7 @@ impl Agent {
                     image_store: self
                         .image_store
                         .clone()
-                        .unwrap_or_else(|| ImageStore::new(place.clone())),
+                        .unwrap_or_else(|| DockerImageStore::new(place.clone())),
                     sources: self.sources.clone(),
                 });
                 self.run_with(engine, stop).await;
@@ -342,7 +342,7 @@ impl Agent {
         let (image_store, sources, cleaner_stop) = (self.image_store, self.sources, stop.clone());
         let cleaner = async {
             if let Some(image_store) = image_store {
-                cleaner::run(image_store, sources, cleaner_stop).await;
+                cleaner::run(&image_store, sources, cleaner_stop).await;
             }
         };
         tokio::join!(

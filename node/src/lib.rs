@@ -31,5 +31,6 @@ pub mod traces;
 pub use cluster::nodes::autopilot::fitting as fitting_controllers;
 pub use config::{NodeConfig, VirtualBoard};
 pub use controller::Plugs;
-pub use lifecycle::{End, clear, run};
+pub use lifecycle::{End, run};
+pub use traces::clear;
 pub use transport::Network;

@@ -1,71 +1,30 @@
-//! What a node leaves outside its folder: containers and networks in Docker, rules in the firewall, secrets and source code in
-//! memory. Only what carries the node's label is touched.
+//! Removes the traces that a node leaves outside its directory: the engine's containers, networks and firewall rules,
+//! and the secrets and source code that are held in memory.
 
-use std::collections::HashMap;
+use std::path::Path;
 
-use anyhow::{Context, Result};
-use api::NodeId;
-use bollard::{
-    Docker,
-    query_parameters::{
-        ListContainersOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
-    },
-};
+use anyhow::Result;
+use api::{NodeId, settings::Settings};
+use transport::NodeKey;
 
-/// Removes all that `node` ever made in `docker`.
+/// Removes everything that the node with the directory `state` created outside that directory.
 ///
 /// # Errors
-/// Where Docker does not answer, or refuses.
-pub async fn remove(docker: &Docker, node: NodeId) -> Result<()> {
-    for id in containers(docker, node, true).await? {
-        let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
-        docker
-            .remove_container(&id, Some(options))
-            .await
-            .context("failed to remove a container")?;
-    }
-    let options = ListNetworksOptionsBuilder::new().filters(&of(node)).build();
-    let networks = docker.list_networks(Some(options)).await;
-    for network in networks.context("failed to list networks")? {
-        if let Some(id) = network.id {
-            docker
-                .remove_network(&id)
-                .await
-                .context("failed to remove a network")?;
-        }
-    }
-    agent::engine::docker::forget_rules(node).await;
-    Ok(())
+/// Fails if containers may be left behind.
+pub async fn clear(state: &Path, settings: &Settings) -> Result<()> {
+    let Ok(key) = NodeKey::load(&state.join("identity")) else {
+        // The node never ran.
+        return Ok(());
+    };
+    forget_secrets(key.id());
+    Ok(agent::engine::remove_leftovers(settings.docker.as_deref(), key.id()).await?)
 }
 
-/// The containers of `node`: those that run, or `all`.
-///
-/// # Errors
-/// Where Docker does not answer.
-pub async fn containers(docker: &Docker, node: NodeId, all: bool) -> Result<Vec<String>> {
-    let options = ListContainersOptionsBuilder::new()
-        .all(all)
-        .filters(&of(node))
-        .build();
-    let list = docker
-        .list_containers(Some(options))
-        .await
-        .context("failed to list containers")?;
-    Ok(list.into_iter().filter_map(|container| container.id).collect())
-}
-
-/// Removes the secrets and the source code of functions. What a Pi keeps in memory is gone with its power.
+/// Removes the secrets and source code of the node's functions. On a real Pi, a power cut has the same effect.
 pub fn forget_secrets(node: NodeId) {
     let home = agent::files::secrets::home(node);
     if let Some(of_node) = home.parent() {
-        // Mostly there is none.
+        // The directory usually does not exist.
         _ = std::fs::remove_dir_all(of_node);
     }
-}
-
-fn of(node: NodeId) -> HashMap<&'static str, Vec<String>> {
-    HashMap::from([(
-        "label",
-        vec![format!("{}={node}", agent::engine::docker::NODE_LABEL)],
-    )])
 }

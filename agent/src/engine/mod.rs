@@ -24,6 +24,7 @@ use api::{
 use futures_util::stream::BoxStream;
 
 use crate::replicas::plan::Step;
+pub use docker::{LeftoversError, remove_leftovers};
 
 /// The interface that the agent requires of an engine.
 pub trait Engine: Send + Sync + 'static {

@@ -9,16 +9,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    Sources,
+    ImageStore, Sources,
     clean::{Disk, removals},
 };
-use crate::engine::docker::ImageStore;
 
 /// Time between checks of the disk: one system call.
 const LOOK: Duration = Duration::from_secs(60);
 
 /// Runs until `stop`.
-pub(crate) async fn run(image_store: ImageStore, sources: Sources, stop: CancellationToken) {
+pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: CancellationToken) {
     let mut tick = interval(LOOK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -33,7 +32,7 @@ pub(crate) async fn run(image_store: ImageStore, sources: Sources, stop: Cancell
         let Some(used) = sources.used().await else {
             continue;
         };
-        let cleaned = make_room(&image_store, &used.ids, disk).await;
+        let cleaned = make_room(image_store, &used.ids, disk).await;
         if !cleaned.images.is_empty() {
             info!(images = ?cleaned.images, bytes = cleaned.freed_bytes, "removed images to make room");
             sources.cleaned(&cleaned).await;
@@ -43,12 +42,12 @@ pub(crate) async fn run(image_store: ImageStore, sources: Sources, stop: Cancell
 
 /// Removes unneeded images from `image_store`; `used` are the images that functions use, by any id.
 pub async fn make_room(
-    image_store: &ImageStore,
+    image_store: &dyn ImageStore,
     used: &std::collections::BTreeSet<String>,
     disk: Disk,
 ) -> Cleaned {
     let mut cleaned = Cleaned::default();
-    let (stored, by_containers) = match image_store.stored().await {
+    let inventory = match image_store.inventory().await {
         Ok(found) => found,
         Err(error) => {
             warn!(%error, "failed to look for unused images");
@@ -56,8 +55,8 @@ pub async fn make_room(
         }
     };
     let mut in_use = used.clone();
-    in_use.extend(by_containers);
-    for image in removals(&stored, &in_use, disk) {
+    in_use.extend(inventory.in_use);
+    for image in removals(&inventory.images, &in_use, disk) {
         match image_store.remove(&image.id).await {
             Ok(()) => {
                 let name = image.names.first().or(image.digests.first()).unwrap_or(&image.id);

@@ -21,6 +21,7 @@ pub mod export;
 pub(crate) mod port;
 mod query;
 pub(crate) mod sources;
+mod store;
 
 use std::{collections::BTreeSet, future::ready, pin::Pin};
 
@@ -32,6 +33,8 @@ use transport::BoxError;
 
 pub use port::ImagePort;
 pub use sources::{HoldersByDigest, Sources};
+pub(crate) use store::ImageBuilder;
+pub use store::{Export, ImageStore, Inventory, LoadError};
 
 /// An archive as it arrives.
 pub type Bytestream = Pin<Box<dyn Stream<Item = Result<Bytes, BoxError>> + Send>>;

@@ -21,15 +21,12 @@ use tracing::{info, warn};
 use transport::BoxError;
 
 use super::{
-    Bytestream, NeededImage, Sources, data_of,
+    Bytestream, ImageBuilder, ImageStore, LoadError, NeededImage, Sources, data_of,
     export::{ResumeError, resume},
     query::value,
     sources::{CONTENT_HEADER, NODE_HEADER, SIZE_HEADER},
 };
-use crate::{
-    engine::docker::{ImageBuilder, ImageStore, LoadError},
-    shared::Shared,
-};
+use crate::shared::Shared;
 
 /// Images that are sent at the same time: a card reads no faster for more.
 const AT_ONCE: usize = 2;
@@ -48,8 +45,8 @@ const PIECES: usize = 8;
 #[derive(Clone, Debug)]
 pub struct ImagePort {
     /// `None` where the engine keeps no images.
-    image_store: Option<ImageStore>,
-    builder: Option<ImageBuilder>,
+    image_store: Option<Arc<dyn ImageStore>>,
+    builder: Option<Arc<dyn ImageBuilder>>,
     shared: Arc<Shared>,
     sources: Sources,
     /// Knows this node's name.
@@ -59,8 +56,8 @@ pub struct ImagePort {
 
 impl ImagePort {
     pub(crate) fn new(
-        image_store: Option<ImageStore>,
-        builder: Option<ImageBuilder>,
+        image_store: Option<Arc<dyn ImageStore>>,
+        builder: Option<Arc<dyn ImageBuilder>>,
         shared: Arc<Shared>,
         sources: Sources,
         gateway: Gateway,
@@ -97,7 +94,7 @@ impl ImagePort {
         if path == HELD_PATH {
             return Ok(self.list().await);
         }
-        let (Some(image_store), Some(builder)) = (&self.image_store, &self.builder) else {
+        let (Some(image_store), Some(builder)) = (self.image_store.as_deref(), &self.builder) else {
             let text = "this node does not run Docker and stores no images";
             return Ok(text_response(StatusCode::CONFLICT, text));
         };
@@ -134,11 +131,11 @@ impl ImagePort {
 
     async fn load(
         &self,
-        image_store: &ImageStore,
+        image_store: &dyn ImageStore,
         length: Option<u64>,
         archive: Bytestream,
     ) -> Response<Body> {
-        match image_store.take(length, archive).await {
+        match image_store.import(length, archive).await {
             Ok(loaded) => {
                 info!(images = ?loaded.images.keys(), "loaded images");
                 json(&loaded)
@@ -155,7 +152,7 @@ impl ImagePort {
         }
     }
 
-    async fn export(&self, image_store: &ImageStore, query: &str) -> Response<Body> {
+    async fn export(&self, image_store: &dyn ImageStore, query: &str) -> Response<Body> {
         let platform = value(query, "platform").and_then(|text| text.parse::<Platform>().ok());
         let offset = value(query, "offset").map_or(Some(0), |text| text.parse().ok());
         let (Some(platform), Some(offset)) = (platform, offset) else {
@@ -177,20 +174,12 @@ impl ImagePort {
         let Ok(Ok(turn)) = timeout(TURN, self.turns.clone().acquire_owned()).await else {
             return text_response(StatusCode::SERVICE_UNAVAILABLE, "other nodes are being served");
         };
-        let docker = match image_store.docker().await {
-            Ok(docker) => docker,
-            Err(error) => return text_response(StatusCode::BAD_GATEWAY, error.in_words()),
-        };
-        let held = match image_store.find(&docker, &need).await {
-            Ok(Some(held)) => held,
+        let (held, archive) = match image_store.export(&need).await {
+            Ok(Some(export)) => export,
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "this node does not hold it"),
-            Err(error) => return text_response(StatusCode::BAD_GATEWAY, error.to_string()),
+            Err(error) => return text_response(StatusCode::BAD_GATEWAY, error),
         };
-        let archive = resume(
-            image_store.export(&docker, &held.id),
-            offset,
-            value(query, "prefix").unwrap_or_default(),
-        );
+        let archive = resume(archive, offset, value(query, "prefix").unwrap_or_default());
         let archive = match archive.await {
             Ok(archive) => archive,
             Err(ResumeError::Differs) => return text_response(StatusCode::CONFLICT, "it begins differently"),
@@ -216,9 +205,9 @@ impl ImagePort {
 }
 
 /// Builds as `request` says; the answer has a line for each thing that happens. The build ends with the connection.
-fn build(builder: ImageBuilder, request: Bytestream) -> Response<Body> {
+fn build(builder: Arc<dyn ImageBuilder>, request: Bytestream) -> Response<Body> {
     let (news, lines) = mpsc::channel(PIECES);
-    tokio::spawn(async move { builder.run(request, news).await });
+    tokio::spawn(async move { builder.build(request, news).await });
     let lines = stream::unfold(lines, |mut lines| async {
         let mut line = lines.recv().await?.to_line();
         line.push(b'\n');

@@ -4,16 +4,15 @@
 //! A real Pi's containers stop with it. Here they belong to the host's Docker Engine, so the demo stops them.
 //! It touches only containers and networks that carry the node's label.
 
+use agent::engine::docker::DockerHost;
 use anyhow::{Context, Result};
 use api::NodeId;
-use bollard::{Docker, query_parameters::KillContainerOptions};
-
 use node::traces;
 
 /// The host's Docker Engine, seen as the power supply of virtual Pis.
 #[derive(Clone, Debug)]
 pub(super) struct PowerStrip {
-    docker: Option<Docker>,
+    docker: Option<DockerHost>,
 }
 
 impl PowerStrip {
@@ -24,7 +23,7 @@ impl PowerStrip {
 
     /// For nodes whose Docker Engine is reached at `socket`.
     pub(super) async fn with_docker(socket: Option<&str>) -> Result<Self> {
-        let docker = agent::engine::docker::connect(socket)
+        let docker = DockerHost::connect(socket)
             .await
             .context("failed to reach Docker")?;
         Ok(Self { docker: Some(docker) })
@@ -34,18 +33,14 @@ impl PowerStrip {
     pub(super) async fn cut(&self, node: NodeId) -> Result<()> {
         traces::forget_secrets(node);
         let Some(docker) = &self.docker else { return Ok(()) };
-        for id in traces::containers(docker, node, false).await? {
-            // The container may already have exited, which is just as good.
-            _ = docker.kill_container(&id, None::<KillContainerOptions>).await;
-        }
-        Ok(())
+        Ok(docker.kill_containers(node).await?)
     }
 
     /// Removes everything that `node` ever created: containers, network and secrets.
     pub(super) async fn clear(&self, node: NodeId) -> Result<()> {
         traces::forget_secrets(node);
         match &self.docker {
-            Some(docker) => traces::remove(docker, node).await,
+            Some(docker) => Ok(docker.remove_all(node).await?),
             None => Ok(()),
         }
     }

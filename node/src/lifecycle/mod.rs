@@ -5,7 +5,6 @@ pub(crate) mod member;
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},
-    path::Path,
     sync::Arc,
 };
 
@@ -18,7 +17,7 @@ use api::{
     Cpu, Memory,
     join::BrambleId,
     power::PowerAction,
-    settings::{DEFAULT_NAME, NODE_PORT, Settings},
+    settings::{DEFAULT_NAME, NODE_PORT},
 };
 use futures_util::future::BoxFuture;
 use tokio::{net::TcpListener, task::JoinSet};
@@ -81,27 +80,6 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<End
         // Whoever asks it to end at the same moment wants no other version to go on.
         None if updates.is_due() && !asked.is_cancelled() => End::ForAnotherVersion,
         None => End::Asked,
-    })
-}
-
-/// Removes everything that the node with the directory `state` created outside of it.
-///
-/// # Errors
-/// Where containers may be left in Docker.
-pub async fn clear(state: &Path, settings: &Settings) -> Result<()> {
-    let Ok(key) = NodeKey::load(&state.join("identity")) else {
-        // The node never ran.
-        return Ok(());
-    };
-    let node = key.id();
-    traces::forget_secrets(node);
-    let cleared = async {
-        let docker = agent::engine::docker::connect(settings.docker.as_deref()).await?;
-        traces::remove(&docker, node).await
-    };
-    cleared.await.with_context(|| {
-        let label = agent::engine::docker::NODE_LABEL;
-        format!("containers of this node may be left in Docker: docker ps --all --filter label={label}={node} shows them")
     })
 }
 

@@ -38,7 +38,7 @@ use crate::{
     },
 };
 use api::{Platform, sync::DesiredReplica};
-use image_store::ImageStore;
+use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
 /// Progress is reported not more often than this, and not for steps smaller than a tenth.
@@ -63,14 +63,14 @@ pub(super) struct Images {
     /// One at a time: all built-in images are made in one go, but for those with a program of this machine, which many nodes never
     /// need.
     making: Mutex<()>,
-    image_store: ImageStore,
+    image_store: DockerImageStore,
     sources: Sources,
     /// One at a time.
     bringing: Mutex<()>,
 }
 
 impl Images {
-    pub(super) fn new(builtin_dir: PathBuf, image_store: ImageStore, sources: Sources) -> Self {
+    pub(super) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
             builtin_dir,
             builtins: OnceCell::new(),

@@ -22,6 +22,7 @@ mod ending;
 mod events;
 mod firewall;
 mod freezer;
+mod host;
 mod images;
 pub mod labels;
 mod log_shares;
@@ -65,9 +66,10 @@ use create::Capabilities;
 use ending::Endings;
 pub use firewall::forget_rules;
 use freezer::Freezer;
+pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
-pub(crate) use images::build::ImageBuilder;
-pub use images::image_store::{ImageStore, LoadError};
+pub(crate) use images::build::DockerImageBuilder;
+pub use images::image_store::DockerImageStore;
 use labels::Labels;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
@@ -102,7 +104,7 @@ pub struct DockerConfig {
     /// The root of this machine's files, whose devices are given to containers: `/`.
     pub root: PathBuf,
     /// Docker's images.
-    pub image_store: ImageStore,
+    pub image_store: DockerImageStore,
     /// The other sources of images.
     pub sources: Sources,
 }

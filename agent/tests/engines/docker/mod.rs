@@ -432,7 +432,9 @@ fn a_docker_that_does_not_answer_is_told_in_words() {
         secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
         sources_dir: std::env::temp_dir().join("bramble-test-sources"),
         root: "/".into(),
-        image_store: agent::engine::docker::ImageStore::new(Some("/nonexistent/docker.sock".to_owned())),
+        image_store: agent::engine::docker::DockerImageStore::new(Some(
+            "/nonexistent/docker.sock".to_owned(),
+        )),
         sources: agent::images::Sources::none(),
     };
     let engine = agent::engine::docker::DockerEngine::new(config);

@@ -104,7 +104,7 @@ impl World {
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: std::env::temp_dir().join("bramble-test-sources"),
             root: "/".into(),
-            image_store: docker::ImageStore::new(None),
+            image_store: docker::DockerImageStore::new(None),
             sources: Sources::none(),
         };
         let engine = DockerEngine::new(config.clone());

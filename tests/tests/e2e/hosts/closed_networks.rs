@@ -12,7 +12,7 @@ use std::{
 use agent::{
     engine::{
         Engine, State,
-        docker::{DockerConfig, DockerEngine, ImageStore},
+        docker::{DockerConfig, DockerEngine, DockerImageStore},
     },
     images::Sources,
     replicas::plan::Step,
@@ -76,7 +76,7 @@ fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
         secrets_dir: host.folder().join("secrets"),
         sources_dir: host.folder().join("sources"),
         root: "/".into(),
-        image_store: ImageStore::new(place),
+        image_store: DockerImageStore::new(place),
         sources: Sources::none(),
     };
     let node = host.address();

@@ -25,7 +25,7 @@ use bollard::{
     query_parameters::{BuildImageOptions, BuildImageOptionsBuilder},
 };
 use bytes::Buf;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tokio::{
     sync::{Mutex, mpsc},
     time::timeout,
@@ -35,12 +35,12 @@ use tracing::info;
 use super::{
     super::client::{pull_failed, said},
     Images,
-    image_store::ImageStore,
+    image_store::DockerImageStore,
     marks::mark,
 };
 use crate::{
     engine::Progress,
-    images::{Bytestream, Sources},
+    images::{Bytestream, ImageBuilder, Sources},
 };
 
 /// Longest build: some packages for Python are compiled, which takes long on a Pi.
@@ -52,30 +52,31 @@ const MAX_ORDER_BYTES: usize = 1 << 20;
 /// Share of the processor beside replicas, which have 1024 each where all want more than there is.
 const CPU_SHARES: i32 = 256;
 
-/// Builds images, one at a time. Clones share everything.
-#[derive(Clone, Debug)]
-pub(crate) struct ImageBuilder(Arc<Inner>);
-
+/// Builds images with Docker, one at a time.
 #[derive(Debug)]
-struct Inner {
+pub(crate) struct DockerImageBuilder {
     images: Images,
     turn: Mutex<()>,
 }
 
-impl ImageBuilder {
-    /// Builds with the Docker of `image_store`; `builtin_dir` has the files of the built-in images.
-    pub(crate) fn new(builtin_dir: PathBuf, image_store: ImageStore, sources: Sources) -> Self {
-        Self(Arc::new(Inner {
+impl ImageBuilder for DockerImageBuilder {
+    fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()> {
+        Box::pin(self.run(request, news))
+    }
+}
+
+impl DockerImageBuilder {
+    /// Creates a builder for the Docker behind `image_store`. `builtin_dir` contains the files of the built-in images.
+    pub(crate) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
+        Self {
             images: Images::new(builtin_dir, image_store, sources),
             turn: Mutex::default(),
-        }))
+        }
     }
 
-    /// Builds what `request` describes ([`api::builds`]), and sends `news` of it to the end. Stops when nobody takes them
-    /// any more.
-    pub(crate) async fn run(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) {
-        let _turn = self.0.turn.lock().await;
-        let images = &self.0.images;
+    async fn run(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) {
+        let _turn = self.turn.lock().await;
+        let images = &self.images;
         let docker = match images.image_store.docker().await {
             Ok(docker) => docker,
             Err(error) => {

@@ -14,7 +14,7 @@ use bollard::{
     query_parameters::{ImportImageOptions, ListContainersOptionsBuilder},
 };
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tokio::sync::mpsc;
 use transport::BoxError;
 
@@ -26,7 +26,7 @@ use super::{
 use crate::{
     engine::EngineError,
     images::{
-        Bytestream, NeededImage,
+        Bytestream, Export, ImageStore, Inventory, LoadError, NeededImage,
         clean::{Disk, Stored},
     },
 };
@@ -37,28 +37,14 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(6 * 3600);
 /// Pieces of an archive that wait to be sent.
 const PIECES: usize = 4;
 
-/// Why an archive was rejected.
-#[derive(Debug, thiserror::Error)]
-pub enum LoadError {
-    /// It is not a valid archive.
-    #[error("{0}")]
-    Archive(String),
-    /// The disk is full.
-    #[error("{0}")]
-    NoRoom(String),
-    /// Docker failed.
-    #[error("{0}")]
-    Engine(String),
-}
-
 /// Docker's images, for their transfer and removal. Clones share everything.
 #[derive(Clone, Debug)]
-pub struct ImageStore {
+pub struct DockerImageStore {
     place: Option<String>,
     pub(in super::super) image_index: Arc<ImageIndex>,
 }
 
-impl ImageStore {
+impl DockerImageStore {
     /// The store of the Docker at `place`; see [`connect`].
     pub fn new(place: Option<String>) -> Self {
         Self {
@@ -68,18 +54,18 @@ impl ImageStore {
     }
 
     /// A connection for one transfer.
-    pub(crate) async fn docker(&self) -> Result<Docker, EngineError> {
+    pub(super) async fn docker(&self) -> Result<Docker, EngineError> {
         Ok(connect(self.place.as_deref()).await?.with_timeout(TRANSFER_LIMIT))
     }
 
     /// The needed image, if it is here.
-    pub(crate) async fn find(&self, docker: &Docker, need: &NeededImage) -> Result<Option<HeldImage>, Error> {
+    pub(super) async fn find(&self, docker: &Docker, need: &NeededImage) -> Result<Option<HeldImage>, Error> {
         let all = self.image_index.list_all(docker).await?;
         Ok(all.into_iter().find(|held| need.is(held)))
     }
 
     /// The image `id` as an archive, without any of its names.
-    pub(crate) fn export(&self, docker: &Docker, id: &str) -> Bytestream {
+    fn archive(docker: &Docker, id: &str) -> Bytestream {
         // The stream borrows from the connection, so both go into a task of their own.
         let (docker, id) = (docker.clone(), id.to_owned());
         let (give, take) = mpsc::channel::<Result<Bytes, BoxError>>(PIECES);
@@ -98,7 +84,7 @@ impl ImageStore {
     }
 
     /// Loads an archive into Docker; returns Docker's messages about it.
-    pub(crate) async fn load(&self, docker: &Docker, archive: Bytestream) -> Result<Vec<String>, Error> {
+    pub(super) async fn load(&self, docker: &Docker, archive: Bytestream) -> Result<Vec<String>, Error> {
         let docker = docker.clone().with_timeout(TRANSFER_LIMIT);
         let mut loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
         let mut lines = Vec::new();
@@ -112,7 +98,7 @@ impl ImageStore {
     ///
     /// # Errors
     /// [`LoadError`], in words for its sender.
-    pub(crate) async fn take(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
+    async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
         let archive = looks_like_an_archive(archive).await?;
         if let (Some(length), Some(disk)) = (length, self.disk().await) {
             let needed = space_to_load(length);
@@ -195,7 +181,7 @@ impl ImageStore {
     ///
     /// # Errors
     /// Why it stays, as a sentence.
-    pub(crate) async fn remove(&self, id: &str) -> Result<(), String> {
+    pub(super) async fn remove_image(&self, id: &str) -> Result<(), String> {
         let docker = self.docker().await.map_err(|error| error.in_words())?;
         let failed = |error: Error| match status(&error) {
             Some(409) => "a container still uses it".to_owned(),
@@ -220,7 +206,7 @@ impl ImageStore {
     }
 
     /// All images, and those that containers use, by the engine's ids.
-    pub(crate) async fn stored(&self) -> Result<(Vec<Stored>, BTreeSet<String>), EngineError> {
+    async fn read_inventory(&self) -> Result<Inventory, EngineError> {
         let docker = self.docker().await?;
         let failed = |error: Error| EngineError::Failed {
             doing: "list the images".to_owned(),
@@ -242,17 +228,49 @@ impl ImageStore {
         let options = ListContainersOptionsBuilder::default().all(true).build();
         let containers = docker.list_containers(Some(options)).await.map_err(failed)?;
         let used = containers.into_iter().filter_map(|container| container.image_id);
-        Ok((stored, used.collect()))
+        Ok(Inventory {
+            images: stored,
+            in_use: used.collect(),
+        })
+    }
+}
+
+impl ImageStore for DockerImageStore {
+    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, String>> {
+        Box::pin(async move {
+            let docker = self.docker().await.map_err(|error| error.in_words())?;
+            let found = self
+                .find(&docker, need)
+                .await
+                .map_err(|error| error.to_string())?;
+            Ok(found.map(|held| {
+                let archive = Self::archive(&docker, &held.id);
+                (held, archive)
+            }))
+        })
     }
 
-    /// The disk that holds Docker's images; `None` where that is on another machine.
-    pub(crate) async fn disk(&self) -> Option<Disk> {
-        let docker = connect(self.place.as_deref()).await.ok()?;
-        let root = docker.info().await.ok()?.docker_root_dir?;
-        let found = rustix::fs::statvfs(Path::new(&root)).ok()?;
-        Some(Disk {
-            total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
-            free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
+    fn import(&self, length: Option<u64>, archive: Bytestream) -> BoxFuture<'_, Result<Loaded, LoadError>> {
+        self.load_upload(length, archive).boxed()
+    }
+
+    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>> {
+        self.remove_image(id).boxed()
+    }
+
+    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, String>> {
+        Box::pin(async move { self.read_inventory().await.map_err(|error| error.in_words()) })
+    }
+
+    fn disk(&self) -> BoxFuture<'_, Option<Disk>> {
+        Box::pin(async move {
+            let docker = connect(self.place.as_deref()).await.ok()?;
+            let root = docker.info().await.ok()?.docker_root_dir?;
+            let found = rustix::fs::statvfs(Path::new(&root)).ok()?;
+            Some(Disk {
+                total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
+                free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
+            })
         })
     }
 }

@@ -6,7 +6,7 @@
 use bollard::{Docker, models::ImageInspect, query_parameters::DownloadFromContainerOptionsBuilder};
 use futures_util::StreamExt;
 
-use super::image_store::ImageStore;
+use super::image_store::DockerImageStore;
 use crate::images::builtin::elf;
 
 /// How much of a program is read: its segment table is at the beginning.
@@ -25,7 +25,7 @@ const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 /// `container` was made from it. Checked once.
 pub(in super::super) async fn largest(
     docker: &Docker,
-    image_store: &ImageStore,
+    image_store: &DockerImageStore,
     container: &str,
     id: &str,
 ) -> Option<u32> {

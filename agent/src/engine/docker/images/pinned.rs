@@ -170,7 +170,7 @@ impl Images {
                 for held in new {
                     // It came with the copy, and was not requested.
                     if mark(docker, &held.id, ImageOrigin::Copied).await.is_ok() {
-                        _ = self.image_store.remove(&held.id).await;
+                        _ = self.image_store.remove_image(&held.id).await;
                     }
                 }
                 Err(EngineError::Refused(format!(

@@ -1,0 +1,112 @@
+//! Cleans up after a node that is not running: kills its containers, or removes everything that it created in Docker.
+//!
+//! Only objects that carry the node's label are touched.
+
+use std::collections::HashMap;
+
+use api::NodeId;
+use bollard::{
+    Docker,
+    errors::Error,
+    query_parameters::{
+        KillContainerOptions, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
+        RemoveContainerOptionsBuilder,
+    },
+};
+
+use super::{connect, firewall::forget_rules, labels};
+use crate::engine::EngineError;
+
+/// A node's containers could not be removed.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "containers of this node may be left in Docker: docker ps --all --filter label={label}={node} shows them",
+    label = labels::NODE
+)]
+pub struct LeftoversError {
+    node: NodeId,
+    source: EngineError,
+}
+
+/// Removes the containers, networks and firewall rules of `node` from the engine at `address`.
+///
+/// # Errors
+/// Fails if the engine cannot be reached or refuses a request.
+pub async fn remove_leftovers(address: Option<&str>, node: NodeId) -> Result<(), LeftoversError> {
+    let removed = async { DockerHost::connect(address).await?.remove_all(node).await };
+    removed.await.map_err(|source| LeftoversError { node, source })
+}
+
+/// A connection to a Docker Engine that one or more nodes use.
+#[derive(Clone, Debug)]
+pub struct DockerHost(Docker);
+
+impl DockerHost {
+    /// Connects to the Docker Engine at `address`; see [`connect`].
+    ///
+    /// # Errors
+    /// Fails if Docker does not respond.
+    pub async fn connect(address: Option<&str>) -> Result<Self, EngineError> {
+        connect(address).await.map(Self)
+    }
+
+    /// Kills the running containers of `node` without removing them.
+    ///
+    /// # Errors
+    /// Fails if the containers cannot be listed.
+    pub async fn kill_containers(&self, node: NodeId) -> Result<(), EngineError> {
+        for id in self.containers(node, false).await? {
+            // The container may have exited since it was listed.
+            _ = self.0.kill_container(&id, None::<KillContainerOptions>).await;
+        }
+        Ok(())
+    }
+
+    /// Removes the containers, networks and firewall rules of `node`.
+    ///
+    /// # Errors
+    /// Fails if Docker does not respond or refuses a request.
+    pub async fn remove_all(&self, node: NodeId) -> Result<(), EngineError> {
+        for id in self.containers(node, true).await? {
+            let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
+            let removed = self.0.remove_container(&id, Some(options)).await;
+            removed.map_err(failed("remove a container"))?;
+        }
+        let options = ListNetworksOptionsBuilder::new()
+            .filters(&label_filter(node))
+            .build();
+        let networks = self.0.list_networks(Some(options)).await;
+        for network in networks.map_err(failed("list networks"))? {
+            if let Some(id) = network.id {
+                self.0
+                    .remove_network(&id)
+                    .await
+                    .map_err(failed("remove a network"))?;
+            }
+        }
+        forget_rules(node).await;
+        Ok(())
+    }
+
+    /// Returns the ids of the node's running containers, or of `all` its containers.
+    async fn containers(&self, node: NodeId, all: bool) -> Result<Vec<String>, EngineError> {
+        let options = ListContainersOptionsBuilder::new()
+            .all(all)
+            .filters(&label_filter(node))
+            .build();
+        let list = self.0.list_containers(Some(options)).await;
+        let list = list.map_err(failed("list containers"))?;
+        Ok(list.into_iter().filter_map(|container| container.id).collect())
+    }
+}
+
+fn label_filter(node: NodeId) -> HashMap<&'static str, Vec<String>> {
+    HashMap::from([("label", vec![format!("{}={node}", labels::NODE)])])
+}
+
+fn failed(doing: &'static str) -> impl FnOnce(Error) -> EngineError {
+    move |error| EngineError::Failed {
+        doing: doing.to_owned(),
+        source: Box::new(error),
+    }
+}

@@ -1,0 +1,66 @@
+//! The interfaces through which the agent stores and builds images, independently of the engine.
+
+use std::{collections::BTreeSet, fmt::Debug};
+
+use api::{
+    builds::BuildNews,
+    images::{HeldImage, Loaded},
+};
+use futures_util::future::BoxFuture;
+use tokio::sync::mpsc;
+
+use super::{
+    Bytestream, NeededImage,
+    clean::{Disk, Stored},
+};
+
+/// An engine's image storage. Errors are messages for users.
+pub trait ImageStore: Debug + Send + Sync {
+    /// Finds the image and exports it as an archive without names. Returns `None` if this node does not have it.
+    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, String>>;
+
+    /// Imports all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
+    fn import(&self, length: Option<u64>, archive: Bytestream) -> BoxFuture<'_, Result<Loaded, LoadError>>;
+
+    /// Removes an image with all its names. Refuses to remove images that Bramble did not add.
+    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Lists all images, and the ones that containers use.
+    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, String>>;
+
+    /// Measures the disk that holds the images. Returns `None` if it is on another machine.
+    fn disk(&self) -> BoxFuture<'_, Option<Disk>>;
+}
+
+/// Builds images into an engine's image storage.
+pub(crate) trait ImageBuilder: Debug + Send + Sync {
+    /// Runs the build that `request` describes (see [`api::builds`]), and sends its log and result to `news`. Cancels
+    /// the build if the receiver is dropped.
+    fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()>;
+}
+
+/// An exported image and its archive.
+pub type Export = (HeldImage, Bytestream);
+
+/// The contents of an [`ImageStore`].
+#[derive(Debug)]
+pub struct Inventory {
+    /// All images.
+    pub images: Vec<Stored>,
+    /// The engine's ids of the images that containers use.
+    pub in_use: BTreeSet<String>,
+}
+
+/// The reason why an archive was rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// The archive is not valid.
+    #[error("{0}")]
+    Archive(String),
+    /// The disk is full.
+    #[error("{0}")]
+    NoRoom(String),
+    /// The engine failed.
+    #[error("{0}")]
+    Engine(String),
+}
