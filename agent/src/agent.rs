@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc};
 
-use api::{NodeId, sensors::Warning};
+use api::{NodeId, sensors::Warning, updates::Version};
 use futures_util::future::{BoxFuture, OptionFuture};
 use gateway::Gateway;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 
@@ -18,19 +18,33 @@ use crate::{
         process::{ProcessConfig, ProcessEngine},
     },
     files::{
-        secrets::{self as kept, Secrets},
-        sources::{self as code, SourceCode},
+        secrets::{self, Secrets},
+        sources::{self, SourceCode},
     },
-    images::{ImagePort, Sources, cleaner},
-    leader::{counts::Counts, heartbeat::Heartbeat, members::Members, sync::Sync},
+    images::{
+        ImagePort, Sources, cleaner,
+        listing::{ImageLister, ListRequest},
+    },
+    leader::{
+        channels::{self, LeaderNotice, SyncTrigger},
+        counts::Counts,
+        heartbeat::Heartbeat,
+        members::Members,
+        sync::Sync,
+    },
     machine::{
         health_monitor::{self, HealthMonitor},
         light::NodeLight,
         screen_message::ScreenMessage,
     },
-    replicas::{callers::Callers, logs::Logs, reconciler::Reconciler, sleep},
-    shared::{LeaderNotice, Report, Shared},
-    updates::Updates,
+    replicas::{
+        callers::Callers,
+        handles::{OrderSink, Report, SharedReplicas},
+        logs::Logs,
+        reconciler::{self, Reconciler},
+        sleep, usage,
+    },
+    updates::{self, Updates},
 };
 
 /// A loopback address for this node, so that several on one machine have each its own port 8080.
@@ -56,7 +70,7 @@ pub enum AgentError {
 
 /// Makes an agent stop all its replicas in good order, because its node leaves the bramble.
 #[derive(Clone, Debug)]
-pub struct LeaveHandle(Arc<Shared>);
+pub struct LeaveHandle(OrderSink);
 
 impl LeaveHandle {
     /// From now on, runs nothing of the bramble here, whatever its leader orders; [`Agent::is_empty`] tells when that
@@ -75,20 +89,22 @@ pub struct Agent {
     client: Client,
     /// Reaches other nodes for long transfers.
     bulk: Client,
-    shared: Arc<Shared>,
+    replicas: SharedReplicas,
+    sync_outputs: channels::Outputs,
+    reconciler_outputs: reconciler::Outputs,
+    controller_warning: watch::Receiver<Option<Warning>>,
     counts: Counts,
-    sources: Sources,
-    /// Docker's images, where this node runs Docker.
+    image_sources: Sources,
+    /// `None` unless this node runs Docker.
     image_store: Option<DockerImageStore>,
+    image_lister: ImageLister,
+    list_requests: mpsc::UnboundedReceiver<ListRequest>,
     logs: Logs,
     callers: Callers,
-    secrets: Secrets,
-    source_code: SourceCode,
-    light: NodeLight,
-    screen_message: ScreenMessage,
     heartbeat: Heartbeat,
     updates: Option<Updates>,
     stick_lender: Lender,
+    update_on_stick: watch::Sender<Option<Version>>,
 }
 
 impl Agent {
@@ -110,16 +126,16 @@ impl Agent {
         };
         std::fs::create_dir_all(&config.state_dir).map_err(unusable)?;
         config.state_dir = config.state_dir.canonicalize().map_err(unusable)?;
-        let shared = Shared::new(config.facts().memory);
+        let replicas = SharedReplicas::new(config.facts().memory);
+        let sync_outputs = channels::Outputs::new(OrderSink::new(replicas.clone()));
+        let (image_lister, list_requests) = ImageLister::new();
         let counts = Counts::open(config.node, gateway.clone(), &config.state_dir);
-        let sources = Sources::new(
+        let image_sources = Sources::new(
             client.clone(),
             bulk.clone(),
             gateway.clone(),
-            shared.holders.subscribe(),
+            sync_outputs.holders.subscribe(),
         );
-        let secrets = Secrets::new(kept::home(config.node), client.clone(), gateway.clone());
-        let source_code = SourceCode::new(code::home(config.node), client.clone(), gateway.clone());
         let image_store = match &config.engine {
             EngineConfig::Docker { place } => Some(DockerImageStore::new(place.clone())),
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
@@ -131,40 +147,40 @@ impl Agent {
             gateway,
             client,
             bulk,
-            shared: Arc::new(shared),
+            replicas,
+            sync_outputs,
+            reconciler_outputs: reconciler::Outputs::default(),
+            controller_warning: watch::channel(None).1,
             counts,
-            sources,
+            image_sources,
             image_store,
+            image_lister,
+            list_requests,
             logs: Logs::default(),
             callers: Callers::default(),
-            secrets,
-            source_code,
-            light: NodeLight::default(),
-            screen_message: ScreenMessage::default(),
             heartbeat: Heartbeat::default(),
             updates: None,
+            update_on_stick: watch::Sender::default(),
         })
     }
 
     /// Shows the signals that the leader asks for on this light.
     #[must_use]
-    pub fn with_light(self, light: NodeLight) -> Self {
-        Self { light, ..self }
+    pub fn with_light(mut self, light: NodeLight) -> Self {
+        self.sync_outputs.light = light;
+        self
     }
 
     /// Writes the message for people in front of this Pi to this screen message.
     #[must_use]
-    pub fn with_screen_message(self, screen_message: ScreenMessage) -> Self {
-        Self {
-            screen_message,
-            ..self
-        }
+    pub fn with_screen_message(mut self, screen_message: ScreenMessage) -> Self {
+        self.sync_outputs.screen_message = screen_message;
+        self
     }
 
     /// Updates this node when the leader says so.
     #[must_use]
     pub fn with_updates(self, updates: Updates) -> Self {
-        self.shared.update.send_replace(updates.news());
         Self {
             updates: Some(updates),
             ..self
@@ -177,17 +193,26 @@ impl Agent {
         Self { heartbeat, ..self }
     }
 
+    /// Reports the warnings of this node's controller to the leader.
+    #[must_use]
+    pub fn with_controller_warning(self, controller_warning: watch::Receiver<Option<Warning>>) -> Self {
+        Self {
+            controller_warning,
+            ..self
+        }
+    }
+
     /// Answers other nodes' requests about images.
     pub fn images(&self) -> ImagePort {
         let builder = |image_store| {
-            let (builtin_dir, sources) = (self.config.builtin_dir.clone(), self.sources.clone());
+            let (builtin_dir, sources) = (self.config.builtin_dir.clone(), self.image_sources.clone());
             Arc::new(DockerImageBuilder::new(builtin_dir, image_store, sources)) as _
         };
         ImagePort::new(
             self.image_store.clone().map(|store| Arc::new(store) as _),
             self.image_store.clone().map(builder),
-            Arc::clone(&self.shared),
-            self.sources.clone(),
+            self.image_lister.clone(),
+            self.image_sources.clone(),
             self.gateway.clone(),
         )
     }
@@ -199,8 +224,8 @@ impl Agent {
             self.stick_lender.clone(),
             self.gateway.clone(),
             self.bulk.clone(),
-            self.light.clone(),
-            Arc::clone(&self.shared),
+            self.sync_outputs.light.clone(),
+            self.update_on_stick.clone(),
             self.updates.clone(),
         )
     }
@@ -215,15 +240,9 @@ impl Agent {
         self.callers.clone()
     }
 
-    /// Takes a problem of this node that concerns neither its machine nor its engine; it is reported to the leader with
-    /// the rest.
-    pub fn trouble(&self) -> watch::Sender<Option<Warning>> {
-        self.shared.trouble.clone()
-    }
-
     /// What the leader reports about the bramble as a whole, now and at each change.
     pub fn leader_notice(&self) -> watch::Receiver<LeaderNotice> {
-        self.shared.leader_notice.subscribe()
+        self.sync_outputs.notice.subscribe()
     }
 
     /// Invocation counts, to be saved at a planned stop.
@@ -233,12 +252,12 @@ impl Agent {
 
     /// A handle for a node that leaves its bramble by itself.
     pub fn leave(&self) -> LeaveHandle {
-        LeaveHandle(Arc::clone(&self.shared))
+        LeaveHandle(self.sync_outputs.orders.clone())
     }
 
     /// Waits until the engine reports that nothing of the bramble runs here any more.
     pub fn is_empty(&self) -> impl Future<Output = ()> + use<> {
-        let mut report = self.shared.report.subscribe();
+        let mut report = self.reconciler_outputs.report.subscribe();
         async move {
             let empty = |report: &Report| report.replicas.as_ref().is_some_and(BTreeMap::is_empty);
             // Fails only when the agent ends.
@@ -249,7 +268,7 @@ impl Agent {
     /// The address at which replicas reach this node, once it is known: the node takes HTTP there, for functions that
     /// call `http://gateway:8080`. Stays `None` where replicas have no network of their own.
     pub fn bridge_gateway(&self) -> watch::Receiver<Option<IpAddr>> {
-        self.shared.bridge.subscribe()
+        self.reconciler_outputs.bridge.subscribe()
     }
 
     /// Runs until `stop`. Containers are left running then, as they are when this process is killed: the next agent
@@ -269,14 +288,14 @@ impl Agent {
                     node: config.node,
                     bramble: config.bramble.clone(),
                     builtin_dir: config.builtin_dir.clone(),
-                    secrets_dir: kept::home(config.node),
-                    sources_dir: code::home(config.node),
+                    secrets_dir: secrets::home(config.node),
+                    sources_dir: sources::home(config.node),
                     root: config.root.clone(),
                     image_store: self
                         .image_store
                         .clone()
                         .unwrap_or_else(|| DockerImageStore::new(place.clone())),
-                    sources: self.sources.clone(),
+                    sources: self.image_sources.clone(),
                 });
                 self.run_with(engine, stop).await;
             }
@@ -284,8 +303,8 @@ impl Agent {
                 let engine = ProcessEngine::new(ProcessConfig {
                     gateway: loopback_of(config.node),
                     builtin_dir: config.builtin_dir.clone(),
-                    secrets_dir: kept::home(config.node),
-                    sources_dir: code::home(config.node),
+                    secrets_dir: secrets::home(config.node),
+                    sources_dir: sources::home(config.node),
                     run_dir: config.state_dir.join("run"),
                     sandbox: sandbox.clone(),
                 });
@@ -303,58 +322,96 @@ impl Agent {
         let engine = Arc::new(engine);
         self.logs.read_from(engine.clone());
         self.callers.recognise_by(engine.clone());
-        let wanted = self.shared.secrets.subscribe();
-        let secrets = self.secrets.clone();
-        let secrets = secrets.follow(wanted, self.shared.clone(), stop.clone());
-        let wanted = self.shared.source_code.subscribe();
-        let source_code = self.source_code.clone();
-        let source_code = source_code.follow(wanted, self.shared.clone(), stop.clone());
-        let sticks = self.sticks().run(stop.clone());
-        let updating = self.updates.map(|updates| {
-            let (shared, gateway) = (self.shared.clone(), self.gateway.clone());
-            updates.follow(shared, self.bulk, gateway, stop.clone())
+        let sticks = self.sticks();
+        let (node, client, gateway) = (self.config.node, &self.client, &self.gateway);
+        let secrets = Secrets::new(secrets::home(node), client.clone(), gateway.clone());
+        let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone());
+        let mut monitor = HealthMonitor::new(self.config.clone());
+
+        // Each sender moves into the one task that writes to it.
+        let (vitals_sender, vitals) = watch::channel(monitor.look());
+        let (usage_sender, usage) = watch::channel(BTreeMap::new());
+        let (status_sender, update) =
+            watch::channel(self.updates.as_ref().map(Updates::status).unwrap_or_default());
+        let report = self.reconciler_outputs.report.subscribe();
+        let trigger = SyncTrigger::default();
+
+        let orders = &self.sync_outputs.orders;
+        let (leaving, fetched) = (|| self.replicas.leaving(), || trigger.fire());
+        let fetch_secrets = secrets
+            .clone()
+            .follow(orders.needed_secrets(), leaving, fetched, stop.clone());
+        let fetch_source_code =
+            source_code
+                .clone()
+                .follow(orders.needed_source_code(), leaving, fetched, stop.clone());
+        let updater = self.updates.map(|updates| {
+            let channels = updates::Channels {
+                order: self.sync_outputs.update_order.subscribe(),
+                notice: self.sync_outputs.notice.subscribe(),
+                report: report.clone(),
+                controller_warning: self.controller_warning.clone(),
+                status: status_sender,
+                sync: trigger.clone(),
+            };
+            updates.follow(channels, self.bulk, gateway.clone(), stop.clone())
         });
         let sleeper = sleep::run(
             engine.clone(),
-            self.shared.clone(),
-            self.gateway.clone(),
+            self.replicas.clone(),
+            report.clone(),
+            vitals.clone(),
+            gateway.clone(),
+            stop.clone(),
+        );
+        let meter = usage::run(
+            engine.clone(),
+            self.replicas.clone(),
+            report.clone(),
+            usage_sender,
             stop.clone(),
         );
         let reconciler = Reconciler::new(
-            engine.clone(),
-            self.shared.clone(),
+            engine,
+            self.replicas.clone(),
+            self.reconciler_outputs,
+            self.list_requests,
             self.gateway,
-            self.secrets,
-            self.source_code,
+            secrets,
+            source_code,
         );
-        let mut health_monitor = HealthMonitor::new(self.config.clone());
-        self.shared.vitals.send_replace(health_monitor.look());
-        let health_monitor = health_monitor::run(health_monitor, engine, self.shared.clone(), stop.clone());
+        let inputs = channels::Inputs {
+            report,
+            usage,
+            vitals,
+            controller_warning: self.controller_warning,
+            update,
+            update_on_stick: self.update_on_stick.subscribe(),
+            triggered: trigger.subscribe(),
+        };
         let sync = Sync::new(
             self.config,
             self.members,
-            self.shared,
+            inputs,
+            self.sync_outputs,
             self.counts,
             self.client,
-            self.light,
-            self.screen_message,
         );
-        let (image_store, sources, cleaner_stop) = (self.image_store, self.sources, stop.clone());
-        let cleaner = async {
-            if let Some(image_store) = image_store {
-                cleaner::run(&image_store, sources, cleaner_stop).await;
-            }
-        };
+        let cleaner = self
+            .image_store
+            .as_ref()
+            .map(|store| cleaner::run(store, self.image_sources, stop.clone()));
         tokio::join!(
             reconciler.run(stop.clone()),
-            sync.run(self.heartbeat, stop),
-            cleaner,
+            sync.run(self.heartbeat, stop.clone()),
+            OptionFuture::from(cleaner),
             sleeper,
-            secrets,
-            source_code,
-            OptionFuture::from(updating),
-            health_monitor,
-            sticks
+            meter,
+            fetch_secrets,
+            fetch_source_code,
+            OptionFuture::from(updater),
+            health_monitor::run(monitor, vitals_sender, stop.clone()),
+            sticks.run(stop.clone()),
         );
     }
 }

@@ -5,13 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{Cpu, Memory, NodeFacts, NodeId};
+use api::{Cpu, Memory, NodeId};
 
 use crate::{
-    discovery::rejected_peers::RejectedPeers,
-    engine::{EngineFacts, fake::SharedFakeEngine},
-    leader::members::OwnAddress,
-    machine::facts::Machine,
+    discovery::{interfaces::OwnAddress, rejected_peers::RejectedPeers},
+    engine::fake::SharedFakeEngine,
 };
 
 /// The configuration of an agent.
@@ -43,11 +41,6 @@ pub struct AgentConfig {
 }
 
 impl AgentConfig {
-    /// The facts about this node, before its engine was asked what it can do.
-    pub fn facts(&self) -> NodeFacts {
-        Machine::read(&self.root).facts(self, &EngineFacts::default())
-    }
-
     /// Whether this node has a machine to itself. A virtual Pi has neither card nor power supply: problems of the
     /// computer that it runs on are not its own. One that is given files of its own does count.
     pub(crate) fn is_its_own_machine(&self) -> bool {

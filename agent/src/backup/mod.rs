@@ -16,7 +16,6 @@ use std::{
     collections::{BTreeMap, btree_map::Entry},
     io, iter,
     path::PathBuf,
-    sync::Arc,
     time::Duration,
 };
 
@@ -30,7 +29,7 @@ use gateway::Gateway;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::spawn_blocking,
     time::{Instant, sleep},
 };
@@ -38,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use transport::{Answer, Body, Client, Peer};
 
-use crate::{config::AgentConfig, machine::light::NodeLight, shared::Shared, updates::Updates};
+use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
 pub(crate) use loan::Lender;
 
 /// Time between two looks for sticks.
@@ -82,7 +81,8 @@ pub struct Sticks {
     gateway: Gateway,
     bulk: Client,
     light: NodeLight,
-    shared: Arc<Shared>,
+    /// The newest update on any stick.
+    newest_update: watch::Sender<Option<Version>>,
     updates: Option<Updates>,
     is_own_machine: bool,
 }
@@ -95,7 +95,7 @@ impl Sticks {
         gateway: Gateway,
         bulk: Client,
         light: NodeLight,
-        shared: Arc<Shared>,
+        newest_update: watch::Sender<Option<Version>>,
         updates: Option<Updates>,
     ) -> Self {
         Self {
@@ -104,7 +104,7 @@ impl Sticks {
             gateway,
             bulk,
             light,
-            shared,
+            newest_update,
             updates,
             is_own_machine: config.is_its_own_machine(),
         }
@@ -139,7 +139,7 @@ impl Sticks {
                 }
             }
             let newest = known.values().filter_map(|stick| stick.update).max();
-            self.shared.update.send_modify(|news| news.on_stick = newest);
+            self.newest_update.send_replace(newest);
             for (device, stick) in &mut known {
                 if stick.next.is_none_or(|next| next <= Instant::now()) {
                     let pause = self.visit(device, &mut stick.latest).await;

@@ -39,7 +39,7 @@ impl Sticks {
 
     async fn keep_update(&self) -> Result<Version, UpdateError> {
         let _turn = self.lender.turn().await;
-        let reported = self.shared.update.borrow().on_stick;
+        let reported = *self.newest_update.borrow();
         let (Some(version), Some(updates)) = (reported, &self.updates) else {
             return Err(UpdateError::Unplugged);
         };

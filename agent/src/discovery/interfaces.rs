@@ -118,6 +118,25 @@ impl Interfaces {
     }
 }
 
+/// The address that this node gives to others.
+#[derive(Clone, Debug)]
+pub enum OwnAddress {
+    /// Always this one.
+    Fixed(SocketAddr),
+    /// The current address of these interfaces, with this port.
+    Of(Interfaces, u16),
+}
+
+impl OwnAddress {
+    /// The current address; loopback where the machine has no other one.
+    pub fn now(&self) -> SocketAddr {
+        match self {
+            Self::Fixed(address) => *address,
+            Self::Of(interfaces, port) => interfaces.best(*port),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

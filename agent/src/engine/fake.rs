@@ -13,12 +13,9 @@ use api::{FunctionName, Memory, ReplicaId, images::HeldImage};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::Notify;
 
-use crate::{
-    engine::{
-        Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Written,
-        egress,
-    },
-    replicas::plan::Step,
+use crate::engine::{
+    Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Step,
+    Written, egress,
 };
 
 /// Replicas that are only in memory.

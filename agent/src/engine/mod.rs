@@ -6,15 +6,17 @@
 
 pub mod docker;
 pub mod fake;
-pub(crate) mod last_output;
+mod last_output;
+pub(crate) mod platforms;
 pub mod process;
+mod step;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     error::Error,
     net::{IpAddr, SocketAddr},
     sync::Arc,
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use api::{
@@ -23,8 +25,8 @@ use api::{
 };
 use futures_util::stream::BoxStream;
 
-use crate::replicas::plan::Step;
 pub use docker::{LeftoversError, remove_leftovers};
+pub use step::Step;
 
 /// The interface that the agent requires of an engine.
 pub trait Engine: Send + Sync + 'static {
@@ -147,6 +149,15 @@ pub struct LogsWanted {
     pub since: Option<Timestamp>,
     /// Whether to go on with lines that are written later.
     pub follow: bool,
+}
+
+/// Returns the time that is `age` ago by this node's own clock, which also stamps its lines.
+pub(crate) fn ago(age: Duration) -> Timestamp {
+    let now = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    let ms = now.saturating_sub(age).as_millis();
+    Timestamp::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
 /// One line that a replica wrote.

@@ -39,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use transport::{Body, Client, Peer};
 
-use crate::{engine::EngineError, shared::Shared};
+use crate::engine::EngineError;
 
 /// How long the leader may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -118,21 +118,24 @@ impl<K: Kind> FunctionFiles<K> {
 
     /// Follows the wanted versions until `stop`: new ones replace old ones, and files that no replica here needs any more are
     /// removed. None is removed before the wanted ones are known: replicas of an earlier agent have its directories mounted.
+    ///
+    /// `leaving` returns the functions whose replicas are still shutting down, or `None` if that is unknown. `fetched` is
+    /// called after each round of fetching.
     pub(crate) async fn follow(
         self,
         mut wanted: watch::Receiver<Option<Needed<K>>>,
-        shared: Arc<Shared>,
+        leaving: impl Fn() -> Option<BTreeSet<FunctionName>>,
+        fetched: impl Fn(),
         stop: CancellationToken,
     ) {
         loop {
-            let mut all = self.forget_unwanted(&mut wanted, &shared).await;
+            let mut all = self.forget_unwanted(&mut wanted, &leaving).await;
             let now = wanted.borrow().clone().unwrap_or_default();
             for (function, versions) in &now {
                 all &= self.fetch(function, versions).await.is_ok();
             }
             if !now.is_empty() {
-                // The leader is told at once what is here now.
-                shared.report.send_modify(|_| {});
+                fetched();
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -212,7 +215,7 @@ impl<K: Kind> FunctionFiles<K> {
     async fn forget_unwanted(
         &self,
         wanted: &mut watch::Receiver<Option<Needed<K>>>,
-        shared: &Shared,
+        leaving: &impl Fn() -> Option<BTreeSet<FunctionName>>,
     ) -> bool {
         // Held to the end: nothing is fetched for a function that begins here while its directory is removed.
         let mut have = self.0.have.lock().await;
@@ -220,7 +223,7 @@ impl<K: Kind> FunctionFiles<K> {
             return true;
         };
         have.retain(|function, _| wanted.contains_key(function));
-        let Some(leaving) = shared.replicas().leaving() else {
+        let Some(leaving) = leaving() else {
             return false;
         };
         let wanted: BTreeSet<String> = wanted.keys().map(ToString::to_string).collect();

@@ -18,6 +18,7 @@ pub mod clean;
 pub mod cleaner;
 pub mod copy;
 pub mod export;
+pub(crate) mod listing;
 pub(crate) mod port;
 mod query;
 pub(crate) mod sources;

@@ -23,10 +23,10 @@ use transport::BoxError;
 use super::{
     Bytestream, ImageBuilder, ImageStore, LoadError, NeededImage, Sources, data_of,
     export::{ResumeError, resume},
+    listing::ImageLister,
     query::value,
     sources::{CONTENT_HEADER, NODE_HEADER, SIZE_HEADER},
 };
-use crate::shared::Shared;
 
 /// Images that are sent at the same time: a card reads no faster for more.
 const AT_ONCE: usize = 2;
@@ -47,7 +47,7 @@ pub struct ImagePort {
     /// `None` where the engine keeps no images.
     image_store: Option<Arc<dyn ImageStore>>,
     builder: Option<Arc<dyn ImageBuilder>>,
-    shared: Arc<Shared>,
+    lister: ImageLister,
     sources: Sources,
     /// Knows this node's name.
     gateway: Gateway,
@@ -58,14 +58,14 @@ impl ImagePort {
     pub(crate) fn new(
         image_store: Option<Arc<dyn ImageStore>>,
         builder: Option<Arc<dyn ImageBuilder>>,
-        shared: Arc<Shared>,
+        lister: ImageLister,
         sources: Sources,
         gateway: Gateway,
     ) -> Self {
         Self {
             image_store,
             builder,
-            shared,
+            lister,
             sources,
             gateway,
             turns: Arc::new(Semaphore::new(AT_ONCE)),
@@ -120,7 +120,7 @@ impl ImagePort {
     }
 
     async fn list(&self) -> Response<Body> {
-        match self.shared.list_images().await {
+        match self.lister.list().await {
             Some(images) => json(&Holdings {
                 version: images.version,
                 images: Some(images.held.clone()),

@@ -30,26 +30,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use transport::PeerStatus;
 
-use crate::discovery::Interfaces;
-
-/// The address that this node gives to others.
-#[derive(Clone, Debug)]
-pub enum OwnAddress {
-    /// Always this one.
-    Fixed(SocketAddr),
-    /// The current address of these interfaces, with this port.
-    Of(Interfaces, u16),
-}
-
-impl OwnAddress {
-    /// The current address; loopback where the machine has no other one.
-    pub fn now(&self) -> SocketAddr {
-        match self {
-            Self::Fixed(address) => *address,
-            Self::Of(interfaces, port) => interfaces.best(*port),
-        }
-    }
-}
+use crate::discovery::interfaces::OwnAddress;
 
 /// The controller of this node, as far as it knows members. Everything is `None` or `false` while none runs.
 pub trait OwnController: Debug + Send + Sync {

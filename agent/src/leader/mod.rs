@@ -1,5 +1,6 @@
 //! Talks to the leader: sends this node's reports and tracks the bramble's members.
 
+pub(crate) mod channels;
 pub(crate) mod counts;
 pub(crate) mod heartbeat;
 pub(crate) mod members;

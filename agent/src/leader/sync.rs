@@ -17,10 +17,7 @@ use bytes::Bytes;
 use gateway::Gateway;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep, sleep_until, timeout},
-};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use transport::{Body, Client, Peer, REMOVED};
@@ -28,13 +25,16 @@ use transport::{Body, Client, Peer, REMOVED};
 use crate::{
     config::AgentConfig,
     files::sources,
-    leader::{counts::Counts, heartbeat::Heartbeat, members::Members},
-    machine::{
-        facts::Machine,
-        light::{NodeLight, Stage},
-        screen_message::ScreenMessage,
+    images::listing::ImageList,
+    leader::{
+        channels::{Inputs, Outputs},
+        counts::Counts,
+        heartbeat::Heartbeat,
+        members::Members,
     },
-    shared::{Images, Report, Shared},
+    machine::{facts::Machine, light::Stage},
+    publish::publish,
+    replicas::handles::Report,
 };
 
 /// Longest that an answer may take: a leader lets a request hang for a second. This must leave time to reach another
@@ -54,12 +54,11 @@ pub(crate) struct Sync {
     config: Arc<AgentConfig>,
     members: Members,
     machine: Machine,
-    shared: Arc<Shared>,
+    inputs: Inputs,
+    outputs: Outputs,
     gateway: Gateway,
     counts: Counts,
     client: Client,
-    light: NodeLight,
-    screen_message: ScreenMessage,
     routes: Option<Generation>,
     /// Version of this node's image list that the leader has.
     leader_knows: Option<u64>,
@@ -108,19 +107,17 @@ impl Sync {
     pub(crate) fn new(
         config: Arc<AgentConfig>,
         members: Members,
-        shared: Arc<Shared>,
+        inputs: Inputs,
+        outputs: Outputs,
         counts: Counts,
         client: Client,
-        light: NodeLight,
-        screen_message: ScreenMessage,
     ) -> Self {
         Self {
             machine: Machine::read(&config.root),
             config,
             members,
-            light,
-            screen_message,
-            shared,
+            inputs,
+            outputs,
             gateway: counts.gateway().clone(),
             counts,
             client,
@@ -138,12 +135,11 @@ impl Sync {
 
     /// Exchanges reports and orders until `stop`, and beats `heartbeat` while it does.
     pub(crate) async fn run(mut self, heartbeat: Heartbeat, stop: CancellationToken) {
-        let mut news = self.shared.report.subscribe();
         loop {
             heartbeat.beat();
             let exchange = tokio::select! {
                 () = stop.cancelled() => return,
-                exchange = self.exchange(&mut news) => exchange,
+                exchange = self.exchange() => exchange,
             };
             match exchange {
                 Exchange::News => {}
@@ -160,17 +156,18 @@ impl Sync {
         }
     }
 
-    async fn exchange(&mut self, news: &mut watch::Receiver<Report>) -> Exchange {
+    async fn exchange(&mut self) -> Exchange {
         let Some(peer) = self.leader.or_else(|| self.controller()) else {
             return Exchange::Again;
         };
-        let report = news.borrow_and_update().clone();
+        self.inputs.triggered.mark_unchanged();
+        let report = self.inputs.report.borrow_and_update().clone();
         let request = versioned::encode(&self.request(report, peer));
         let began = Instant::now();
         let has_news = async {
             tokio::select! {
-                // The sender lives as long as this.
-                _ = news.changed() => {}
+                Ok(()) = self.inputs.report.changed() => {}
+                Ok(()) = self.inputs.triggered.changed() => {}
                 () = self.gateway.woken() => {}
             }
             sleep_until(began + SHORTEST).await;
@@ -206,15 +203,15 @@ impl Sync {
                 if std::mem::take(&mut self.cut_off) {
                     info!(leader = %peer.id, "the leader answers again");
                 }
-                self.light.told(orders.light.clone());
+                self.outputs.light.told(orders.light.clone());
                 let ended = orders.dissolved.is_some() || orders.power.is_some();
-                self.shared.leader_notice.send_modify(|told| {
-                    told.heard = Instant::now();
-                    told.work |= orders.modified_by_user;
-                    told.dissolved = orders.dissolved;
-                    told.power = orders.power;
-                    if told.name != orders.name && orders.name.is_some() {
-                        told.name.clone_from(&orders.name);
+                self.outputs.notice.send_modify(|notice| {
+                    notice.heard = Instant::now();
+                    notice.modified_by_user |= orders.modified_by_user;
+                    notice.dissolved = orders.dissolved;
+                    notice.power = orders.power;
+                    if notice.name != orders.name && orders.name.is_some() {
+                        notice.name.clone_from(&orders.name);
                     }
                 });
                 match self.follow(orders) {
@@ -236,7 +233,7 @@ impl Sync {
             }
             Ok(SyncAnswer::NotLeader { leader: None }) => self.try_next(),
             Ok(SyncAnswer::NotAdmitted) => {
-                self.light.stage(Stage::Waiting);
+                self.outputs.light.stage(Stage::Waiting);
                 self.complain(peer, "this node is not part of the bramble");
                 self.try_next()
             }
@@ -245,8 +242,9 @@ impl Sync {
                     by = %peer.id,
                     "this node was removed from the bramble: it stops its replicas, and stays out until it is admitted again"
                 );
-                self.light.stage(Stage::Waiting);
-                self.shared.leave();
+                self.outputs.light.stage(Stage::Waiting);
+                self.outputs.orders.stop_all();
+                self.outputs.notice.send_modify(|notice| notice.removed = true);
                 Exchange::Last
             }
             Err(error) => {
@@ -293,12 +291,12 @@ impl Sync {
     }
 
     fn request(&self, mut report: Report, to: Peer) -> SyncRequest {
-        let usage = self.shared.usage.borrow();
+        let usage = self.inputs.usage.borrow();
         for (id, replica) in report.replicas.iter_mut().flatten() {
             replica.usage = usage.get(id).copied();
             replica.source = sources::current(self.config.node, &replica.function);
         }
-        let update = self.shared.update.borrow().clone();
+        let update = self.inputs.update.borrow().clone();
         let mut facts = self.machine.facts(&self.config, &report.engine_facts);
         if let Some(before) = update.before {
             facts.version = before;
@@ -313,14 +311,18 @@ impl Sync {
             incarnation: self.counts.incarnation(),
             facts,
             vitals,
-            generation: self.shared.replicas().generation(),
+            generation: self.outputs.orders.generation(),
             routes: self.routes,
             replicas: report.replicas,
             counters: self.gateway.counters(),
             holdings: self.holdings(report.images),
             rejected_peers: self.config.rejected_peers.to_tell(),
             update: update.report,
-            update_on_stick: update.on_stick.map(|version| version.to_string()),
+            update_on_stick: self
+                .inputs
+                .update_on_stick
+                .borrow()
+                .map(|version| version.to_string()),
             totals: match self.informed == Some(to.id) {
                 true => Totals::default(),
                 false => self.counts.known(),
@@ -330,9 +332,9 @@ impl Sync {
 
     /// This node's health; the problems of its machine are already in it.
     fn vitals(&self, warnings: BTreeSet<String>) -> NodeVitals {
-        let mut vitals = self.shared.vitals.borrow().clone();
-        let trouble = self.shared.trouble.borrow().clone();
-        vitals.problems.splice(0..0, trouble);
+        let mut vitals = self.inputs.vitals.borrow().clone();
+        let warning = self.inputs.controller_warning.borrow().clone();
+        vitals.problems.splice(0..0, warning);
         NodeVitals {
             warnings,
             warnings_i18n: Vec::new(),
@@ -341,7 +343,7 @@ impl Sync {
     }
 
     /// The engine's images; complete only where the leader does not know them.
-    fn holdings(&self, images: Option<Arc<Images>>) -> Holdings {
+    fn holdings(&self, images: Option<Arc<ImageList>>) -> Holdings {
         images.map_or_else(Holdings::default, |images| Holdings {
             version: images.version,
             images: (self.leader_knows != Some(images.version)).then(|| images.held.clone()),
@@ -368,29 +370,26 @@ impl Sync {
             }
             let words =
                 |code: &String| format!("First visit: choose the admin password with the code {code}.");
-            self.screen_message
+            self.outputs
+                .screen_message
                 .say(orders.first_visit_code.as_ref().map(words).as_deref());
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.leader_knows = orders.holdings;
         self.counts.told(orders.totals);
-        self.shared.update_order.send_if_modified(|last| {
+        self.outputs.update_order.send_if_modified(|last| {
             let number = |order: &Option<UpdateOrder>| order.as_ref().map(|order| order.number);
             let is_another = number(last) != number(&orders.update);
             *last = orders.update;
             is_another
         });
         // Before the orders that need them.
-        self.shared.holders.send_if_modified(|holders| {
-            let changed = *holders != orders.holders;
-            *holders = orders.holders;
-            changed
-        });
+        publish(&self.outputs.holders, orders.holders);
         let Some(desired) = orders.desired else {
             return true;
         };
         let replicas = desired.len();
-        match self.shared.order(orders.generation, desired) {
+        match self.outputs.orders.submit(orders.generation, desired) {
             Ok(()) => {
                 info!(generation = %orders.generation, replicas, "new orders");
                 true

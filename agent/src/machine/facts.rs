@@ -2,13 +2,20 @@
 
 use std::path::Path;
 
-use api::{BoardDetails, Cpu, Devices, Memory, NodeFacts, Platform, node::EngineKind};
+use api::{BoardDetails, Cpu, Devices, Memory, NodeFacts, node::EngineKind};
 use hardware::{Board, System, revision::Processor};
 
 use crate::{
     config::{AgentConfig, EngineConfig},
-    engine::EngineFacts,
+    engine::{EngineFacts, platforms::platforms},
 };
+
+impl AgentConfig {
+    /// The facts about this node, before its engine was asked what it can do.
+    pub fn facts(&self) -> NodeFacts {
+        Machine::read(&self.root).facts(self, &EngineFacts::default())
+    }
+}
 
 /// Properties that do not change while the program runs.
 #[derive(Clone, Debug)]
@@ -78,56 +85,10 @@ fn devices(config: &AgentConfig) -> Devices {
     }
 }
 
-/// The platforms of this machine with an engine that runs `engine`, the best first.
-pub(crate) fn node_platforms(engine: &[Platform]) -> Vec<Platform> {
-    let machine = Machine::read(Path::new("/"));
-    platforms(&machine.board.platforms(&machine.system), engine)
-}
-
-/// The platforms that both board and engine can run: a 32-bit Docker on a 64-bit kernel fetches 32-bit images. An
-/// engine for entirely different platforms is trusted.
-fn platforms(board: &[String], engine: &[Platform]) -> Vec<Platform> {
-    let board: Vec<Platform> = board.iter().filter_map(|text| text.parse().ok()).collect();
-    let Some(own) = engine.first() else { return board };
-    if board
-        .first()
-        .is_some_and(|best| best.architecture() == own.architecture())
-    {
-        return board;
-    }
-    let same: Vec<Platform> = board
-        .into_iter()
-        .filter(|platform| platform.architecture() == own.architecture())
-        .collect();
-    if same.is_empty() { engine.to_vec() } else { same }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use api::NodeId;
-
-    fn strings(texts: &[&str]) -> Vec<String> {
-        texts.iter().map(|text| (*text).to_owned()).collect()
-    }
-
-    fn run_by(board: &[&str], engine: &str) -> Vec<String> {
-        let engine = [engine.parse().unwrap()];
-        platforms(&strings(board), &engine)
-            .iter()
-            .map(ToString::to_string)
-            .collect()
-    }
-
-    #[test]
-    fn platforms_are_those_of_the_board_that_the_engine_fetches() {
-        let pi_4 = ["linux/arm64", "linux/arm/v7", "linux/arm/v6"];
-        assert_eq!(run_by(&pi_4, "linux/arm64"), pi_4);
-        assert_eq!(run_by(&pi_4, "linux/arm/v7"), ["linux/arm/v7", "linux/arm/v6"]);
-        assert_eq!(run_by(&["linux/amd64"], "linux/amd64"), ["linux/amd64"]);
-        assert_eq!(run_by(&["linux/amd64"], "linux/riscv64"), ["linux/riscv64"]);
-        assert_eq!(platforms(&strings(&pi_4), &[]).len(), 3);
-    }
 
     #[test]
     fn a_node_offers_the_devices_of_its_machine_to_containers_alone() {

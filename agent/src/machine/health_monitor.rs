@@ -18,16 +18,16 @@ use hardware::{
     sensors::{Clock, LinkKind, Power, StorageKind},
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::{
     config::AgentConfig,
-    engine::Engine,
     machine::shortage::{MemoryMonitor, MemoryReading},
-    replicas::usage::Meter,
-    shared::Shared,
 };
 
 /// Time between two checks of the power supply: the kernel reports a dip for about two seconds.
@@ -185,16 +185,13 @@ fn micros(time: Duration) -> u64 {
 /// Looks every few seconds until `stop`, and measures the card meanwhile.
 pub(crate) async fn run(
     health_monitor: HealthMonitor,
-    engine: Arc<impl Engine>,
-    shared: Arc<Shared>,
+    output: watch::Sender<NodeVitals>,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(look_on(health_monitor, engine, &shared))
-        .await;
+    stop.run_until_cancelled(look_on(health_monitor, &output)).await;
 }
 
-async fn look_on(mut health_monitor: HealthMonitor, engine: Arc<impl Engine>, shared: &Shared) {
-    let mut meter = Meter::default();
+async fn look_on(mut health_monitor: HealthMonitor, output: &watch::Sender<NodeVitals>) {
     let config = Arc::clone(&health_monitor.config);
     let mut measuring = Some(tokio::task::spawn_blocking(move || measure_card(&config)));
     for turn in (0..GLANCES).cycle() {
@@ -202,9 +199,8 @@ async fn look_on(mut health_monitor: HealthMonitor, engine: Arc<impl Engine>, sh
             let vitals;
             (health_monitor, vitals) = in_a_thread(health_monitor, HealthMonitor::look).await;
             if let Some(vitals) = vitals {
-                shared.vitals.send_replace(vitals);
+                output.send_replace(vitals);
             }
-            meter.look(Arc::clone(&engine), shared).await;
         } else {
             (health_monitor, _) = in_a_thread(health_monitor, HealthMonitor::glance).await;
         }

@@ -6,11 +6,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, OnceLock},
-    time::{Duration, SystemTime},
+    time::Duration,
 };
 
 use api::{
-    FunctionName, ReplicaId, Timestamp,
+    FunctionName, ReplicaId,
     logs::{LogLine, LogsRequest, RECENT},
 };
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream, stream::BoxStream};
@@ -19,7 +19,7 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use crate::engine::{Engine, LogsWanted, Seen, State, Written};
+use crate::engine::{Engine, LogsWanted, Seen, State, Written, ago};
 
 /// Lines that wait for a slow reader; after that the replica's engine waits.
 const WAITING_LINES: usize = 64;
@@ -142,15 +142,6 @@ fn named(function: &FunctionName, replica: ReplicaId, line: Written) -> LogLine 
         timestamp: line.time,
         text: line.text,
     }
-}
-
-/// Returns the time that is `age` ago by this node's own clock, which also stamps its lines.
-pub(crate) fn ago(age: Duration) -> Timestamp {
-    let now = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    let ms = now.saturating_sub(age).as_millis();
-    Timestamp::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
 #[cfg(test)]

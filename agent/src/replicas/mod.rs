@@ -12,12 +12,13 @@
 
 mod admission;
 pub(crate) mod callers;
+pub(crate) mod handles;
 mod history;
 pub mod logs;
 pub mod plan;
 pub mod probe;
-pub(crate) mod prober;
-pub(crate) mod reasons;
+mod prober;
+mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod sleep;
 #[cfg(test)]

@@ -6,8 +6,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, Generation, ReplicaId, sync::DesiredReplica};
+use api::{Generation, ReplicaId, sync::DesiredReplica};
 
+pub use crate::engine::Step;
 use crate::engine::{Seen, State};
 
 /// Time since the agent began. Monotonic, since a Pi's clock jumps when it is set.
@@ -59,75 +60,6 @@ pub enum Busy {
     Changing,
     /// A step ended, and the engine has not been listed since.
     Settling,
-}
-
-/// One step. Every step is idempotent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Start it: find or fetch the image, create and start the container, after removing the remains of an earlier run.
-    Start {
-        /// The replica.
-        replica: ReplicaId,
-        /// Its specification.
-        desired: Box<DesiredReplica>,
-        /// Generation of the orders.
-        generation: Generation,
-    },
-    /// Stop it: ask it to end, kill it after `grace`, remove it. A start under way is given up.
-    Stop {
-        /// The replica.
-        replica: ReplicaId,
-        /// How long it may take to finish its invocations.
-        grace: Duration,
-    },
-    /// Pause it: it keeps its memory and uses no CPU.
-    Freeze {
-        /// The replica.
-        replica: ReplicaId,
-    },
-    /// Resume a paused one.
-    Thaw {
-        /// The replica.
-        replica: ReplicaId,
-    },
-    /// End the program of one that nobody calls, and keep the rest: its memory is free, and [`Self::Start`] has it run again
-    /// sooner than a new one.
-    Unload {
-        /// The replica.
-        replica: ReplicaId,
-    },
-}
-
-impl Step {
-    /// The replica that it concerns.
-    pub fn replica(&self) -> ReplicaId {
-        match self {
-            Self::Start { replica, .. }
-            | Self::Stop { replica, .. }
-            | Self::Freeze { replica }
-            | Self::Thaw { replica }
-            | Self::Unload { replica } => *replica,
-        }
-    }
-
-    /// Its name, for logs.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Start { .. } => "start",
-            Self::Stop { .. } => "stop",
-            Self::Freeze { .. } => "freeze",
-            Self::Thaw { .. } => "thaw",
-            Self::Unload { .. } => "unload",
-        }
-    }
-
-    /// The replica's function, where the step names it.
-    pub fn function(&self) -> Option<&FunctionName> {
-        match self {
-            Self::Start { desired, .. } => Some(&desired.spec.name),
-            _ => None,
-        }
-    }
 }
 
 /// The steps from `actual` to `wanted` that are due at `now`. Stops come first, to free memory.

@@ -18,7 +18,7 @@ use crate::{
 /// small request per period and nothing else.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
-    tell: mpsc::Sender<TaskEvent>,
+    events: mpsc::Sender<TaskEvent>,
     replica: ReplicaId,
     address: SocketAddr,
     run: String,
@@ -26,7 +26,7 @@ pub(crate) async fn run<E: Engine>(
     alive: Probe,
 ) {
     let one = |question: Question, probe: Probe| {
-        let (engine, tell, run) = (engine.clone(), tell.clone(), run.clone());
+        let (engine, events, run) = (engine.clone(), events.clone(), run.clone());
         async move {
             sleep(Duration::from_millis(probe.initial_delay_ms)).await;
             let (mut successes, mut was_ever_well) = (0_u32, false);
@@ -39,13 +39,13 @@ pub(crate) async fn run<E: Engine>(
                     0
                 };
                 if successes <= probe.successes.max(1) {
-                    let told = TaskEvent::Answered {
+                    let event = TaskEvent::Answered {
                         replica,
                         run: run.clone(),
                         question,
                         answer,
                     };
-                    if tell.send(told).await.is_err() {
+                    if events.send(event).await.is_err() {
                         return;
                     }
                 }

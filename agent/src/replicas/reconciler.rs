@@ -4,12 +4,17 @@
 //! their results back. It is woken by orders, by the engine's events, by results and by a timer, and does the same each
 //! time.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use api::{ReplicaId, spec::Probe};
 use gateway::Gateway;
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::AbortHandle,
     time::{Instant, sleep, timeout},
 };
@@ -19,8 +24,14 @@ use tracing::{info, warn};
 use crate::{
     engine::{Engine, EngineError, EngineFacts, Progress},
     files::{secrets::Secrets, sources::SourceCode},
-    replicas::{Question, plan::Step, prober},
-    shared::{Images, Report, Shared},
+    images::listing::{ImageList, ListRequest},
+    publish::publish,
+    replicas::{
+        Question,
+        handles::{Report, SharedReplicas},
+        plan::Step,
+        prober,
+    },
 };
 
 /// Time between listings when nothing seems to have changed, so that a missed event or a container removed by hand is
@@ -49,7 +60,7 @@ pub(crate) enum TaskEvent {
     Progress {
         task: u64,
         replica: ReplicaId,
-        words: String,
+        text: String,
     },
     /// A step ended.
     Ended {
@@ -69,51 +80,68 @@ pub(crate) enum TaskEvent {
 /// The settings that a replica's prober follows: when they change, it is replaced.
 type Probed = (SocketAddr, String, Probe, Probe);
 
+/// The channels that only the reconciler writes to.
+#[derive(Debug, Default)]
+pub(crate) struct Outputs {
+    pub(crate) report: watch::Sender<Report>,
+    /// The address at which replicas reach this node's gateway.
+    pub(crate) bridge: watch::Sender<Option<IpAddr>>,
+}
+
 pub(crate) struct Reconciler<E> {
     engine: Arc<E>,
-    shared: Arc<Shared>,
+    replicas: SharedReplicas,
+    outputs: Outputs,
+    list_requests: mpsc::UnboundedReceiver<ListRequest>,
     gateway: Gateway,
     secrets: Secrets,
     source_code: SourceCode,
     engine_facts: Option<EngineFacts>,
     /// The last logged error of an engine that does not answer: logged once, since logs are written to the card.
-    complaint: Option<String>,
+    logged_error: Option<String>,
     pause: Duration,
-    tell: mpsc::Sender<TaskEvent>,
-    told: mpsc::Receiver<TaskEvent>,
+    event_sender: mpsc::Sender<TaskEvent>,
+    events: mpsc::Receiver<TaskEvent>,
     tasks: BTreeMap<ReplicaId, (u64, AbortHandle)>,
     next_task: u64,
     probers: BTreeMap<ReplicaId, (Probed, AbortHandle)>,
     addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
     /// Whether to list the images: some may have been added or removed.
     look_at_images: bool,
+    /// Requests that the next list of images answers.
+    pending_lists: Vec<ListRequest>,
 }
 
 impl<E: Engine> Reconciler<E> {
     pub(crate) fn new(
         engine: Arc<E>,
-        shared: Arc<Shared>,
+        replicas: SharedReplicas,
+        outputs: Outputs,
+        list_requests: mpsc::UnboundedReceiver<ListRequest>,
         gateway: Gateway,
         secrets: Secrets,
         source_code: SourceCode,
     ) -> Self {
-        let (tell, told) = mpsc::channel(RESULTS);
+        let (event_sender, events) = mpsc::channel(RESULTS);
         Self {
             engine,
-            shared,
+            replicas,
+            outputs,
+            list_requests,
             gateway,
             secrets,
             source_code,
             engine_facts: None,
-            complaint: None,
+            logged_error: None,
             pause: REOPEN.0,
-            tell,
-            told,
+            event_sender,
+            events,
             tasks: BTreeMap::new(),
             next_task: 0,
             probers: BTreeMap::new(),
             addresses: BTreeMap::new(),
             look_at_images: true,
+            pending_lists: Vec::new(),
         }
     }
 
@@ -133,15 +161,16 @@ impl<E: Engine> Reconciler<E> {
             let wait = if look { self.pause } else { self.next_pass() };
             tokio::select! {
                 () = stop.cancelled() => break,
-                () = self.shared.ordered.notified() => {}
+                () = self.replicas.woken() => {}
+                Some(request) = self.list_requests.recv() => self.pending_lists.push(request),
                 () = self.gateway.needs_start() => {}
                 () = self.engine.changed() => look = true,
                 () = self.engine.images_changed() => self.look_at_images = true,
-                Some(told) = self.told.recv() => look |= self.take_in(told),
+                Some(event) = self.events.recv() => look |= self.handle(event),
                 () = sleep(wait) => {}
             }
-            while let Ok(told) = self.told.try_recv() {
-                look |= self.take_in(told);
+            while let Ok(event) = self.events.try_recv() {
+                look |= self.handle(event);
             }
         }
         let tasks = self.tasks.into_values().map(|(_, task)| task);
@@ -155,20 +184,20 @@ impl<E: Engine> Reconciler<E> {
         match self.try_look().await {
             Ok(()) => {
                 self.pause = REOPEN.0;
-                self.complaint = None;
+                self.logged_error = None;
                 true
             }
             Err(error) => {
-                let words = error.in_words();
-                if self.complaint.as_ref() != Some(&words) {
-                    warn!(error = words, "the engine does not answer");
-                    self.complaint = Some(words.clone());
+                let text = error.in_words();
+                if self.logged_error.as_ref() != Some(&text) {
+                    warn!(error = text, "the engine does not answer");
+                    self.logged_error = Some(text.clone());
                 }
-                self.shared.replicas().lost_sight();
+                self.replicas.lock().lost_sight();
                 self.engine_facts = None;
-                self.shared
+                self.outputs
                     .report
-                    .send_modify(|report| report.engine_facts.warnings = [words].into());
+                    .send_modify(|report| report.engine_facts.warnings = [text].into());
                 self.pause = (self.pause * 2).min(REOPEN.1);
                 false
             }
@@ -179,11 +208,7 @@ impl<E: Engine> Reconciler<E> {
         if self.engine_facts.is_none() {
             let engine_facts = self.engine.open().await?;
             info!(?engine_facts, "the engine is ready");
-            self.shared.bridge.send_if_modified(|bridge| {
-                let changed = *bridge != engine_facts.gateway;
-                *bridge = engine_facts.gateway;
-                changed
-            });
+            publish(&self.outputs.bridge, engine_facts.gateway);
             self.engine_facts = Some(engine_facts);
             self.look_at_images = true;
         }
@@ -195,16 +220,16 @@ impl<E: Engine> Reconciler<E> {
                     source: format!("no answer within {} s", LOOK_LIMIT.as_secs()).into(),
                 })
             })?;
-        let now = self.shared.now();
-        self.shared.replicas().observe(seen, now);
+        let now = self.replicas.now();
+        self.replicas.lock().observe(seen, now);
         Ok(())
     }
 
     /// Starts the steps that are due, and probes the running replicas.
     fn act(&mut self) {
-        let shared = self.shared.clone();
+        let shared = self.replicas.clone();
         let now = shared.now();
-        let mut replicas = shared.replicas();
+        let mut replicas = shared.lock();
         replicas.asleep(
             |replica| self.gateway.is_held(replica),
             |replica| self.gateway.local_in_flight(replica) > 0,
@@ -248,13 +273,13 @@ impl<E: Engine> Reconciler<E> {
         info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
         self.next_task += 1;
         let (task, replica) = (self.next_task, step.replica());
-        let (engine, tell) = (self.engine.clone(), self.tell.clone());
+        let (engine, events) = (self.engine.clone(), self.event_sender.clone());
         let (secrets, source_code) = (self.secrets.clone(), self.source_code.clone());
         let handle = tokio::spawn(async move {
             let progress: Progress = {
-                let tell = tell.clone();
+                let events = events.clone();
                 // A progress report that finds the queue full is no loss: more will come, or the end.
-                Arc::new(move |words| _ = tell.try_send(TaskEvent::Progress { task, replica, words }))
+                Arc::new(move |text| _ = events.try_send(TaskEvent::Progress { task, replica, text }))
             };
             let result = async {
                 if let Step::Start { desired, .. } = &step {
@@ -265,7 +290,7 @@ impl<E: Engine> Reconciler<E> {
             };
             let result = result.await;
             // The receiver is gone once the agent ends.
-            _ = tell.send(TaskEvent::Ended { task, step, result }).await;
+            _ = events.send(TaskEvent::Ended { task, step, result }).await;
         });
         // A start that is given up ends here, whatever it is doing.
         if let Some((_, earlier)) = self.tasks.insert(replica, (task, handle.abort_handle())) {
@@ -286,7 +311,7 @@ impl<E: Engine> Reconciler<E> {
                 let (address, run, ready, alive) = probed.clone();
                 let prober = prober::run(
                     self.engine.clone(),
-                    self.tell.clone(),
+                    self.event_sender.clone(),
                     replica,
                     address,
                     run,
@@ -299,18 +324,18 @@ impl<E: Engine> Reconciler<E> {
     }
 
     /// Processes an event of a task; returns whether it is time to look again.
-    fn take_in(&mut self, told: TaskEvent) -> bool {
-        let now = self.shared.now();
-        let mut replicas = self.shared.replicas();
+    fn handle(&mut self, event: TaskEvent) -> bool {
+        let now = self.replicas.now();
+        let mut replicas = self.replicas.lock();
         let is_current = |task: u64, replica| {
             self.tasks
                 .get(&replica)
                 .is_some_and(|(current, _)| *current == task)
         };
-        match told {
-            TaskEvent::Progress { task, replica, words } => {
+        match event {
+            TaskEvent::Progress { task, replica, text } => {
                 if is_current(task, replica) {
-                    replicas.progress(replica, words);
+                    replicas.progress(replica, text);
                 }
                 false
             }
@@ -319,9 +344,9 @@ impl<E: Engine> Reconciler<E> {
                     return false;
                 }
                 let result = result.map_err(|error| {
-                    let words = error.in_words();
-                    warn!(replica = %step.replica(), step = step.name(), error = words, "a step failed");
-                    words
+                    let text = error.in_words();
+                    warn!(replica = %step.replica(), step = step.name(), error = text, "a step failed");
+                    text
                 });
                 replicas.ended(&step, result, now);
                 drop(replicas);
@@ -345,24 +370,22 @@ impl<E: Engine> Reconciler<E> {
     }
 
     async fn refresh_images(&mut self) {
-        let askers = {
-            let mut askers = self.shared.image_askers.lock().expect("no panic while held");
-            std::mem::take(&mut *askers)
-        };
-        self.look_at_images |= !askers.is_empty();
+        let mut requests = std::mem::take(&mut self.pending_lists);
+        requests.extend(std::iter::from_fn(|| self.list_requests.try_recv().ok()));
+        self.look_at_images |= !requests.is_empty();
         if self.engine_facts.is_none() || !self.look_at_images {
             return;
         }
         // Where this fails, the next look reports the reason.
         if let Ok(held) = self.engine.images().await {
             self.look_at_images = false;
-            let images = Arc::new(Images::new(held));
-            for asker in askers {
+            let images = Arc::new(ImageList::new(held));
+            for request in requests {
                 // Gone where that took too long.
-                _ = asker.send(Arc::clone(&images));
+                _ = request.send(Arc::clone(&images));
             }
             let images = Some(images);
-            self.shared.report.send_if_modified(|report| {
+            self.outputs.report.send_if_modified(|report| {
                 let changed = report.images != images;
                 report.images = images;
                 changed
@@ -372,8 +395,8 @@ impl<E: Engine> Reconciler<E> {
 
     /// Publishes the present state to gateway and sync, where it changed.
     fn publish(&mut self) {
-        let replicas = self.shared.replicas();
-        let (addresses, report) = (replicas.addresses(), replicas.report(self.shared.now()));
+        let replicas = self.replicas.lock();
+        let (addresses, report) = (replicas.addresses(), replicas.report(self.replicas.now()));
         let (knows, are_closed) = (replicas.has_looked(), replicas.wants_closed_networks());
         drop(replicas);
         let mut engine_facts = self.engine_facts.clone();
@@ -385,7 +408,7 @@ impl<E: Engine> Reconciler<E> {
             self.gateway.set_local(&addresses);
             self.addresses = addresses;
         }
-        self.shared.report.send_if_modified(|known| {
+        self.outputs.report.send_if_modified(|known| {
             let new = Report {
                 replicas: report,
                 images: known.images.clone(),
@@ -398,8 +421,8 @@ impl<E: Engine> Reconciler<E> {
     }
 
     fn next_pass(&self) -> Duration {
-        let replicas = self.shared.replicas();
-        let now = self.shared.now();
+        let replicas = self.replicas.lock();
+        let now = self.replicas.now();
         let due = replicas
             .due(now)
             .map_or(LOOK_INTERVAL, |due| due.saturating_sub(now));

@@ -19,10 +19,10 @@ use std::{
     time::Duration,
 };
 
-use api::ReplicaId;
+use api::{NodeVitals, ReplicaId};
 use gateway::{Gateway, Hold};
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     task::AbortHandle,
     time::{Instant, sleep, timeout},
 };
@@ -31,8 +31,10 @@ use tracing::warn;
 
 use crate::{
     engine::{Engine, EngineError},
-    replicas::plan::Step,
-    shared::{Report, Shared},
+    replicas::{
+        handles::{Report, SharedReplicas},
+        plan::Step,
+    },
 };
 
 /// How long nobody has to have called a replica until it is frozen, and may be stopped.
@@ -85,14 +87,16 @@ impl Uses {
 /// machine is switched off. After a crash, the next agent resumes them. Stopped ones stay so.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
-    shared: Arc<Shared>,
+    shared: SharedReplicas,
+    report: watch::Receiver<Report>,
+    vitals: watch::Receiver<NodeVitals>,
     gateway: Gateway,
     end: CancellationToken,
 ) {
     let mut uses = Uses::default();
     let mut frozen = FrozenReplicas::default();
     while end.run_until_cancelled(sleep(LOOK)).await.is_some() {
-        let replicas = shared.replicas().may_sleep();
+        let replicas = shared.lock().may_sleep();
         frozen.0.retain(|replica, one| {
             if !replicas.contains(replica) {
                 // It is to end, or its function may sleep no more.
@@ -107,20 +111,21 @@ pub(crate) async fn run<E: Engine>(
             (2 * gateway.local_calls(replica)).saturating_sub(under_way)
         };
         uses.note(&replicas, used, now);
-        let is_short = !shared.vitals.borrow().shortage.is_none();
+        let is_short = !vitals.borrow().shortage.is_none();
         let limit = if is_short { IDLE_WHEN_SHORT } else { IDLE };
         for replica in uses.idle(limit, now) {
             if !frozen.0.contains_key(&replica)
                 && let Some(hold) = gateway.hold(replica)
             {
-                let (engine, shared) = (Arc::clone(&engine), Arc::clone(&shared));
+                let (engine, shared, report) = (Arc::clone(&engine), shared.clone(), report.clone());
                 let stop = Arc::new(Notify::new());
                 let is_to_stop = Arc::clone(&stop);
                 let task = tokio::spawn(async move {
                     // It is not probed while it sleeps.
-                    shared.ordered.notify_one();
-                    let worked = freeze_until_called(engine, &shared, replica, hold, &is_to_stop).await;
-                    shared.ordered.notify_one();
+                    shared.wake_reconciler();
+                    let worked =
+                        freeze_until_called(engine, &shared, report, replica, hold, &is_to_stop).await;
+                    shared.wake_reconciler();
                     if !worked {
                         sleep(CANNOT_SLEEP).await;
                     }
@@ -168,7 +173,8 @@ impl Drop for FrozenReplicas {
 /// frozen and stopped.
 async fn freeze_until_called(
     engine: Arc<impl Engine>,
-    shared: &Shared,
+    shared: &SharedReplicas,
+    mut report: watch::Receiver<Report>,
     replica: ReplicaId,
     hold: Hold,
     stop: &Notify,
@@ -189,7 +195,7 @@ async fn freeze_until_called(
         if !is_called {
             worked = run(Step::Unload { replica }).await;
             if worked.is_ok() {
-                until_noticed(shared, replica).await;
+                until_noticed(shared, report, replica).await;
                 return true;
             }
         }
@@ -198,14 +204,14 @@ async fn freeze_until_called(
         warn!(%replica, error = error.in_words(), "failed to have a replica sleep");
     }
     let mut pause = AGAIN.0;
-    let mut report = shared.report.subscribe();
+    report.mark_unchanged();
     while !thaw(&*engine, replica).await {
         // The report changes when the engine is back.
         _ = timeout(pause, report.changed()).await;
         pause = (pause * 2).min(AGAIN.1);
     }
     // Else the reconciler would have the engine resume it once more, and list everything, beside the call that it was resumed for.
-    shared.replicas().resumed(replica);
+    shared.lock().resumed(replica);
     worked.is_ok()
 }
 
@@ -222,12 +228,12 @@ async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
 
 /// Waits until the agent has noticed that a replica is stopped, and has told the gateway. Until then, calls would go to its old
 /// address, which another one may have by now.
-async fn until_noticed(shared: &Shared, replica: ReplicaId) {
-    let mut report = shared.report.subscribe();
+async fn until_noticed(shared: &SharedReplicas, mut report: watch::Receiver<Report>, replica: ReplicaId) {
     let is_noticed = |report: &Report| {
         let replicas = report.replicas.as_ref();
-        let is_told = replicas.is_some_and(|all| all.get(&replica).is_none_or(|one| one.address.is_none()));
-        is_told && shared.replicas().is_away(replica)
+        let is_reported =
+            replicas.is_some_and(|all| all.get(&replica).is_none_or(|one| one.address.is_none()));
+        is_reported && shared.lock().is_away(replica)
     };
     _ = timeout(NOTICED, report.wait_for(is_noticed)).await;
 }

@@ -12,24 +12,57 @@ use api::{
     Cpu, ReplicaId,
     sync::{Phase, ReplicaUsage},
 };
-use tokio::{task::spawn_blocking, time::Instant};
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     engine::{Engine, Measured},
-    shared::Shared,
+    replicas::handles::{Report, SharedReplicas},
 };
 
 /// The time over which the use of the processor is averaged.
 const WINDOW: Duration = Duration::from_secs(9);
 
+/// The time between two measurements.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// Measures all replicas periodically and publishes the results to `usage`, until `stop` is cancelled.
+///
+/// Usage is not part of the [`Report`], because it changes constantly and must not trigger a request to the leader.
+pub(crate) async fn run(
+    engine: Arc<impl Engine>,
+    replicas: SharedReplicas,
+    report: watch::Receiver<Report>,
+    usage: watch::Sender<BTreeMap<ReplicaId, ReplicaUsage>>,
+    stop: CancellationToken,
+) {
+    let mut meter = Meter::default();
+    let measure = async {
+        loop {
+            usage.send_replace(meter.measure(Arc::clone(&engine), &replicas, &report).await);
+            sleep(INTERVAL).await;
+        }
+    };
+    stop.run_until_cancelled(measure).await;
+}
+
 /// The processor time of each replica that is ready, at the last looks; the first one may be older than the window.
 #[derive(Debug, Default)]
-pub(crate) struct Meter(BTreeMap<ReplicaId, VecDeque<(Instant, Duration)>>);
+struct Meter(BTreeMap<ReplicaId, VecDeque<(Instant, Duration)>>);
 
 impl Meter {
     /// Measures every replica once, for the next reports.
-    pub(crate) async fn look(&mut self, engine: Arc<impl Engine>, shared: &Shared) {
-        let runs = shared.replicas().runs();
+    async fn measure(
+        &mut self,
+        engine: Arc<impl Engine>,
+        replicas: &SharedReplicas,
+        report: &watch::Receiver<Report>,
+    ) -> BTreeMap<ReplicaId, ReplicaUsage> {
+        let runs = replicas.lock().runs();
         // Should it panic, nothing is known until the next look.
         let measured = match runs.is_empty() {
             true => BTreeMap::new(),
@@ -37,15 +70,13 @@ impl Meter {
                 .await
                 .unwrap_or_default(),
         };
-        let report = shared.report.borrow();
+        let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
             let its = report.replicas.as_ref().and_then(|all| all.get(&replica));
             // Without an address, it sleeps or starts.
             its.is_some_and(|report| report.phase == Phase::Ready && report.address.is_some())
         };
-        shared
-            .usage
-            .send_replace(self.take(&measured, is_ready, Instant::now()));
+        self.take(&measured, is_ready, Instant::now())
     }
 
     /// Takes over what was measured at `now`, and returns the report on it.

@@ -28,13 +28,13 @@ use std::{
 
 use api::{
     NodeId,
-    sensors::CONTROLLER_STOPPED,
+    sensors::{CONTROLLER_STOPPED, Warning},
     updates::{UPDATE_PATH, UpdateOrder, UpdateReport, Version},
 };
 use gateway::Gateway;
 use http::{Request, StatusCode, header};
 use tokio::{
-    sync::Mutex,
+    sync::{Mutex, watch},
     task::spawn_blocking,
     time::{sleep, timeout},
 };
@@ -42,7 +42,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use transport::{Body, Client, Peer};
 
-use crate::{images::data_of, shared::Shared};
+use crate::{
+    images::data_of,
+    leader::channels::{LeaderNotice, SyncTrigger, UpdateStatus},
+    replicas::handles::Report,
+};
 
 pub use file::{UpdateError, UpdateKey};
 pub(crate) use kept::newest_in;
@@ -75,15 +79,24 @@ pub struct Program {
     pub key: UpdateKey,
 }
 
-/// What a node reports about its version and the last update.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UpdateNews {
-    /// The version to report while another one is on trial.
-    pub(crate) before: Option<String>,
-    /// What became of the last update.
-    pub(crate) report: Option<UpdateReport>,
-    /// The newest version on this node's USB sticks.
-    pub(crate) on_stick: Option<Version>,
+/// The update task's connections to the rest of the agent.
+#[derive(Debug)]
+pub(crate) struct Channels {
+    pub(crate) order: watch::Receiver<Option<UpdateOrder>>,
+    pub(crate) notice: watch::Receiver<LeaderNotice>,
+    pub(crate) report: watch::Receiver<Report>,
+    pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
+    /// The update task is the only writer of this channel.
+    pub(crate) status: watch::Sender<UpdateStatus>,
+    pub(crate) sync: SyncTrigger,
+}
+
+impl Channels {
+    /// Changes the status and reports it to the leader immediately.
+    fn set_status(&self, change: impl FnOnce(&mut UpdateStatus)) {
+        self.status.send_modify(change);
+        self.sync.fire();
+    }
 }
 
 /// Updates of one node. Clones share everything.
@@ -167,68 +180,68 @@ impl Updates {
     }
 
     /// What is reported at first: the version before only until this one has proved itself, maybe in another bramble.
-    pub(crate) fn news(&self) -> UpdateNews {
+    pub(crate) fn status(&self) -> UpdateStatus {
         let before = self.0.program.before.filter(|_| !self.0.has_proved.load(SeqCst));
-        UpdateNews {
+        UpdateStatus {
             before: before.map(|version| version.to_string()),
-            ..UpdateNews::default()
+            ..UpdateStatus::default()
         }
     }
 
     /// Follows the leader's orders for updates until `stop`. `bulk` reaches the nodes that have the files.
     pub(crate) async fn follow(
         self,
-        shared: Arc<Shared>,
+        channels: Channels,
         bulk: Client,
         gateway: Gateway,
         stop: CancellationToken,
     ) {
         tokio::select! {
             () = stop.cancelled() => {}
-            () = self.follow_orders(&shared, &bulk, &gateway) => {}
-            () = self.prove(&shared) => {}
+            () = self.follow_orders(&channels, &bulk, &gateway) => {}
+            () = self.prove(&channels) => {}
         }
     }
 
     /// Carries out one order after another; a new one ends the work on the one before. Never returns.
-    async fn follow_orders(&self, shared: &Shared, bulk: &Client, gateway: &Gateway) {
-        let mut orders = shared.update_order.subscribe();
+    async fn follow_orders(&self, channels: &Channels, bulk: &Client, gateway: &Gateway) {
+        let mut orders = channels.order.clone();
         loop {
             let order = orders.borrow_and_update().clone();
             let update = async {
                 if let Some(order) = order {
-                    self.update(&order, shared, bulk, gateway).await;
+                    self.update(&order, channels, bulk, gateway).await;
                 }
                 pending::<()>().await;
             };
             tokio::select! {
                 () = update => {}
-                // The sender lives as long as this.
-                _ = orders.changed() => {}
+                Ok(()) = orders.changed() => {}
             }
         }
     }
 
     /// Waits until a version on trial has proved itself, and keeps it then. Never returns.
-    async fn prove(&self, shared: &Shared) {
-        let mut trouble = shared.trouble.subscribe();
+    async fn prove(&self, channels: &Channels) {
+        let mut warning = channels.controller_warning.clone();
         tokio::select! {
             // Once is enough: the bramble takes such a controller away, and all would look well.
-            _ = trouble.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
-            () = self.keep_once_steady(shared) => {}
+            Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
+            () = self.keep_once_steady(channels) => {}
         }
         pending().await
     }
 
-    async fn keep_once_steady(&self, shared: &Shared) {
-        let mut heard = shared.leader_notice.subscribe();
+    async fn keep_once_steady(&self, channels: &Channels) {
+        let mut heard = channels.notice.clone();
+        heard.mark_unchanged();
         while !self.0.has_proved.load(SeqCst) {
             // Each answer of the leader is news.
             _ = heard.changed().await;
             sleep(STEADY).await;
             heard.mark_unchanged();
             _ = heard.changed().await;
-            let has_engine = shared.report.borrow().replicas.is_some();
+            let has_engine = channels.report.borrow().replicas.is_some();
             if !has_engine {
                 continue;
             }
@@ -237,8 +250,7 @@ impl Updates {
                 Ok(()) => {
                     info!("version {version} has proved itself, and stays");
                     self.0.has_proved.store(true, SeqCst);
-                    shared.update.send_modify(|news| news.before = None);
-                    shared.report.send_modify(|_| {});
+                    channels.set_status(|status| status.before = None);
                 }
                 Err(error) => warn!(%error, "cannot note that this version has proved itself"),
             }
@@ -246,30 +258,29 @@ impl Updates {
     }
 
     /// Carries out an order: ends the node, or tells why not.
-    async fn update(&self, order: &UpdateOrder, shared: &Shared, bulk: &Client, gateway: &Gateway) {
+    async fn update(&self, order: &UpdateOrder, channels: &Channels, bulk: &Client, gateway: &Gateway) {
         let (version, number) = (Version::of(&order.version), order.number);
         let own = self.0.program.version;
         if version <= own {
             return;
         }
-        let tell = |words: String, failed| {
+        let report = |words: String, failed| {
             let report = UpdateReport {
                 number,
                 words,
                 words_i18n: None,
                 failed,
             };
-            shared.update.send_modify(|news| news.report = Some(report));
-            shared.report.send_modify(|_| {});
+            channels.set_status(|status| status.report = Some(report));
         };
         if let Some(problem) = self.0.kept.problem(version, number) {
-            return tell(
+            return report(
                 format!("went back to {own}, because version {version} {problem}"),
                 true,
             );
         }
         info!("updates itself to version {version}");
-        tell(format!("gets version {version}"), false);
+        report(format!("gets version {version}"), false);
         loop {
             let install = || self.write(move |kept| kept.install(version, number));
             let mut outcome = match self.0.kept.file(version).exists() {
@@ -278,8 +289,8 @@ impl Updates {
             };
             // One that lost bits comes anew, too.
             if matches!(outcome, Err(UpdateError::Damaged)) {
-                let holders = shared
-                    .update_order
+                let holders = channels
+                    .order
                     .borrow()
                     .as_ref()
                     .map(|order| order.holders.clone());
@@ -294,12 +305,12 @@ impl Updates {
             match outcome {
                 Ok(()) => return self.start_another(),
                 Err(error @ UpdateError::Broken(_)) => {
-                    tell(format!("waits, because {error}"), false);
+                    report(format!("waits, because {error}"), false);
                     sleep(AGAIN).await;
                 }
                 Err(error) => {
                     warn!(%error, "cannot update itself");
-                    return tell(format!("cannot update itself: {error}"), true);
+                    return report(format!("cannot update itself: {error}"), true);
                 }
             }
         }
@@ -350,8 +361,8 @@ mod tests {
             key: UpdateKey::read(Path::new("/nowhere")),
         };
         let updates = Updates::new(Path::new("/nowhere"), program, CancellationToken::new());
-        assert_eq!(updates.news().before.as_deref(), Some("0.5.0"));
+        assert_eq!(updates.status().before.as_deref(), Some("0.5.0"));
         updates.0.has_proved.store(true, SeqCst);
-        assert_eq!(updates.news().before, None);
+        assert_eq!(updates.status().before, None);
     }
 }

@@ -114,7 +114,7 @@ pub(crate) struct ControllerSupervisor {
     pub(crate) peers: Arc<RaftPeers>,
     pub(crate) members: Members,
     /// The problem of the controller; the node goes on without one.
-    pub(crate) trouble: watch::Sender<Option<Warning>>,
+    warning: watch::Sender<Option<Warning>>,
     /// The plugs of all nodes, in the demo.
     pub(crate) plugs: Option<Arc<dyn Plugs>>,
     serves: Serves,
@@ -133,10 +133,15 @@ impl ControllerSupervisor {
             config,
             peers,
             members,
-            trouble: watch::Sender::default(),
+            warning: watch::Sender::default(),
             plugs: None,
             serves,
         }
+    }
+
+    /// Subscribes to the controller's current problem, if it has one.
+    pub(crate) fn warning(&self) -> watch::Receiver<Option<Warning>> {
+        self.warning.subscribe()
     }
 
     /// Runs the controller as the bramble wants it until `stop`.
@@ -147,7 +152,7 @@ impl ControllerSupervisor {
                 match self.run_controller(&stop).await {
                     Ok(()) => {
                         self.config.founding = None;
-                        self.trouble.send_replace(None);
+                        self.warning.send_replace(None);
                     }
                     Err(error) => pause = self.see_to(&error).await,
                 }
@@ -168,7 +173,7 @@ impl ControllerSupervisor {
             true => Some(self.home.in_a_thread(NodeDirectory::renew_controller).await),
             false => None,
         };
-        let (trouble, pause) = match renewed {
+        let (warning, pause) = match renewed {
             Some(Ok(true)) => (warnings::fetches(), Duration::ZERO),
             Some(Ok(false)) => (warnings::lost(&reason, &self.config.dir), AGAIN),
             Some(Err(error)) => (warnings::stopped(&format!("{reason}; {error:#}")), AGAIN),
@@ -177,10 +182,10 @@ impl ControllerSupervisor {
         };
         // Logged once: logs are written to the card.
         let is_news = self
-            .trouble
-            .send_if_modified(|last| last.replace(trouble.clone()) != Some(trouble.clone()));
+            .warning
+            .send_if_modified(|last| last.replace(warning.clone()) != Some(warning.clone()));
         if is_news {
-            warn!(reason, "{trouble}");
+            warn!(reason, "{warning}");
         }
         pause
     }
@@ -241,8 +246,8 @@ impl ControllerSupervisor {
             if leader.is_some() {
                 led = Instant::now();
             }
-            let is_news = self.trouble.send_if_modified(|trouble| {
-                let now = match (&trouble, controller.is_behind()) {
+            let is_news = self.warning.send_if_modified(|warning| {
+                let now = match (&warning, controller.is_behind()) {
                     _ if controller.card_stalls() => Some(warnings::stalls()),
                     (_, true) if led.elapsed() >= WITHOUT_LEADER && self.home.had_damage() => {
                         Some(warnings::nobody_leads(&self.config.dir))
@@ -251,10 +256,10 @@ impl ControllerSupervisor {
                     (Some(_), false) if began.elapsed() < AGAIN => return false,
                     _ => None,
                 };
-                std::mem::replace(trouble, now.clone()) != now
+                std::mem::replace(warning, now.clone()) != now
             });
-            if is_news && let Some(trouble) = &*self.trouble.borrow() {
-                warn!("{trouble}");
+            if is_news && let Some(warning) = &*self.warning.borrow() {
+                warn!("{warning}");
             }
             // The routes say so only after the other controllers have removed it.
             if self.members.is_controller(self.config.id) == Some(false) || controller.is_left_behind() {

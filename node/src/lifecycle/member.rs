@@ -134,8 +134,8 @@ impl Node {
             .with_light(self.light.clone())
             .with_screen_message(self.screen_message.clone())
             .with_heartbeat(self.heartbeat.clone())
-            .with_updates(self.updates.clone());
-        keeper.trouble = agent.trouble();
+            .with_updates(self.updates.clone())
+            .with_controller_warning(keeper.warning());
         keeper.plugs.clone_from(&self.config.plugs);
         if let Some(password) = self.config.settings.admin_password.clone() {
             let send = card_password::send(password, client.clone(), members.clone(), running.clone());
@@ -164,7 +164,7 @@ impl Node {
                 &membership.name,
                 client.clone(),
                 members.clone(),
-                agent.trouble().subscribe(),
+                keeper.warning(),
                 agent.leader_notice(),
             ),
             KeyValueRequests::new(client, members.clone(), running.clone(), agent.callers()),

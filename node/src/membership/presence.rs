@@ -111,7 +111,7 @@ impl Presence {
             bramble: self.bramble,
             key: self.key_tag,
             role,
-            modified_by_user: had_work || is_modified_by_user || self.told.borrow().work,
+            modified_by_user: had_work || is_modified_by_user || self.told.borrow().modified_by_user,
         }
     }
 

@@ -148,7 +148,7 @@ impl LogShares {
         let account = ledger.namespaces.get(&namespace)?;
         account.paused_at.filter(|at| at.elapsed() < NOTICE_FOR)?;
         Some(Written {
-            time: crate::replicas::logs::ago(Duration::ZERO).to_rfc3339(),
+            time: crate::engine::ago(Duration::ZERO).to_rfc3339(),
             text: format!(
                 "bramble: output is being slowed down, because the namespace {namespace} logs more than its share of {} per second. \
                  Print less, or ask an admin for a larger share.",

@@ -57,8 +57,11 @@ use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 use tracing::warn;
 
-use super::{Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Written};
-use crate::{images::Sources, machine::facts::node_platforms, replicas::plan::Step};
+use super::{
+    Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Step, Written,
+    platforms::node_platforms,
+};
+use crate::images::Sources;
 use callers::Callers;
 pub use client::connect;
 use client::{forgive, is_gone, start_failed, status, unreachable};

@@ -37,13 +37,9 @@ use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
     Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, SOURCE_FILES, Seen, Sign,
-    State, UNLOAD_GRACE, Written, egress,
+    State, Step, UNLOAD_GRACE, Written, egress, last_output,
 };
-use crate::engine::last_output;
-use crate::{
-    images::builtin::{self, Builtins, Programs},
-    replicas::plan::Step,
-};
+use crate::images::builtin::{self, Builtins, Programs};
 use child::{Running, Spawner};
 use files::Files;
 use sandbox::Settings;

@@ -4,7 +4,7 @@ use api::{Cpu, NodeId, light::LightSignal, sensors::Severity};
 use tempfile::TempDir;
 
 use super::*;
-use crate::{EngineConfig, OwnAddress, VirtualBoard, engine::fake::SharedFakeEngine};
+use crate::{EngineConfig, OwnAddress, VirtualBoard};
 
 struct Machine {
     root: TempDir,
@@ -136,11 +136,9 @@ async fn a_dip_of_two_seconds_is_seen_whenever_it_comes() {
             p99: Duration::ZERO,
         },
     );
-    let shared = Arc::new(Shared::new(Memory::ZERO));
+    let (output, mut vitals) = watch::channel(NodeVitals::default());
     let stop = CancellationToken::new();
-    let engine = Arc::new(SharedFakeEngine::default());
-    let looking = tokio::spawn(run(health_monitor, engine, Arc::clone(&shared), stop.clone()));
-    let mut vitals = shared.vitals.subscribe();
+    let looking = tokio::spawn(run(health_monitor, output, stop.clone()));
     // Right after a look, when the next one is furthest away.
     vitals.changed().await.unwrap();
     machine.write(CHIP, "1\n");

@@ -1,0 +1,147 @@
+//! The handles through which the agent's tasks reach this node's [`Replicas`].
+//!
+//! Only code in [`crate::replicas`] can lock the replicas. Other modules submit orders through [`OrderSink`] and read
+//! the reconciler's [`Report`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use api::{
+    FunctionName, Generation, Memory, ReplicaId,
+    sync::{DesiredReplica, ReplicaReport},
+};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+
+use super::{OlderGeneration, Replicas, plan::Now};
+use crate::{
+    engine::EngineFacts,
+    files::{
+        Needed,
+        secrets::{self, SecretFiles},
+        sources::{self, SourceFiles},
+    },
+    images::listing::ImageList,
+    publish::publish,
+};
+
+/// The reconciler's report on the engine and its replicas. Each change is sent to the leader immediately.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Report {
+    /// `None` while the engine's replicas are unknown.
+    pub(crate) replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
+    /// `None` until the images have been listed.
+    pub(crate) images: Option<Arc<ImageList>>,
+    pub(crate) engine_facts: EngineFacts,
+}
+
+/// This node's replicas, shared between the reconciler, the sleep task and the usage meter.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedReplicas(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    started: Instant,
+    replicas: Mutex<Replicas>,
+    wake: Notify,
+}
+
+impl SharedReplicas {
+    /// Creates an empty set for a node with this much `memory`.
+    pub(crate) fn new(memory: Memory) -> Self {
+        Self(Arc::new(Inner {
+            started: Instant::now(),
+            replicas: Mutex::new(Replicas::new(memory)),
+            wake: Notify::new(),
+        }))
+    }
+
+    /// See [`Replicas::leaving`].
+    pub(crate) fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
+        self.lock().leaving()
+    }
+
+    /// Returns the time since the agent started.
+    pub(super) fn now(&self) -> Now {
+        self.0.started.elapsed()
+    }
+
+    /// Locks the replicas. Never hold the guard across an `await`.
+    pub(super) fn lock(&self) -> MutexGuard<'_, Replicas> {
+        self.0.replicas.lock().expect("no panic while held")
+    }
+
+    /// Makes the reconciler run a pass, because orders arrived or a replica went to sleep or woke up.
+    pub(super) fn wake_reconciler(&self) {
+        self.0.wake.notify_one();
+    }
+
+    /// Waits for [`Self::wake_reconciler`].
+    pub(super) async fn woken(&self) {
+        self.0.wake.notified().await;
+    }
+}
+
+/// Accepts the set of replicas that this node should run, and publishes the files that they need.
+#[derive(Clone, Debug)]
+pub(crate) struct OrderSink {
+    replicas: SharedReplicas,
+    secrets: watch::Sender<Option<Needed<SecretFiles>>>,
+    source_code: watch::Sender<Option<Needed<SourceFiles>>>,
+}
+
+impl OrderSink {
+    pub(crate) fn new(replicas: SharedReplicas) -> Self {
+        Self {
+            replicas,
+            secrets: watch::Sender::default(),
+            source_code: watch::Sender::default(),
+        }
+    }
+
+    /// Subscribes to the secrets that the desired replicas need. The value is `None` until the first orders arrive.
+    pub(crate) fn needed_secrets(&self) -> watch::Receiver<Option<Needed<SecretFiles>>> {
+        self.secrets.subscribe()
+    }
+
+    /// Subscribes to the source code that the desired replicas run. The value is `None` until the first orders arrive.
+    pub(crate) fn needed_source_code(&self) -> watch::Receiver<Option<Needed<SourceFiles>>> {
+        self.source_code.subscribe()
+    }
+
+    /// Returns the generation of the last accepted orders.
+    pub(crate) fn generation(&self) -> Option<Generation> {
+        self.replicas.lock().generation()
+    }
+
+    /// Accepts new orders and wakes the reconciler.
+    pub(crate) fn submit(
+        &self,
+        generation: Generation,
+        desired: BTreeMap<ReplicaId, DesiredReplica>,
+    ) -> Result<(), OlderGeneration> {
+        let secrets = secrets::wanted(desired.values());
+        let source_code = sources::wanted(desired.values());
+        self.replicas
+            .lock()
+            .order(generation, desired, self.replicas.now())?;
+        publish(&self.secrets, Some(secrets));
+        publish(&self.source_code, Some(source_code));
+        self.replicas.wake_reconciler();
+        Ok(())
+    }
+
+    /// Stops all replicas and rejects any later orders.
+    pub(crate) fn stop_all(&self) {
+        let last = Generation {
+            epoch: u64::MAX,
+            number: u64::MAX,
+        };
+        self.submit(last, BTreeMap::new())
+            .expect("no generation is newer");
+    }
+}
