@@ -5,14 +5,14 @@ use gateway::Body;
 use http::{Request, Response};
 use transport::{Client, Peer};
 
-use crate::control::supervisor::Running;
+use crate::control::supervisor::LocalController;
 
 /// The answer of the controller on `peer`, if it gives any.
 pub(crate) async fn controller(
     peer: Peer,
     request: Request<Bytes>,
     client: &Client,
-    running: &Running,
+    running: &LocalController,
 ) -> Option<Response<Body>> {
     if peer.id == client.id() {
         let controller = running.controller()?;

@@ -10,13 +10,13 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use transport::{Client, Peer};
 
-use crate::control::supervisor::Running;
+use crate::control::supervisor::LocalController;
 
 /// Pause before the controllers are asked again.
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// Sends `password` until a leader has answered.
-pub(crate) async fn send(password: String, client: Client, members: Members, running: Running) {
+pub(crate) async fn send(password: String, client: Client, members: Members, running: LocalController) {
     loop {
         for (id, address) in members.controllers() {
             let answer = ask(&password, Peer { id, address }, &client, &running).await;
@@ -38,7 +38,12 @@ pub(crate) async fn send(password: String, client: Client, members: Members, run
 }
 
 /// The answer of a controller, if it gives any.
-async fn ask(password: &str, peer: Peer, client: &Client, running: &Running) -> Option<(StatusCode, String)> {
+async fn ask(
+    password: &str,
+    peer: Peer,
+    client: &Client,
+    running: &LocalController,
+) -> Option<(StatusCode, String)> {
     let request = Request::post(CARD_PASSWORD_PATH)
         .body(password.to_owned().into())
         .ok()?;

@@ -43,9 +43,9 @@ struct Served {
 
 /// The controller of this node, if it runs one at the moment. Clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct Running(watch::Receiver<Option<Served>>);
+pub(crate) struct LocalController(watch::Receiver<Option<Served>>);
 
-impl Running {
+impl LocalController {
     /// The controller.
     pub(crate) fn controller(&self) -> Option<Controller> {
         self.0.borrow().as_ref().map(|served| served.controller.clone())
@@ -60,7 +60,7 @@ impl Running {
     }
 }
 
-impl OwnController for Running {
+impl OwnController for LocalController {
     fn admits(&self, node: NodeId) -> Option<(Generation, bool)> {
         self.controller()?.admits(node)
     }
@@ -80,17 +80,17 @@ impl OwnController for Running {
     }
 }
 
-/// Where [`Running`] hears of the controller.
+/// Where [`LocalController`] hears of the controller.
 #[derive(Debug, Default)]
-pub(crate) struct Serves(watch::Sender<Option<Served>>);
+pub(crate) struct ControllerSlot(watch::Sender<Option<Served>>);
 
-impl Serves {
-    pub(crate) fn running(&self) -> Running {
-        Running(self.0.subscribe())
+impl ControllerSlot {
+    pub(crate) fn subscribe(&self) -> LocalController {
+        LocalController(self.0.subscribe())
     }
 }
 
-impl Drop for Serves {
+impl Drop for ControllerSlot {
     /// A controller knows the members, who ask it in turn: without this, neither would ever be freed.
     fn drop(&mut self) {
         self.0.send_replace(None);
@@ -109,15 +109,15 @@ enum Ending {
 
 /// Starts and stops the controller.
 pub(crate) struct ControllerSupervisor {
-    pub(crate) home: NodeDirectory,
-    pub(crate) config: ControllerConfig,
-    pub(crate) peers: Arc<RaftPeers>,
-    pub(crate) members: Members,
+    home: NodeDirectory,
+    config: ControllerConfig,
+    peers: Arc<RaftPeers>,
+    members: Members,
     /// The problem of the controller; the node goes on without one.
     warning: watch::Sender<Option<Warning>>,
     /// The plugs of all nodes, in the demo.
-    pub(crate) plugs: Option<Arc<dyn Plugs>>,
-    serves: Serves,
+    plugs: Option<Arc<dyn Plugs>>,
+    slot: ControllerSlot,
 }
 
 impl ControllerSupervisor {
@@ -126,7 +126,8 @@ impl ControllerSupervisor {
         config: ControllerConfig,
         peers: Arc<RaftPeers>,
         members: Members,
-        serves: Serves,
+        plugs: Option<Arc<dyn Plugs>>,
+        slot: ControllerSlot,
     ) -> Self {
         Self {
             home,
@@ -134,8 +135,8 @@ impl ControllerSupervisor {
             peers,
             members,
             warning: watch::Sender::default(),
-            plugs: None,
-            serves,
+            plugs,
+            slot,
         }
     }
 
@@ -154,7 +155,7 @@ impl ControllerSupervisor {
                         self.config.founding = None;
                         self.warning.send_replace(None);
                     }
-                    Err(error) => pause = self.see_to(&error).await,
+                    Err(error) => pause = self.handle_failure(&error).await,
                 }
             }
             tokio::select! {
@@ -166,7 +167,7 @@ impl ControllerSupervisor {
     }
 
     /// Reports the error, and repairs it where possible; returns when to start again.
-    async fn see_to(&self, error: &anyhow::Error) -> Duration {
+    async fn handle_failure(&self, error: &anyhow::Error) -> Duration {
         let reason = format!("{error:#}");
         let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
         let renewed = match is(ControllerError::is_damage) {
@@ -212,7 +213,7 @@ impl ControllerSupervisor {
         if let Some(plugs) = &self.plugs {
             router = router.layer(Extension(Arc::clone(plugs)));
         }
-        self.serves.0.send_replace(Some(Served {
+        self.slot.0.send_replace(Some(Served {
             controller: controller.clone(),
             router,
         }));
@@ -232,7 +233,7 @@ impl ControllerSupervisor {
             tokio::select! {
                 ended = &mut running => {
                     self.members.set_leader(None);
-                    self.serves.0.send_replace(None);
+                    self.slot.0.send_replace(None);
                     return Ok(ended.context("the controller broke down")??);
                 }
                 () = &mut founding, if !founded => founded = true,
@@ -266,7 +267,7 @@ impl ControllerSupervisor {
                 break Ending::Unwanted;
             }
         };
-        self.serves.0.send_replace(None);
+        self.slot.0.send_replace(None);
         stop_controller.cancel();
         running.await.context("the controller broke down")??;
         self.members.set_leader(None);

@@ -23,7 +23,7 @@ use tokio::{
 use transport::{Client, Peer};
 
 use crate::{
-    control::supervisor::Running,
+    control::supervisor::LocalController,
     http::{caller, forward::NO_CONTROLLER},
 };
 
@@ -47,7 +47,7 @@ const AGAIN: Duration = Duration::from_millis(50);
 pub(crate) struct KeyValueRequests {
     client: Client,
     members: Members,
-    running: Running,
+    running: LocalController,
     callers: Callers,
     turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
 }
@@ -59,7 +59,7 @@ pub(crate) fn is_for_store(path: &str) -> bool {
 }
 
 impl KeyValueRequests {
-    pub(crate) fn new(client: Client, members: Members, running: Running, callers: Callers) -> Self {
+    pub(crate) fn new(client: Client, members: Members, running: LocalController, callers: Callers) -> Self {
         Self {
             client,
             members,

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use futures_util::future::BoxFuture;
 use gateway::{Admission, Caller, IDLE_PATIENCE};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
@@ -32,12 +32,9 @@ use tokio_util::{
 use tracing::{debug, info, warn};
 use transport::Stream;
 
-use crate::{
-    http::{
-        connections::{Connections, Place},
-        router::{Door, RequestRouter},
-    },
-    lifecycle::bind,
+use crate::http::{
+    connections::{Connections, Place},
+    router::{Door, RequestRouter},
 };
 
 /// Largest size of a request's headers: OpenFaaS' own limit, and its slack for the first line.
@@ -333,4 +330,11 @@ async fn serve_during(
     stop.run_until_cancelled(changed).await;
     stop_these.cancel();
     while serving.join_next().await.is_some() {}
+}
+
+/// Listens at the given address, else on `port` of all addresses, IPv6 as well where the machine has it.
+pub(crate) fn bind(address: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
+    let listened = dns::listen(address, port);
+    let place = address.map_or_else(|| format!("port {port}"), |address| address.to_string());
+    listened.with_context(|| format!("failed to listen on {place}: is another node running on this machine?"))
 }

@@ -19,7 +19,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::control::supervisor::Running;
+use crate::control::supervisor::LocalController;
 
 /// How long a connection may last: whoever reads metrics comes again.
 const LONGEST: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ const LONGEST: Duration = Duration::from_secs(60);
 pub(crate) async fn serve(
     listener: TcpListener,
     gateway: Gateway,
-    running: Running,
+    running: LocalController,
     stop: CancellationToken,
 ) {
     let accept = async {
@@ -50,7 +50,7 @@ pub(crate) async fn serve(
     stop.run_until_cancelled(accept).await;
 }
 
-fn answer(request: &Request<Incoming>, gateway: &Gateway, running: &Running) -> Response<Body> {
+fn answer(request: &Request<Incoming>, gateway: &Gateway, running: &LocalController) -> Response<Body> {
     match request.uri().path() {
         "/metrics" => {}
         // As OpenFaaS's gateway has it there.

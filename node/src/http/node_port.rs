@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use transport::{Hosts, Identity, PeerId};
 
-use crate::{control::supervisor::Running, http::forward};
+use crate::{control::supervisor::LocalController, http::forward};
 
 /// Longest request for logs that is read.
 const MAX_LOGS_REQUEST_BYTES: usize = 4096;
@@ -40,7 +40,7 @@ pub(crate) struct NodePort {
     logs: Logs,
     updates: Updates,
     sticks: Sticks,
-    running: Running,
+    running: LocalController,
 }
 
 impl NodePort {
@@ -50,7 +50,7 @@ impl NodePort {
         logs: Logs,
         updates: Updates,
         sticks: Sticks,
-        running: Running,
+        running: LocalController,
     ) -> Self {
         Self {
             gateway,

@@ -11,7 +11,7 @@ use hyper::{Request, Response, StatusCode, body::Incoming};
 use tower::ServiceExt;
 
 use crate::{
-    control::supervisor::Running,
+    control::supervisor::LocalController,
     http::{
         caller,
         connections::Coming,
@@ -35,7 +35,7 @@ const INVOCATIONS: &str = "/function/";
 #[derive(Clone, Debug)]
 pub(crate) struct RequestRouter {
     gateway: Gateway,
-    running: Running,
+    running: LocalController,
     pass_on: PassOn,
     kv: KeyValueRequests,
     https: Https,
@@ -59,7 +59,7 @@ impl RequestRouter {
     /// own where there is no leader, or to another one where this node has none.
     pub(crate) fn new(
         gateway: Gateway,
-        running: Running,
+        running: LocalController,
         pass_on: PassOn,
         kv: KeyValueRequests,
         https: Https,

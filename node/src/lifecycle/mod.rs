@@ -1,6 +1,6 @@
 //! A node's life: joins a bramble, unless it is part of one, takes part in it, and joins the next one where that ends.
 
-pub(crate) mod member;
+mod member;
 
 use std::{
     collections::BTreeSet,
@@ -28,7 +28,7 @@ use transport::{NodeKey, join::JoinSecret};
 use crate::{
     NodeConfig,
     card::{self, home::NodeDirectory},
-    http::meanwhile,
+    http::{listener::bind, meanwhile},
     lifecycle::member::Ended,
     machine::{
         lights::{self, Lights},
@@ -84,25 +84,25 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<End
 }
 
 /// A node with its settings, before it is known whether it is part of a bramble.
-pub(crate) struct Node {
-    pub(crate) config: NodeConfig,
-    pub(crate) home: NodeDirectory,
-    pub(crate) key: Arc<NodeKey>,
-    pub(crate) secret: Option<Arc<JoinSecret>>,
-    pub(crate) name: String,
-    pub(crate) address: OwnAddress,
-    pub(crate) discovery_config: DiscoveryConfig,
-    pub(crate) http_port: u16,
-    pub(crate) light: NodeLight,
+struct Node {
+    config: NodeConfig,
+    home: NodeDirectory,
+    key: Arc<NodeKey>,
+    secret: Option<Arc<JoinSecret>>,
+    name: String,
+    address: OwnAddress,
+    discovery_config: DiscoveryConfig,
+    http_port: u16,
+    light: NodeLight,
     /// The message for people in front of this Pi.
-    pub(crate) screen_message: ScreenMessage,
+    screen_message: ScreenMessage,
     /// The peers that this node rejected.
-    pub(crate) rejected_peers: RejectedPeers,
+    rejected_peers: RejectedPeers,
     /// Shows a supervisor that this program is alive.
-    pub(crate) heartbeat: Heartbeat,
+    heartbeat: Heartbeat,
     /// Cancelled when the node is asked to end.
-    pub(crate) asked_to_end: CancellationToken,
-    pub(crate) updates: Updates,
+    asked_to_end: CancellationToken,
+    updates: Updates,
 }
 
 impl Node {
@@ -244,7 +244,7 @@ impl Node {
         listener
     }
 
-    pub(crate) fn http_listeners(&self) -> Result<Vec<TcpListener>> {
+    fn http_listeners(&self) -> Result<Vec<TcpListener>> {
         let mut listeners = Vec::new();
         if self.config.http.is_empty() {
             listeners.push(bind(None, HTTP_PORT)?);
@@ -257,7 +257,7 @@ impl Node {
     }
 
     /// The IP addresses at which people reach this node; `None` is all that it has.
-    pub(crate) fn http_addresses(&self) -> BTreeSet<Option<IpAddr>> {
+    fn http_addresses(&self) -> BTreeSet<Option<IpAddr>> {
         let told = self.config.http.iter();
         let told: BTreeSet<_> = told.map(|address| Some(address.ip())).collect();
         match told.is_empty() {
@@ -267,7 +267,7 @@ impl Node {
     }
 
     /// The listener for Prometheus. The node does without it where another program has its port.
-    pub(crate) fn metrics_listener(&self) -> Option<TcpListener> {
+    fn metrics_listener(&self) -> Option<TcpListener> {
         if self.config.metrics.is_none() && !self.config.http.is_empty() {
             return None;
         }
@@ -298,11 +298,4 @@ impl Node {
             }),
         }
     }
-}
-
-/// Listens at the given address, else on `port` of all addresses, IPv6 as well where the machine has it.
-pub(crate) fn bind(told: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
-    let listened = dns::listen(told, port);
-    let place = told.map_or_else(|| format!("port {port}"), |address| address.to_string());
-    listened.with_context(|| format!("failed to listen on {place}: is another node running on this machine?"))
 }

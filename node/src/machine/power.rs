@@ -7,7 +7,7 @@ use api::power::PowerAction;
 use tokio::{sync::watch, time::sleep};
 use tracing::info;
 
-use crate::{control::supervisor::Running, membership::presence::stays};
+use crate::{control::supervisor::LocalController, membership::presence::stays};
 
 /// How long all gateways may take to hear that they have to pass this node over.
 const PASSED_OVER: Duration = Duration::from_secs(1);
@@ -15,7 +15,7 @@ const PASSED_OVER: Duration = Duration::from_secs(1);
 /// Completes when the node has to end, because the leader told it what its machine has to do. A leader is the last to go.
 pub(crate) async fn ordered(
     mut told: watch::Receiver<LeaderNotice>,
-    running: Running,
+    running: LocalController,
     light: NodeLight,
 ) -> PowerAction {
     let order = told.wait_for(|told| told.power.is_some()).await;

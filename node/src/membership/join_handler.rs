@@ -10,7 +10,7 @@ use rustls_pki_types::CertificateDer;
 use tracing::info;
 use transport::join::{Admission, Attempt, Decision, HostSelf, JoinRequest, JoinSecret, Refusal};
 
-use crate::{control::supervisor::Running, membership::candidate::rejected_peer};
+use crate::{control::supervisor::LocalController, membership::candidate::rejected_peer};
 
 /// This node's present announcement.
 pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
@@ -20,7 +20,7 @@ pub(crate) struct MemberJoinHandler {
     pub(crate) said: OwnAnnouncement,
     pub(crate) authority: CertificateDer<'static>,
     pub(crate) secret: Option<Arc<JoinSecret>>,
-    pub(crate) running: Running,
+    pub(crate) running: LocalController,
     pub(crate) members: Members,
     /// Rejected peers, for the report to the leader where that is another node.
     pub(crate) rejected_peers: RejectedPeers,

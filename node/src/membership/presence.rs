@@ -27,7 +27,7 @@ use transport::{Client, NodeKey};
 
 use crate::{
     card::home::NodeDirectory,
-    control::supervisor::Running,
+    control::supervisor::LocalController,
     membership::{
         discovery::{CALMLY, DiscoveryConfig, NodeDiscovery},
         join_handler::OwnAnnouncement,
@@ -50,7 +50,7 @@ const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
 const STOPPING: Duration = Duration::from_secs(30);
 
 /// How long a node stays that leaves together with others.
-pub(crate) fn stays(running: &Running) -> Duration {
+pub(crate) fn stays(running: &LocalController) -> Duration {
     match running.controller() {
         Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
         Some(_) => CONTROLLER_STAYS,
@@ -69,7 +69,7 @@ pub(crate) struct Presence {
     /// The port that people use.
     pub(crate) http_port: u16,
     pub(crate) said: OwnAnnouncement,
-    pub(crate) running: Running,
+    pub(crate) running: LocalController,
     pub(crate) gateway: Gateway,
     pub(crate) members: Members,
     /// Clients that are given the addresses of discovered nodes.

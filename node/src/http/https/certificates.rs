@@ -29,7 +29,7 @@ use transport::{
 use super::Https;
 use crate::{
     card::home::NodeDirectory,
-    control::{ask, supervisor::Running},
+    control::{ask, supervisor::LocalController},
 };
 
 /// Time between two looks whether this node has other names or addresses.
@@ -48,7 +48,7 @@ pub(crate) struct Keeper {
     pub(crate) home: NodeDirectory,
     pub(crate) client: Client,
     pub(crate) members: Members,
-    pub(crate) running: Running,
+    pub(crate) running: LocalController,
     /// The `.local` name that the leader answers for.
     pub(crate) portal: String,
     pub(crate) address: OwnAddress,

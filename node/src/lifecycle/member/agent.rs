@@ -1,0 +1,25 @@
+//! Assembles a member's agent.
+
+use agent::{Agent, AgentConfig, AgentError};
+use api::sensors::Warning;
+use tokio::sync::watch;
+
+use super::Member;
+
+impl Member<'_> {
+    /// Creates the agent, connected to the node's status light, screen, watchdog and updates.
+    pub(super) fn agent(
+        &self,
+        mut config: AgentConfig,
+        controller_warning: watch::Receiver<Option<Warning>>,
+    ) -> Result<Agent, AgentError> {
+        config.bramble = self.bramble().to_string();
+        let (control, bulk) = (self.clients.control.clone(), self.clients.bulk.clone());
+        Ok(Agent::new(config, self.members.clone(), control, bulk)?
+            .with_light(self.node.light.clone())
+            .with_screen_message(self.node.screen_message.clone())
+            .with_heartbeat(self.node.heartbeat.clone())
+            .with_updates(self.node.updates.clone())
+            .with_controller_warning(controller_warning))
+    }
+}

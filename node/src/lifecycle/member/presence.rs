@@ -1,0 +1,76 @@
+//! Assembles the parts that announce a member on the network and admit other nodes.
+
+use std::sync::{Arc, RwLock};
+
+use agent::{Agent, AgentConfig};
+use anyhow::Result;
+use api::join::{Announcement, Role, Standing};
+use transport::join::JoinHost;
+
+use super::Member;
+use crate::membership::{
+    candidate,
+    discovery::DiscoveryConfig,
+    join_handler::{MemberJoinHandler, OwnAnnouncement},
+    meetings::Meetings,
+    presence::Presence,
+};
+
+impl Member<'_> {
+    /// Creates the node's initial announcement, which [`Presence`] keeps up to date.
+    pub(super) fn announcement(&self, config: &AgentConfig) -> OwnAnnouncement {
+        let facts = config.facts();
+        Arc::new(RwLock::new(Announcement {
+            node: self.identity.id(),
+            standing: Standing::Member {
+                bramble: self.bramble(),
+                key: self.node.secret.as_ref().map(|secret| secret.tag()),
+                role: Role::Node,
+                modified_by_user: self.membership.work,
+            },
+            board: facts.board,
+            memory: facts.memory,
+            version: facts.version,
+        }))
+    }
+
+    /// Creates the handler for join requests from other nodes.
+    pub(super) fn join_host(&self, announcement: &OwnAnnouncement) -> Result<JoinHost> {
+        let handler = MemberJoinHandler {
+            said: Arc::clone(announcement),
+            authority: self.identity.authority().clone(),
+            secret: self.node.secret.clone(),
+            running: self.controller.clone(),
+            members: self.members.clone(),
+            rejected_peers: self.node.rejected_peers.clone(),
+        };
+        Ok(JoinHost::of_member(&self.identity, Arc::new(handler))?)
+    }
+
+    pub(super) fn presence(&self, agent: &Agent, announcement: OwnAnnouncement) -> Presence {
+        let node = self.node;
+        Presence {
+            key: Arc::clone(&node.key),
+            discovery_config: DiscoveryConfig {
+                name: node.name_in(self.membership),
+                ..node.discovery_config.clone()
+            },
+            bramble: self.bramble(),
+            key_tag: node.secret.as_ref().map(|secret| secret.tag()),
+            name: self.portal_name(),
+            http_port: node.http_port,
+            said: announcement,
+            running: self.controller.clone(),
+            gateway: self.gateway.clone(),
+            members: self.members.clone(),
+            clients: self.clients.all(),
+            told: agent.leader_notice(),
+            leave: agent.leave(),
+            empty: Box::pin(agent.is_empty()),
+            meetings: Meetings::new(Arc::clone(&node.key), node.secret.clone(), node.http_port),
+            home: node.home.clone(),
+            modification_saved: self.membership.work,
+            timings: candidate::timings(node.config.fast_start),
+        }
+    }
+}
