@@ -321,7 +321,7 @@ impl Agent {
     pub async fn run_with(self, engine: impl Engine, stop: CancellationToken) {
         let engine = Arc::new(engine);
         self.logs.read_from(engine.clone());
-        self.callers.recognise_by(engine.clone());
+        self.callers.identify_with(engine.clone());
         let sticks = self.sticks();
         let (node, client, gateway) = (self.config.node, &self.client, &self.gateway);
         let secrets = Secrets::new(secrets::home(node), client.clone(), gateway.clone());

@@ -311,7 +311,7 @@ impl Call {
     }
 
     /// Notes that it no longer waits.
-    pub(crate) fn wait_no_more(&mut self) {
+    pub(crate) fn stop_waiting(&mut self) {
         if std::mem::take(&mut self.waiting) {
             self.counts.waiting.fetch_sub(1, Relaxed);
             self.counts.in_flight.fetch_add(1, Relaxed);
@@ -339,7 +339,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.wait_no_more();
+        self.stop_waiting();
         if let Some(replica) = &self.replica {
             replica.own.fetch_sub(1, Relaxed);
         }
@@ -394,8 +394,8 @@ mod tests {
         let (mut first, mut second) = (Call::begin(counts.clone()), Call::begin(counts.clone()));
         assert!(first.wait());
         assert!(!second.wait());
-        first.wait_no_more();
-        second.wait_no_more();
+        first.stop_waiting();
+        second.stop_waiting();
         assert_eq!((report(&counts).waiting, report(&counts).in_flight), (0, 2));
         assert!(first.wait());
     }

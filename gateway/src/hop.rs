@@ -60,7 +60,7 @@ impl Inner {
                 .await
             {
                 Ok(answer) if answer.status == StatusCode::SWITCHING_PROTOCOLS => {
-                    let dug = tunnel::dig(outgoing.upgrade.take(), answer, ());
+                    let dug = tunnel::open(outgoing.upgrade.take(), answer, ());
                     return dug.unwrap_or_else(|| self.broken_off(called.function));
                 }
                 Ok(answer) => {
@@ -104,7 +104,7 @@ impl Inner {
     }
 
     /// Forwards a client's request to `target`, which is on `remote`.
-    pub(crate) async fn hand_on(
+    pub(crate) async fn forward_to_node(
         &self,
         remote: &Arc<Remote>,
         target: &Target,

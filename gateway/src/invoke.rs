@@ -159,9 +159,9 @@ impl Inner {
         call.answered(answer.status);
         if answer.status == StatusCode::SWITCHING_PROTOCOLS {
             let upgrade = outgoing.upgrade.take();
-            return tunnel::dig(upgrade, answer, call).unwrap_or_else(|| answers::broken(called.function));
+            return tunnel::open(upgrade, answer, call).unwrap_or_else(|| answers::broken(called.function));
         }
-        last_error::overhear(&mut answer, call.counts());
+        last_error::capture(&mut answer, call.counts());
         answer.body.ends_call(call);
         answer
     }
@@ -202,7 +202,7 @@ impl Inner {
                     continue;
                 }
             };
-            call.wait_no_more();
+            call.stop_waiting();
             call.go_to(&target.load);
             let answer = pin!(async {
                 match &target.place {
@@ -210,7 +210,7 @@ impl Inner {
                         self.deliver(target, local.as_ref(), rest, outgoing).await
                     }
                     ReplicaLocation::There(remote) => {
-                        self.hand_on(remote, target, &entry, rest, outgoing).await
+                        self.forward_to_node(remote, target, &entry, rest, outgoing).await
                     }
                 }
             });
@@ -277,7 +277,7 @@ impl Inner {
         match wait {
             Wait::Nothing => {}
             Wait::Turn => {
-                call.wait_no_more();
+                call.stop_waiting();
                 let limit = self.turn_limit(entry, least);
                 tokio::select! {
                     has_turn = call.wait_for_turn(limit) => if !has_turn {
@@ -302,7 +302,7 @@ impl Inner {
                     if let Some(answer) = Box::pin(self.wait(changes, entry)).await {
                         return Err(answer);
                     }
-                } else if !changes.came_or_passes(REFUSED_PAUSE).await {
+                } else if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
                     return Err(answers::unreachable(entry.function.name()));
                 }
             }

@@ -51,9 +51,9 @@ impl LastError {
 }
 
 /// Keeps what `answer` says if it is an error in the source code of the function with these `counts`.
-pub(crate) fn overhear(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
+pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
     if answer.status.is_server_error() && answer.headers.contains(FUNCTION_ERROR) {
-        answer.body = Body::other(Overheard {
+        answer.body = Body::other(CapturedBody {
             body: std::mem::take(&mut answer.body),
             counts: Some(Arc::clone(counts)),
         });
@@ -61,13 +61,13 @@ pub(crate) fn overhear(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
 }
 
 /// The body of an answer whose beginning is kept.
-struct Overheard {
+struct CapturedBody {
     body: Body,
     /// `None` once it is kept.
     counts: Option<Arc<FunctionCounts>>,
 }
 
-impl HttpBody for Overheard {
+impl HttpBody for CapturedBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -112,7 +112,7 @@ mod tests {
     }
 
     async fn told(counts: &Arc<FunctionCounts>, mut answer: Answer) -> Option<String> {
-        overhear(&mut answer, counts);
+        capture(&mut answer, counts);
         let body = answer.body.collect().await.unwrap().to_bytes();
         assert!(!body.is_empty(), "the client gets all of it");
         let error = counts.last_error.report(counts.succeeded());

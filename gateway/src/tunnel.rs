@@ -21,7 +21,7 @@ pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> 
 
 /// Completes an upgrade that a replica confirmed: forwards the bytes between client and replica, with `call` under
 /// way until they are done. Returns `None` if the client did not request an upgrade.
-pub(crate) fn dig<G: Send + 'static>(
+pub(crate) fn open<G: Send + 'static>(
     upgrade: Option<Box<Upgrade>>,
     mut answer: Answer,
     call: G,

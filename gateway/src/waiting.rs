@@ -56,12 +56,12 @@ impl RouteChanges {
     }
 
     /// Waits for the next change; returns `false` once the time is up.
-    async fn came(&mut self) -> bool {
+    async fn changed(&mut self) -> bool {
         matches!(timeout_at(self.until, self.changes.changed()).await, Ok(Ok(())))
     }
 
     /// Waits for the next change, or for `pause`; returns `false` once the time is up.
-    pub(crate) async fn came_or_passes(&mut self, pause: Duration) -> bool {
+    pub(crate) async fn changed_or_elapsed(&mut self, pause: Duration) -> bool {
         let first = self.until.min(Instant::now() + pause);
         match timeout_at(first, self.changes.changed()).await {
             Ok(change) => change.is_ok(),
@@ -75,9 +75,9 @@ impl Inner {
     pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<answers::Answer> {
         let mut question = news.question;
         let answer = tokio::select! {
-            came = news.came() => {
+            changed = news.changed() => {
                 let name = entry.function.to_string();
-                (!came).then(|| answers::no_replica(&name, entry.wait_limit(self.config.wait_limit)))
+                (!changed).then(|| answers::no_replica(&name, entry.wait_limit(self.config.wait_limit)))
             }
             problem = self.problem(entry, &mut question) => {
                 let words = String::from_utf8_lossy(&problem);

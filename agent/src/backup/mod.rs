@@ -113,13 +113,13 @@ impl Sticks {
     /// Looks for sticks until `stop`. A virtual Pi leaves those of the computer alone.
     pub(crate) async fn run(self, stop: CancellationToken) {
         if self.is_own_machine {
-            stop.run_until_cancelled(self.look_on()).await;
+            stop.run_until_cancelled(self.watch_forever()).await;
             // It may have been interrupted.
             self.light.keep_plugged(false);
         }
     }
 
-    async fn look_on(&self) {
+    async fn watch_forever(&self) {
         self.lender.give_all_back();
         let mut known: BTreeMap<String, Known> = BTreeMap::new();
         loop {

@@ -16,7 +16,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(600);
 const MOST: usize = 12;
 
 /// How long each is reported to the leader, so that a new leader hears of it too where the old one failed meanwhile.
-const TOLD_FOR: Duration = Duration::from_secs(15);
+const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 /// The peers that this node rejected. Clones share everything.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ struct Noted {
     rejected_peer: RejectedPeer,
     at: Instant,
     /// When it was first due to be reported to the leader.
-    told: Option<Instant>,
+    reported: Option<Instant>,
 }
 
 impl RejectedPeers {
@@ -38,31 +38,31 @@ impl RejectedPeers {
 
     fn note_at(&self, rejected_peer: RejectedPeer, now: Instant) -> bool {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        noted.retain(|noted| noted.told.is_none() || now.duration_since(noted.at) < AGAIN_AFTER);
+        noted.retain(|noted| noted.reported.is_none() || now.duration_since(noted.at) < AGAIN_AFTER);
         let worth = noted.len() < MOST && noted.iter().all(|noted| noted.rejected_peer != rejected_peer);
         if worth {
-            let (at, told) = (now, None);
+            let (at, reported) = (now, None);
             noted.push(Noted {
                 rejected_peer,
                 at,
-                told,
+                reported,
             });
         }
         worth
     }
 
     /// The rejected peers to report to the leader at this moment.
-    pub(crate) fn to_tell(&self) -> Vec<RejectedPeer> {
-        self.to_tell_at(Instant::now())
+    pub(crate) fn to_report(&self) -> Vec<RejectedPeer> {
+        self.to_report_at(Instant::now())
     }
 
-    fn to_tell_at(&self, now: Instant) -> Vec<RejectedPeer> {
+    fn to_report_at(&self, now: Instant) -> Vec<RejectedPeer> {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         noted
             .iter_mut()
             .filter_map(|noted| {
-                let told = *noted.told.get_or_insert(now);
-                (now.duration_since(told) < TOLD_FOR).then(|| noted.rejected_peer.clone())
+                let reported = *noted.reported.get_or_insert(now);
+                (now.duration_since(reported) < REPORTED_FOR).then(|| noted.rejected_peer.clone())
             })
             .collect()
     }
@@ -88,14 +88,17 @@ mod tests {
     fn the_leader_is_told_for_some_seconds_from_the_first_time_that_it_can_be() {
         let (rejected_peers, noted) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.note_at(at(1), noted));
-        let told = noted + Duration::from_secs(3600);
+        let reported = noted + Duration::from_secs(3600);
         assert_eq!(
-            rejected_peers.to_tell_at(told),
+            rejected_peers.to_report_at(reported),
             [at(1)],
             "it was part of no bramble before"
         );
-        assert_eq!(rejected_peers.to_tell_at(told + Duration::from_secs(5)), [at(1)]);
-        assert_eq!(rejected_peers.to_tell_at(told + TOLD_FOR), []);
+        assert_eq!(
+            rejected_peers.to_report_at(reported + Duration::from_secs(5)),
+            [at(1)]
+        );
+        assert_eq!(rejected_peers.to_report_at(reported + REPORTED_FOR), []);
     }
 
     #[test]
@@ -104,8 +107,8 @@ mod tests {
         assert!(rejected_peers.note_at(at(1), now) && !rejected_peers.note_at(at(1), now));
         let more = (2..=255).filter(|number| rejected_peers.note_at(at(*number), now));
         assert_eq!(more.count(), MOST - 1);
-        assert_eq!(rejected_peers.to_tell_at(now).len(), MOST);
+        assert_eq!(rejected_peers.to_report_at(now).len(), MOST);
         assert!(rejected_peers.note_at(at(1), now + AGAIN_AFTER));
-        assert_eq!(rejected_peers.to_tell_at(now + AGAIN_AFTER), [at(1)]);
+        assert_eq!(rejected_peers.to_report_at(now + AGAIN_AFTER), [at(1)]);
     }
 }

@@ -14,8 +14,8 @@ use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::Notify;
 
 use crate::engine::{
-    Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Step,
-    Written, egress,
+    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, State,
+    Step, Written, egress,
 };
 
 /// Replicas that are only in memory.
@@ -211,8 +211,10 @@ impl Engine for SharedFakeEngine {
     }
 
     /// The token of each replica is the name of its function.
-    fn caller(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        let Sign::Token(token) = sign else { return None };
+    fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
+        let CallerIdentity::Token(token) = identity else {
+            return None;
+        };
         let replicas = self.lock().list();
         let mut functions = replicas.into_values().map(|seen| seen.function);
         functions.find(|function| function.name() == token)

@@ -76,7 +76,7 @@ pub trait Engine: Send + Sync + 'static {
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
     /// The function whose replica makes a request with this sign. Quick: asks nobody.
-    fn caller(&self, sign: Sign<'_>) -> Option<FunctionName>;
+    fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
 
     /// Whether `address` is on one of this node's closed networks. Only Docker has any.
     fn is_on_closed_network(&self, _address: IpAddr) -> bool {
@@ -90,7 +90,7 @@ pub trait Engine: Send + Sync + 'static {
 
 /// What shows which replica makes a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sign<'a> {
+pub enum CallerIdentity<'a> {
     /// The address that it comes from, for replicas that have one of their own.
     Address(IpAddr),
     /// A word that only this replica was given, in the variable `kv_url`.

@@ -316,7 +316,7 @@ impl Sync {
             replicas: report.replicas,
             counters: self.gateway.counters(),
             holdings: self.holdings(report.images),
-            rejected_peers: self.config.rejected_peers.to_tell(),
+            rejected_peers: self.config.rejected_peers.to_report(),
             update: update.report,
             update_on_stick: self
                 .inputs

@@ -188,21 +188,22 @@ pub(crate) async fn run(
     output: watch::Sender<NodeVitals>,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(look_on(health_monitor, &output)).await;
+    stop.run_until_cancelled(watch_forever(health_monitor, &output))
+        .await;
 }
 
-async fn look_on(mut health_monitor: HealthMonitor, output: &watch::Sender<NodeVitals>) {
+async fn watch_forever(mut health_monitor: HealthMonitor, output: &watch::Sender<NodeVitals>) {
     let config = Arc::clone(&health_monitor.config);
     let mut measuring = Some(tokio::task::spawn_blocking(move || measure_card(&config)));
     for turn in (0..GLANCES).cycle() {
         if turn == 0 {
             let vitals;
-            (health_monitor, vitals) = in_a_thread(health_monitor, HealthMonitor::look).await;
+            (health_monitor, vitals) = run_blocking(health_monitor, HealthMonitor::look).await;
             if let Some(vitals) = vitals {
                 output.send_replace(vitals);
             }
         } else {
-            (health_monitor, _) = in_a_thread(health_monitor, HealthMonitor::glance).await;
+            (health_monitor, _) = run_blocking(health_monitor, HealthMonitor::glance).await;
         }
         if let Some(measured) = measuring.take_if(|measuring| measuring.is_finished()) {
             health_monitor.card_speed = measured.await.ok().flatten();
@@ -212,7 +213,7 @@ async fn look_on(mut health_monitor: HealthMonitor, output: &watch::Sender<NodeV
 }
 
 /// Runs a slow operation of `health_monitor` in a thread. Should it panic, only the remembered problems are lost.
-async fn in_a_thread<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     mut health_monitor: HealthMonitor,
     what: fn(&mut HealthMonitor) -> T,
 ) -> (HealthMonitor, Option<T>) {

@@ -8,17 +8,17 @@ use std::{
 
 use api::FunctionName;
 
-use crate::engine::{Engine, Sign};
+use crate::engine::{CallerIdentity, Engine};
 
 /// The part of an [`Engine`] that can be a trait object.
-trait Recognise: Send + Sync {
-    fn function(&self, sign: Sign<'_>) -> Option<FunctionName>;
+trait IdentifyCallers: Send + Sync {
+    fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
     fn is_confined(&self, address: IpAddr) -> bool;
 }
 
-impl<E: Engine> Recognise for E {
-    fn function(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        self.caller(sign)
+impl<E: Engine> IdentifyCallers for E {
+    fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
+        self.caller(identity)
     }
 
     fn is_confined(&self, address: IpAddr) -> bool {
@@ -28,7 +28,7 @@ impl<E: Engine> Recognise for E {
 
 /// Recognises functions. Clones share the engine that does it.
 #[derive(Clone, Default)]
-pub struct Callers(Arc<OnceLock<Arc<dyn Recognise>>>);
+pub struct Callers(Arc<OnceLock<Arc<dyn IdentifyCallers>>>);
 
 impl fmt::Debug for Callers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,13 +38,13 @@ impl fmt::Debug for Callers {
 
 impl Callers {
     /// From now on, recognises the replicas of `engine`.
-    pub(crate) fn recognise_by(&self, engine: Arc<impl Engine>) {
+    pub(crate) fn identify_with(&self, engine: Arc<impl Engine>) {
         _ = self.0.set(engine);
     }
 
     /// The function whose replica makes a request with this sign.
-    pub fn function(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        self.0.get()?.function(sign)
+    pub fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
+        self.0.get()?.function(identity)
     }
 
     /// Whether `address` belongs to a replica with network rules, even one that [`Self::function`] does not know yet or any more.

@@ -53,7 +53,7 @@ fn member(home: &NodeDirectory) -> Option<String> {
 }
 
 fn name(home: &NodeDirectory) -> Option<String> {
-    home.tell_name("pi-4b-7f2a").ok()?;
+    home.save_host_name("pi-4b-7f2a").ok()?;
     fs::read_to_string(home.path().join("name")).ok()
 }
 

@@ -98,7 +98,7 @@ impl NodeDirectory {
     }
 
     /// Does `work` in a thread of its own: a failing card takes its time, and functions go on meanwhile.
-    pub(crate) async fn in_a_thread<T: Send + 'static>(
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
@@ -183,19 +183,19 @@ impl NodeDirectory {
     }
 
     /// Saves that a person has changed something in the bramble: written once in a membership.
-    pub(crate) fn note_work(&self) -> Result<()> {
+    pub(crate) fn note_modified(&self) -> Result<()> {
         self.note(|membership| membership.work = true)
     }
 
     /// Saves this node's name in the bramble.
     pub(crate) fn note_name(&self, name: &str) -> Result<()> {
         self.note(|membership| membership.node_name = Some(name.to_owned()))?;
-        self.tell_name(name)
+        self.save_host_name(name)
     }
 
     /// Saves this node's name for the system, which makes it the host name: the bramble's name for it, or else its own.
     /// Written only where it has changed.
-    pub(crate) fn tell_name(&self, own: &str) -> Result<()> {
+    pub(crate) fn save_host_name(&self, own: &str) -> Result<()> {
         let given = self
             .membership()?
             .and_then(|(_, membership)| membership.node_name);
@@ -430,9 +430,9 @@ pub(crate) mod tests {
     fn that_somebody_worked_with_a_bramble_and_what_it_calls_a_node_is_kept() {
         let (_folder, home) = home();
         joins(&home);
-        home.note_work().unwrap();
+        home.note_modified().unwrap();
         home.note_name("window").unwrap();
-        home.note_work().unwrap();
+        home.note_modified().unwrap();
         let (_, membership) = home.membership().unwrap().unwrap();
         assert!(membership.work && membership.node_name.as_deref() == Some("window"));
         assert_eq!(membership.controllers.len(), 1);
@@ -442,14 +442,14 @@ pub(crate) mod tests {
     fn the_system_hears_what_a_node_is_called_by_its_bramble_and_by_itself_without_one() {
         let (_folder, home) = home();
         let told = || fs::read_to_string(home.path().join("name")).unwrap();
-        home.tell_name("pi-4b-7f2a").unwrap();
+        home.save_host_name("pi-4b-7f2a").unwrap();
         assert_eq!(told(), "pi-4b-7f2a\n");
         joins(&home);
         home.note_name("window").unwrap();
-        home.tell_name("pi-4b-7f2a").unwrap();
+        home.save_host_name("pi-4b-7f2a").unwrap();
         assert_eq!(told(), "window\n");
         home.leave().unwrap();
-        home.tell_name("pi-4b-7f2a").unwrap();
+        home.save_host_name("pi-4b-7f2a").unwrap();
         assert_eq!(told(), "pi-4b-7f2a\n");
     }
 

@@ -59,7 +59,7 @@ fn complain(complaint: &SettingsProblem) {
 }
 
 /// Logs a mistake in a setting of the card that could only be checked here.
-pub(crate) fn complain_of(written: &Written, words: impl Into<String>) {
+pub(crate) fn log_setting_problem(written: &Written, words: impl Into<String>) {
     complain(&SettingsProblem {
         line: written.line,
         words: words.into(),
@@ -72,7 +72,7 @@ pub(crate) fn check_interfaces(settings: &Settings) {
     let there = agent::discovery::interfaces::all();
     for written in &settings.interfaces {
         if !there.contains(&written.text) {
-            complain_of(written, not_there(&written.text, &there));
+            log_setting_problem(written, not_there(&written.text, &there));
         }
     }
 }

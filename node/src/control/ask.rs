@@ -12,10 +12,10 @@ pub(crate) async fn controller(
     peer: Peer,
     request: Request<Bytes>,
     client: &Client,
-    running: &LocalController,
+    local_controller: &LocalController,
 ) -> Option<Response<Body>> {
     if peer.id == client.id() {
-        let controller = running.controller()?;
+        let controller = local_controller.controller()?;
         let answer = controller.node_request(peer.id, request.map(axum::body::Body::from));
         return Some(answer.await.map(Body::other));
     }

@@ -16,10 +16,15 @@ use crate::control::supervisor::LocalController;
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// Sends `password` until a leader has answered.
-pub(crate) async fn send(password: String, client: Client, members: Members, running: LocalController) {
+pub(crate) async fn send(
+    password: String,
+    client: Client,
+    members: Members,
+    local_controller: LocalController,
+) {
     loop {
         for (id, address) in members.controllers() {
-            let answer = ask(&password, Peer { id, address }, &client, &running).await;
+            let answer = ask(&password, Peer { id, address }, &client, &local_controller).await;
             match answer {
                 Some((StatusCode::CREATED, _)) => info!("the admin password is the one in bramble.toml now"),
                 Some((StatusCode::OK, _)) => info!(
@@ -42,12 +47,12 @@ async fn ask(
     password: &str,
     peer: Peer,
     client: &Client,
-    running: &LocalController,
+    local_controller: &LocalController,
 ) -> Option<(StatusCode, String)> {
     let request = Request::post(CARD_PASSWORD_PATH)
         .body(password.to_owned().into())
         .ok()?;
-    let (head, body) = crate::control::ask::controller(peer, request, client, running)
+    let (head, body) = crate::control::ask::controller(peer, request, client, local_controller)
         .await?
         .into_parts();
     let words = body.collect().await.ok()?.to_bytes();

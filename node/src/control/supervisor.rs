@@ -171,7 +171,7 @@ impl ControllerSupervisor {
         let reason = format!("{error:#}");
         let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
         let renewed = match is(ControllerError::is_damage) {
-            true => Some(self.home.in_a_thread(NodeDirectory::renew_controller).await),
+            true => Some(self.home.run_blocking(NodeDirectory::renew_controller).await),
             false => None,
         };
         let (warning, pause) = match renewed {
@@ -204,9 +204,9 @@ impl ControllerSupervisor {
     async fn run_controller(&self, stop: &CancellationToken) -> Result<()> {
         if self.members.is_controller(self.config.id) == Some(false) {
             // The others went on without it while it could not run.
-            return self.home.in_a_thread(NodeDirectory::forget_controller).await;
+            return self.home.run_blocking(NodeDirectory::forget_controller).await;
         }
-        self.home.in_a_thread(NodeDirectory::resume_controller).await?;
+        self.home.run_blocking(NodeDirectory::resume_controller).await?;
         let controller = Controller::open(self.config.clone(), self.peers.clone()).await?;
         info!("runs a controller");
         let mut router = controller.router(web::router(controller.clone()));
@@ -251,7 +251,7 @@ impl ControllerSupervisor {
                 let now = match (&warning, controller.is_behind()) {
                     _ if controller.card_stalls() => Some(warnings::stalls()),
                     (_, true) if led.elapsed() >= WITHOUT_LEADER && self.home.had_damage() => {
-                        Some(warnings::nobody_leads(&self.config.dir))
+                        Some(warnings::no_leader(&self.config.dir))
                     }
                     (Some(_), true) => Some(warnings::fetches()),
                     (Some(_), false) if began.elapsed() < AGAIN => return false,
@@ -274,12 +274,12 @@ impl ControllerSupervisor {
         match ending {
             Ending::Unwanted => {
                 info!("runs no controller any more");
-                self.home.in_a_thread(NodeDirectory::forget_controller).await
+                self.home.run_blocking(NodeDirectory::forget_controller).await
             }
             Ending::Misleads => Ok(()),
             Ending::Recovers(recovery) => {
                 let recover = move |home: &NodeDirectory| home.recover_controller(&recovery);
-                self.home.in_a_thread(recover).await
+                self.home.run_blocking(recover).await
             }
         }
     }

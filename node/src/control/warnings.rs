@@ -39,7 +39,7 @@ pub(crate) fn fetches() -> Warning {
 }
 
 /// The same, while no leader is there to send one: damaged controllers do not vote.
-pub(crate) fn nobody_leads(directory: &Path) -> Warning {
+pub(crate) fn no_leader(directory: &Path) -> Warning {
     warning(
         LOST,
         Severity::Serious,

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use agent::{Callers, engine::Sign};
+use agent::{Callers, engine::CallerIdentity};
 use controller::{CALLER, UNKNOWN_CALLER};
 use http::{HeaderValue, Request};
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, caller
     if !has_callback || !callers.is_confined(client) {
         return;
     }
-    let function = wait_for(|| callers.function(Sign::Address(client))).await;
+    let function = wait_for(|| callers.function(CallerIdentity::Address(client))).await;
     let name = function.and_then(|function| HeaderValue::try_from(function.to_string()).ok());
     // Otherwise, `Connection` could name our header, and have it removed on the way to the leader.
     gateway::remove_hop_by_hop(request.headers_mut());

@@ -289,9 +289,9 @@ pub(crate) struct Exchange {
 
 /// The part of a request that is still to come.
 #[derive(Debug)]
-pub(crate) struct Coming(Arc<Connection>);
+pub(crate) struct RequestInProgress(Arc<Connection>);
 
-impl Drop for Coming {
+impl Drop for RequestInProgress {
     fn drop(&mut self) {
         self.0.is_whole.store(true, Relaxed);
     }
@@ -299,8 +299,8 @@ impl Drop for Coming {
 
 impl Exchange {
     /// What is to be dropped when the whole request has been read.
-    pub(crate) fn coming(&self) -> Coming {
-        Coming(Arc::clone(&self.connection))
+    pub(crate) fn in_progress(&self) -> RequestInProgress {
+        RequestInProgress(Arc::clone(&self.connection))
     }
 
     /// Ties its end to that of the answer.

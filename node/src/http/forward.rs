@@ -18,7 +18,7 @@ use web::meanwhile::Meanwhile;
 
 use crate::{
     control::warnings,
-    http::{meanwhile, no_controller::Alone},
+    http::{meanwhile, no_controller::NoController},
 };
 
 /// Time between checks for a new leader.
@@ -41,7 +41,7 @@ pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visito
 
 /// Knows the controllers and how to reach them.
 #[derive(Clone, Debug)]
-pub(crate) struct PassOn {
+pub(crate) struct Forwarder {
     /// What the cards call the bramble.
     bramble: Arc<str>,
     client: Client,
@@ -54,7 +54,7 @@ pub(crate) struct PassOn {
     answered: Arc<Mutex<Option<NodeId>>>,
 }
 
-impl PassOn {
+impl Forwarder {
     pub(crate) fn new(
         bramble: &str,
         client: Client,
@@ -144,7 +144,7 @@ impl PassOn {
         match source.reader() {
             Some(body) => Err(Box::new(Request::from_parts(original, body))),
             // Its beginning is not there any more.
-            None => Ok(self.answer_alone(original).await),
+            None => Ok(self.answer_without_controller(original).await),
         }
     }
 
@@ -231,7 +231,7 @@ impl PassOn {
     }
 
     /// The answer to a `request` where no controller can give any: what this node knows by itself.
-    pub(crate) async fn answer_alone(&self, request: Parts) -> Response<Body> {
+    pub(crate) async fn answer_without_controller(&self, request: Parts) -> Response<Body> {
         if let Some(file) = meanwhile::file(&request).await {
             return file;
         }
@@ -241,7 +241,7 @@ impl PassOn {
             let (id, address) = (*id, *address);
             asked.push(async move { (id, self.client.is_there(Peer { id, address }).await) });
         }
-        let mut alone = Alone {
+        let mut alone = NoController {
             me: self.client.id(),
             there: [self.client.id()].into(),
             trouble: self.trouble.borrow().clone(),

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use agent::{Callers, Members, engine::Sign};
+use agent::{Callers, Members, engine::CallerIdentity};
 use api::FunctionName;
 use bytes::Bytes;
 use cluster::kv::MAX_VALUE;
@@ -47,7 +47,7 @@ const AGAIN: Duration = Duration::from_millis(50);
 pub(crate) struct KeyValueRequests {
     client: Client,
     members: Members,
-    running: LocalController,
+    local_controller: LocalController,
     callers: Callers,
     turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
 }
@@ -59,11 +59,16 @@ pub(crate) fn is_for_store(path: &str) -> bool {
 }
 
 impl KeyValueRequests {
-    pub(crate) fn new(client: Client, members: Members, running: LocalController, callers: Callers) -> Self {
+    pub(crate) fn new(
+        client: Client,
+        members: Members,
+        local_controller: LocalController,
+        callers: Callers,
+    ) -> Self {
         Self {
             client,
             members,
-            running,
+            local_controller,
             callers,
             turns: Arc::default(),
         }
@@ -133,11 +138,11 @@ impl KeyValueRequests {
             .strip_prefix('~')
             .map(|rest| rest.split_once('/').unwrap_or((rest, "")));
         let look = || {
-            if let Some(function) = self.callers.function(Sign::Address(client)) {
+            if let Some(function) = self.callers.function(CallerIdentity::Address(client)) {
                 return Some((function, key));
             }
             let (token, key) = token.filter(|_| client.is_loopback())?;
-            Some((self.callers.function(Sign::Token(token))?, key))
+            Some((self.callers.function(CallerIdentity::Token(token))?, key))
         };
         caller::wait_for(look).await
     }
@@ -159,7 +164,7 @@ impl KeyValueRequests {
             }
         }
         let mut answer = if peer.id == self.client.id() {
-            let controller = self.running.controller()?;
+            let controller = self.local_controller.controller()?;
             let answer = controller
                 .node_request(peer.id, request.map(axum::body::Body::from))
                 .await;

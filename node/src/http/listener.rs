@@ -34,7 +34,7 @@ use transport::Stream;
 
 use crate::http::{
     connections::{Connections, Place},
-    router::{Door, RequestRouter},
+    router::{ListenerKind, RequestRouter},
 };
 
 /// Largest size of a request's headers: OpenFaaS' own limit, and its slack for the first line.
@@ -52,15 +52,15 @@ const PORT_RETRY: Duration = Duration::from_secs(10);
 /// The port on which functions reach the gateway from inside their network (docs/reference/openfaas.md).
 const INSIDE_PORT: u16 = 8080;
 
-/// Serves `front` on `listener` until `stop`, then lets connections finish.
+/// Serves `router` on `listener` until `stop`, then lets connections finish.
 pub(crate) async fn serve(
     listener: TcpListener,
-    front: RequestRouter,
+    router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let (listener, invocations) = (listener.into_std()?, front.invocations().first().clone());
+    let (listener, invocations) = (listener.into_std()?, router.invocations().first().clone());
     let shared = Arc::new(Shared {
-        front,
+        router,
         connections: Connections::default(),
         serving: TaskTracker::new(),
         others: Handle::current(),
@@ -70,7 +70,7 @@ pub(crate) async fn serve(
 
 /// What the connections of one listener share.
 struct Shared {
-    front: RequestRouter,
+    router: RequestRouter,
     connections: Connections,
     serving: TaskTracker,
     /// The runtime for all but ordinary invocations.
@@ -111,11 +111,11 @@ impl Shared {
                         client,
                         place,
                     };
-                    match self.front.door() {
-                        Door::Encrypted => {
-                            _ = self.serving.spawn_on(accepted.shake_hands(stream), &self.others)
+                    match self.router.listener_kind() {
+                        ListenerKind::Encrypted => {
+                            _ = self.serving.spawn_on(accepted.handshake(stream), &self.others)
                         }
-                        Door::Plain | Door::Public => accepted.start(Box::new(stream)),
+                        ListenerKind::Plain | ListenerKind::Public => accepted.start(Box::new(stream)),
                     }
                 }
                 Err(error) => {
@@ -130,12 +130,12 @@ impl Shared {
 }
 
 impl Accepted {
-    async fn shake_hands(self, mut stream: TcpStream) {
+    async fn handshake(self, mut stream: TcpStream) {
         let listener = Arc::clone(&self.listener);
         stream.move_here();
         let handshake = async {
             stream.readable().await.ok()?;
-            listener.front.https().accept(stream).await
+            listener.router.https().accept(stream).await
         };
         let stream = tokio::select! {
             made = timeout(IDLE_PATIENCE, handshake) => made.ok().flatten(),
@@ -151,7 +151,7 @@ impl Accepted {
         let serve = listener
             .serving
             .track_future(self.serve(stream, Handle::current().id()));
-        listener.front.invocations().spawn(serve);
+        listener.router.invocations().spawn(serve);
     }
 
     /// Serves ordinary invocations on a stream that comes `from` that runtime, and hands it on when it brings another request.
@@ -160,11 +160,14 @@ impl Accepted {
             stream.move_here();
         }
         let listener = Arc::clone(&self.listener);
-        let caller = Caller::new(self.client, listener.front.door() == Door::Encrypted);
-        if let Some(mut rest) = listener.front.gateway().serve(stream, &caller, &self).await {
+        let caller = Caller::new(
+            self.client,
+            listener.router.listener_kind() == ListenerKind::Encrypted,
+        );
+        if let Some(mut rest) = listener.router.gateway().serve(stream, &caller, &self).await {
             let serve = async move {
                 rest.get_mut().move_here();
-                serve_requests(rest, self.client, self.place, self.listener.front.clone()).await;
+                serve_requests(rest, self.client, self.place, self.listener.router.clone()).await;
             };
             listener.serving.spawn_on(serve, &listener.others);
         }
@@ -173,7 +176,7 @@ impl Accepted {
 
 impl Admission for Accepted {
     fn takes(&self, path: &str) -> bool {
-        self.listener.front.invokes_at_once(path)
+        self.listener.router.invokes_at_once(path)
     }
 
     fn is_leaving(&self) -> bool {
@@ -189,16 +192,16 @@ impl Admission for Accepted {
 }
 
 /// Serves requests of every kind, by hyper.
-async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, front: RequestRouter)
+async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, router: RequestRouter)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let requests = place.requests();
     let service = service_fn(move |request: Request<Incoming>| {
-        let is_invocation = front.is_invocation(request.uri().path());
+        let is_invocation = router.is_invocation(request.uri().path());
         let exchange = requests.begin(is_invocation);
-        let coming = (!is_invocation).then(|| exchange.coming());
-        let answer = front.clone().answer(request, client, coming);
+        let in_progress = (!is_invocation).then(|| exchange.in_progress());
+        let answer = router.clone().answer(request, client, in_progress);
         async move { Ok::<_, Infallible>(exchange.answer(answer.await)) }
     });
     let connection = http1::Builder::new()
@@ -222,11 +225,11 @@ where
     }
 }
 
-/// Serves `front` inside the node's container network, at the address in `bridge`, so that functions reach
+/// Serves `router` inside the node's container network, at the address in `bridge`, so that functions reach
 /// `http://gateway:8080`.
 pub(crate) async fn serve_inside(
     mut bridge: watch::Receiver<Option<IpAddr>>,
-    front: RequestRouter,
+    router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
     while !stop.is_cancelled() {
@@ -247,7 +250,7 @@ pub(crate) async fn serve_inside(
                 stop.cancelled().await;
             }
         };
-        serve_during(changed, listeners, &front, &stop).await;
+        serve_during(changed, listeners, &router, &stop).await;
     }
     Ok(())
 }
@@ -256,15 +259,15 @@ pub(crate) async fn serve_inside(
 pub(crate) async fn serve_https(
     address: Option<IpAddr>,
     port: u16,
-    front: RequestRouter,
+    router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
     let mut is_told = false;
     while !stop.is_cancelled() {
         match bind(address.map(|address| SocketAddr::new(address, port)), port) {
             Ok(listener) => {
-                front.https().listens_on(port);
-                return serve(listener, front.at(Door::Encrypted), stop).await;
+                router.https().listens_on(port);
+                return serve(listener, router.at(ListenerKind::Encrypted), stop).await;
             }
             // Told once, since logs are written to the card.
             Err(error) if !std::mem::replace(&mut is_told, true) => {
@@ -280,12 +283,12 @@ pub(crate) async fn serve_https(
 /// Serves public functions at the port that the bramble has for them, if it has one, at `address`; `None` is all addresses.
 pub(crate) async fn serve_public(
     address: Option<IpAddr>,
-    front: RequestRouter,
+    router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let front = front.at(Door::Public);
-    let mut changes = front.gateway().changes();
-    let wanted = || front.gateway().routes().gateway.public_port;
+    let router = router.at(ListenerKind::Public);
+    let mut changes = router.gateway().changes();
+    let wanted = || router.gateway().routes().gateway.public_port;
     // The port that another program was found to have: told once, since logs are written to the card.
     let mut taken = None;
     while !stop.is_cancelled() {
@@ -310,22 +313,22 @@ pub(crate) async fn serve_public(
         };
         let changed = async { while wanted() == port && changes.changed().await.is_ok() {} };
         let changed = async { _ = timeout(patience, changed).await };
-        serve_during(changed, listener.into_iter().collect(), &front, &stop).await;
+        serve_during(changed, listener.into_iter().collect(), &router, &stop).await;
     }
     Ok(())
 }
 
-/// Serves `front` on `listeners` until `changed` completes, or until `stop`; then lets connections finish.
+/// Serves `router` on `listeners` until `changed` completes, or until `stop`; then lets connections finish.
 async fn serve_during(
     changed: impl Future<Output = ()>,
     listeners: Vec<TcpListener>,
-    front: &RequestRouter,
+    router: &RequestRouter,
     stop: &CancellationToken,
 ) {
     let stop_these = stop.child_token();
     let mut serving = JoinSet::new();
     for listener in listeners {
-        serving.spawn(serve(listener, front.clone(), stop_these.clone()));
+        serving.spawn(serve(listener, router.clone(), stop_these.clone()));
     }
     stop.run_until_cancelled(changed).await;
     stop_these.cancel();

@@ -28,7 +28,7 @@ const LONGEST: Duration = Duration::from_secs(60);
 pub(crate) async fn serve(
     listener: TcpListener,
     gateway: Gateway,
-    running: LocalController,
+    local_controller: LocalController,
     stop: CancellationToken,
 ) {
     let accept = async {
@@ -37,9 +37,9 @@ pub(crate) async fn serve(
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
-            let (gateway, running) = (gateway.clone(), running.clone());
+            let (gateway, local_controller) = (gateway.clone(), local_controller.clone());
             let service = service_fn(move |request: Request<Incoming>| {
-                ready(Ok::<_, Infallible>(answer(&request, &gateway, &running)))
+                ready(Ok::<_, Infallible>(answer(&request, &gateway, &local_controller)))
             });
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
@@ -50,7 +50,11 @@ pub(crate) async fn serve(
     stop.run_until_cancelled(accept).await;
 }
 
-fn answer(request: &Request<Incoming>, gateway: &Gateway, running: &LocalController) -> Response<Body> {
+fn answer(
+    request: &Request<Incoming>,
+    gateway: &Gateway,
+    local_controller: &LocalController,
+) -> Response<Body> {
     match request.uri().path() {
         "/metrics" => {}
         // As OpenFaaS's gateway has it there.
@@ -62,7 +66,7 @@ fn answer(request: &Request<Incoming>, gateway: &Gateway, running: &LocalControl
     }
     let mut metrics = Metrics::default();
     gateway.write_metrics(&mut metrics);
-    if let Some(controller) = running.controller() {
+    if let Some(controller) = local_controller.controller() {
         controller.write_metrics(&mut metrics);
     }
     let mut response = Response::new(Body::from(Bytes::from(metrics.into_text())));

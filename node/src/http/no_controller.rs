@@ -10,7 +10,7 @@ use crate::control::warnings;
 
 /// What such a node knows.
 #[derive(Debug)]
-pub(crate) struct Alone<'a> {
+pub(crate) struct NoController<'a> {
     pub(crate) me: NodeId,
     /// The nodes that answer, this one among them.
     pub(crate) there: BTreeSet<NodeId>,
@@ -22,7 +22,7 @@ pub(crate) struct Alone<'a> {
     pub(crate) routes: &'a Routes,
 }
 
-impl Alone<'_> {
+impl NoController<'_> {
     /// Why nobody leads; `None` while somebody else may be about to.
     fn standstill(&self) -> Option<Standstill> {
         let silent = |id: &&NodeId| !self.there.contains(id);
@@ -113,8 +113,8 @@ mod tests {
         }
     }
 
-    fn alone<'a>(routes: &'a Routes, there: &[u128], seconds: u64) -> Alone<'a> {
-        Alone {
+    fn alone<'a>(routes: &'a Routes, there: &[u128], seconds: u64) -> NoController<'a> {
+        NoController {
             me: id(1),
             there: there.iter().copied().map(id).collect(),
             trouble: None,

@@ -40,7 +40,7 @@ pub(crate) struct NodePort {
     logs: Logs,
     updates: Updates,
     sticks: Sticks,
-    running: LocalController,
+    local_controller: LocalController,
 }
 
 impl NodePort {
@@ -50,7 +50,7 @@ impl NodePort {
         logs: Logs,
         updates: Updates,
         sticks: Sticks,
-        running: LocalController,
+        local_controller: LocalController,
     ) -> Self {
         Self {
             gateway,
@@ -58,7 +58,7 @@ impl NodePort {
             logs,
             updates,
             sticks,
-            running,
+            local_controller,
         }
     }
 
@@ -71,7 +71,7 @@ impl NodePort {
             return Ok(self.gateway.invoke_hop(peer, request).await);
         }
         if path.starts_with(forward::PREFIX) {
-            let Some((portal, _)) = self.running.router() else {
+            let Some((portal, _)) = self.local_controller.router() else {
                 return Ok(empty(forward::NO_CONTROLLER));
             };
             let Some(uri) = without_prefix(request.uri()) else {
@@ -108,14 +108,14 @@ impl NodePort {
                 false => empty(StatusCode::FORBIDDEN),
             });
         }
-        if path.starts_with(KV_PREFIX) && self.running.controller().is_none() {
+        if path.starts_with(KV_PREFIX) && self.local_controller.controller().is_none() {
             return Ok(empty(forward::NO_CONTROLLER));
         }
         let request = match self.images.answer(peer, request).await {
             Ok(answer) => return Ok(answer),
             Err(request) => request,
         };
-        match self.running.controller() {
+        match self.local_controller.controller() {
             Some(controller) => Ok(controller
                 .node_request(peer, request.map(AxumBody::new))
                 .await

@@ -14,8 +14,8 @@ use crate::{
     control::supervisor::LocalController,
     http::{
         caller,
-        connections::Coming,
-        forward::{self, PassOn},
+        connections::RequestInProgress,
+        forward::{self, Forwarder},
         https::{Https, plain},
         kv::{KeyValueRequests, is_for_store},
         proxy::{self, Way},
@@ -35,17 +35,17 @@ const INVOCATIONS: &str = "/function/";
 #[derive(Clone, Debug)]
 pub(crate) struct RequestRouter {
     gateway: Gateway,
-    running: LocalController,
-    pass_on: PassOn,
+    local_controller: LocalController,
+    forwarder: Forwarder,
     kv: KeyValueRequests,
     https: Https,
-    door: Door,
+    listener_kind: ListenerKind,
     invocations: Threads,
 }
 
 /// The kind of listener at which requests come in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Door {
+pub(crate) enum ListenerKind {
     /// Plain HTTP.
     Plain,
     /// HTTPS.
@@ -59,30 +59,33 @@ impl RequestRouter {
     /// own where there is no leader, or to another one where this node has none.
     pub(crate) fn new(
         gateway: Gateway,
-        running: LocalController,
-        pass_on: PassOn,
+        local_controller: LocalController,
+        forwarder: Forwarder,
         kv: KeyValueRequests,
         https: Https,
         invocations: Threads,
     ) -> Self {
         Self {
             gateway,
-            running,
-            pass_on,
+            local_controller,
+            forwarder,
             kv,
             https,
-            door: Door::Plain,
+            listener_kind: ListenerKind::Plain,
             invocations,
         }
     }
 
     /// The same at another kind of listener.
-    pub(crate) fn at(&self, door: Door) -> Self {
-        Self { door, ..self.clone() }
+    pub(crate) fn at(&self, listener_kind: ListenerKind) -> Self {
+        Self {
+            listener_kind,
+            ..self.clone()
+        }
     }
 
-    pub(crate) fn door(&self) -> Door {
-        self.door
+    pub(crate) fn listener_kind(&self) -> ListenerKind {
+        self.listener_kind
     }
 
     pub(crate) fn https(&self) -> &Https {
@@ -100,10 +103,10 @@ impl RequestRouter {
 
     /// Whether [`Self::answer`] would do nothing with an invocation of `path` but give it to the gateway.
     pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
-        match self.door {
-            Door::Plain => self.https.only_port().is_none(),
-            Door::Encrypted => true,
-            Door::Public => self.gateway.is_public(path),
+        match self.listener_kind {
+            ListenerKind::Plain => self.https.only_port().is_none(),
+            ListenerKind::Encrypted => true,
+            ListenerKind::Public => self.gateway.is_public(path),
         }
     }
 
@@ -117,23 +120,23 @@ impl RequestRouter {
         path.starts_with(INVOCATIONS) || below_base_path()
     }
 
-    /// Answers a request of `client`. `coming` ends when all of it has been read, if it is no invocation.
+    /// Answers a request of `client`. `in_progress` ends when all of it has been read, if it is no invocation.
     pub(crate) async fn answer(
         self,
         mut request: Request<Incoming>,
         client: SocketAddr,
-        coming: Option<Coming>,
+        in_progress: Option<RequestInProgress>,
     ) -> Response<Body> {
         if let Some(answer) = refuse_bad_host(&request) {
             drop(request.map(DrainedBody::from));
             return answer;
         }
-        if self.door == Door::Encrypted {
+        if self.listener_kind == ListenerKind::Encrypted {
             request.extensions_mut().insert(OverHttps);
-        } else if self.door == Door::Plain
+        } else if self.listener_kind == ListenerKind::Plain
             && let Some(port) = self.https.only_port()
             && let Some(answer) =
-                plain::send_away(&request, client.ip(), port, &self.gateway.routes().gateway)
+                plain::redirect_or_refuse(&request, client.ip(), port, &self.gateway.routes().gateway)
         {
             drop(request.map(DrainedBody::from));
             return answer;
@@ -141,12 +144,12 @@ impl RequestRouter {
         match request.uri().path().starts_with(INVOCATIONS) {
             true => self.invoke(request, client).await,
             // Apart, so that invocations do not take its memory.
-            false => Box::pin(self.answer_other(request, client, coming)).await,
+            false => Box::pin(self.answer_other(request, client, in_progress)).await,
         }
     }
 
     async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
-        if self.door == Door::Public {
+        if self.listener_kind == ListenerKind::Public {
             match Box::pin(self.gateway.confirm_public(request.uri().path())).await {
                 Ok(true) => {}
                 Ok(false) => return nothing_here(request.map(DrainedBody::from)),
@@ -163,7 +166,7 @@ impl RequestRouter {
         &self,
         mut request: Request<Incoming>,
         client: SocketAddr,
-        coming: Option<Coming>,
+        in_progress: Option<RequestInProgress>,
     ) -> Response<Body> {
         let routes = self.gateway.routes();
         if let Some(uri) = proxy::without_base_path(request.uri(), &routes.gateway) {
@@ -173,8 +176,8 @@ impl RequestRouter {
                 return self.invoke(request, client).await;
             }
         }
-        let mut request = request.map(|body| DrainedBody::from(body).with_guard(coming));
-        if self.door == Door::Public {
+        let mut request = request.map(|body| DrainedBody::from(body).with_guard(in_progress));
+        if self.listener_kind == ListenerKind::Public {
             return nothing_here(request);
         }
         if is_for_store(request.uri().path()) {
@@ -196,22 +199,28 @@ impl RequestRouter {
             Some(port) => request.headers_mut().insert(HTTPS_PORT, port.into()),
             None => request.headers_mut().remove(HTTPS_PORT),
         };
-        let own = self.running.router();
+        let own = self.local_controller.router();
         // The bramble is recovered where there is a copy, whoever led it.
         let recovers = request.uri().path() == RECOVER_PATH;
-        let is_led = self.pass_on.leader().is_some();
+        let is_led = self.forwarder.leader().is_some();
         let answer = match own {
             Some((router, leads)) if leads || recovers => answer_here(router, request).await,
-            _ if !is_led && !recovers && self.pass_on.is_lost() => {
-                self.pass_on.answer_alone(request.into_parts().0).await
+            _ if !is_led && !recovers && self.forwarder.is_lost() => {
+                self.forwarder
+                    .answer_without_controller(request.into_parts().0)
+                    .await
             }
             Some((router, _)) if !is_led => answer_here(router, request).await,
-            own => match (self.pass_on.send(request, visitor, own.is_none()).await, own) {
+            own => match (self.forwarder.send(request, visitor, own.is_none()).await, own) {
                 (Ok(answer), _) => answer,
                 // It waits for the next leader, and knows no less than others that follow.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,
                 (Err(_), None) if recovers => text_response(StatusCode::SERVICE_UNAVAILABLE, NO_COPY),
-                (Err(request), None) => self.pass_on.answer_alone(request.into_parts().0).await,
+                (Err(request), None) => {
+                    self.forwarder
+                        .answer_without_controller(request.into_parts().0)
+                        .await
+                }
             },
         };
         way.back(answer).await

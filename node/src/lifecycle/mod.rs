@@ -167,7 +167,7 @@ impl Node {
     async fn run(self) -> Result<Option<PowerAction>> {
         let mut formerly = None;
         loop {
-            if let Err(error) = self.home.tell_name(&self.name) {
+            if let Err(error) = self.home.save_host_name(&self.name) {
                 warn!(error = %format!("{error:#}"), "failed to save the host name for the system");
             }
             let mut listener = bind(self.config.node_port, NODE_PORT)?;
@@ -258,11 +258,11 @@ impl Node {
 
     /// The IP addresses at which people reach this node; `None` is all that it has.
     fn http_addresses(&self) -> BTreeSet<Option<IpAddr>> {
-        let told = self.config.http.iter();
-        let told: BTreeSet<_> = told.map(|address| Some(address.ip())).collect();
-        match told.is_empty() {
+        let configured = self.config.http.iter();
+        let configured: BTreeSet<_> = configured.map(|address| Some(address.ip())).collect();
+        match configured.is_empty() {
             true => [None].into(),
-            false => told,
+            false => configured,
         }
     }
 

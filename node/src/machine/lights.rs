@@ -8,7 +8,7 @@ use hardware::light::LightConfig;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::card::complain_of;
+use crate::card::log_setting_problem;
 
 /// The lights of this node, all showing the same signal.
 #[derive(Debug)]
@@ -56,13 +56,13 @@ pub(crate) fn wanted(told: &[LightConfig], card: &[Written]) -> Vec<LightConfig>
         let light: LightConfig = match written.text.parse() {
             Ok(light) => light,
             Err(error) => {
-                complain_of(written, format!("light: {error}"));
+                log_setting_problem(written, format!("light: {error}"));
                 continue;
             }
         };
         let taken = lights.iter().flat_map(LightConfig::pins);
         match taken.copied().find(|pin| light.pins().contains(pin)) {
-            Some(pin) => complain_of(
+            Some(pin) => log_setting_problem(
                 written,
                 format!("light: two lights use GPIO {pin}; the first one gets it"),
             ),

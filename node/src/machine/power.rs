@@ -14,17 +14,17 @@ const PASSED_OVER: Duration = Duration::from_secs(1);
 
 /// Completes when the node has to end, because the leader told it what its machine has to do. A leader is the last to go.
 pub(crate) async fn ordered(
-    mut told: watch::Receiver<LeaderNotice>,
-    running: LocalController,
+    mut notice: watch::Receiver<LeaderNotice>,
+    local_controller: LocalController,
     light: NodeLight,
 ) -> PowerAction {
-    let order = told.wait_for(|told| told.power.is_some()).await;
-    let Some(action) = order.ok().and_then(|told| told.power) else {
+    let order = notice.wait_for(|notice| notice.power.is_some()).await;
+    let Some(action) = order.ok().and_then(|notice| notice.power) else {
         // The agent has ended, and the node with it.
         return std::future::pending().await;
     };
     info!("ends, for this machine is to {action}");
     light.stage(Stage::Leaving);
-    sleep(stays(&running).max(PASSED_OVER)).await;
+    sleep(stays(&local_controller).max(PASSED_OVER)).await;
     action
 }

@@ -11,7 +11,7 @@ use tracing::warn;
 
 /// Reports that the node is ready.
 pub(crate) fn ready() {
-    tell(NotifyState::Ready);
+    notify(NotifyState::Ready);
 }
 
 /// A heartbeat for systemd, if it watches this process: it restarts the node once it hears nothing for longer than its
@@ -23,12 +23,12 @@ pub(crate) fn heartbeat() -> Heartbeat {
     let often = RateLimit::new(patience / 4);
     Heartbeat::new(move || {
         if often.is_due(Instant::now()) {
-            tell(NotifyState::Watchdog);
+            notify(NotifyState::Watchdog);
         }
     })
 }
 
-fn tell(state: NotifyState<'_>) {
+fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         warn!(%error, "failed to notify systemd");
     }

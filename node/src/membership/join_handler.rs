@@ -17,10 +17,10 @@ pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
 
 /// The join handler of a member.
 pub(crate) struct MemberJoinHandler {
-    pub(crate) said: OwnAnnouncement,
+    pub(crate) announced: OwnAnnouncement,
     pub(crate) authority: CertificateDer<'static>,
     pub(crate) secret: Option<Arc<JoinSecret>>,
-    pub(crate) running: LocalController,
+    pub(crate) local_controller: LocalController,
     pub(crate) members: Members,
     /// Rejected peers, for the report to the leader where that is another node.
     pub(crate) rejected_peers: RejectedPeers,
@@ -30,14 +30,18 @@ impl MemberJoinHandler {
     /// The controller of this node, if it leads.
     fn leader(&self) -> Option<Controller> {
         let leads = |controller: &Controller| controller.leadership().borrow().is_me;
-        self.running.controller().filter(leads)
+        self.local_controller.controller().filter(leads)
     }
 }
 
 impl Admission for MemberJoinHandler {
     fn host(&self) -> HostSelf {
         HostSelf {
-            announcement: self.said.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            announcement: self
+                .announced
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone(),
             authority: Some(self.authority.clone()),
             secret: self.secret.clone(),
         }
@@ -45,7 +49,7 @@ impl Admission for MemberJoinHandler {
 
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision> {
         Box::pin(async move {
-            if let Some(controller) = self.running.controller() {
+            if let Some(controller) = self.local_controller.controller() {
                 return controller.decide(request).await;
             }
             let mut controllers = self.members.controllers();
@@ -77,7 +81,7 @@ impl Admission for MemberJoinHandler {
     }
 
     fn waits_no_longer(&self, node: NodeId) {
-        if let Some(controller) = self.running.controller() {
+        if let Some(controller) = self.local_controller.controller() {
             controller.waits_no_longer(node);
         }
     }

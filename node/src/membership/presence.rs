@@ -50,8 +50,8 @@ const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
 const STOPPING: Duration = Duration::from_secs(30);
 
 /// How long a node stays that leaves together with others.
-pub(crate) fn stays(running: &LocalController) -> Duration {
-    match running.controller() {
+pub(crate) fn stays(local_controller: &LocalController) -> Duration {
+    match local_controller.controller() {
         Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
         Some(_) => CONTROLLER_STAYS,
         None => Duration::ZERO,
@@ -68,14 +68,14 @@ pub(crate) struct Presence {
     pub(crate) name: String,
     /// The port that people use.
     pub(crate) http_port: u16,
-    pub(crate) said: OwnAnnouncement,
-    pub(crate) running: LocalController,
+    pub(crate) announced: OwnAnnouncement,
+    pub(crate) local_controller: LocalController,
     pub(crate) gateway: Gateway,
     pub(crate) members: Members,
     /// Clients that are given the addresses of discovered nodes.
     pub(crate) clients: Vec<Client>,
     /// The leader's reports about the bramble.
-    pub(crate) told: watch::Receiver<LeaderNotice>,
+    pub(crate) notice: watch::Receiver<LeaderNotice>,
     /// Stops all replicas here, where this node leaves alone.
     pub(crate) leave: LeaveHandle,
     /// Completes when nothing runs here any more.
@@ -90,7 +90,7 @@ pub(crate) struct Presence {
 impl Presence {
     /// This node's standing at this moment, for its announcement.
     fn standing(&self, before: Standing) -> Standing {
-        let controller = self.running.controller();
+        let controller = self.local_controller.controller();
         let leadership = controller
             .as_ref()
             .map(|controller| *controller.leadership().borrow());
@@ -99,7 +99,7 @@ impl Presence {
             Some(_) => Role::Controller,
             None => Role::Node,
         };
-        let had_work = matches!(
+        let was_modified = matches!(
             before,
             Standing::Member {
                 modified_by_user: true,
@@ -111,7 +111,7 @@ impl Presence {
             bramble: self.bramble,
             key: self.key_tag,
             role,
-            modified_by_user: had_work || is_modified_by_user || self.told.borrow().modified_by_user,
+            modified_by_user: was_modified || is_modified_by_user || self.notice.borrow().modified_by_user,
         }
     }
 
@@ -125,7 +125,7 @@ impl Presence {
                 return self.stopped().await;
             },
         }
-        if self.told.borrow().removed {
+        if self.notice.borrow().removed {
             // Before the certificate is deleted: a node that was interrupted here is told again.
             if let Err(error) = self.home.note_removed(&self.name) {
                 warn!(%error, "failed to save that this node was removed");
@@ -133,7 +133,7 @@ impl Presence {
             return self.stopped().await;
         }
         info!("the bramble has ended in favour of another one");
-        sleep(stays(&self.running)).await;
+        sleep(stays(&self.local_controller)).await;
         self.stopped().await
     }
 
@@ -147,16 +147,16 @@ impl Presence {
 
     /// The present state of this node's bramble.
     fn own(&self, standing: Standing) -> Option<meetings::OwnBramble> {
-        let controller = self.running.controller();
+        let controller = self.local_controller.controller();
         Some(meetings::OwnBramble {
             bramble: SeenBramble::of(&standing)?,
-            silence: self.told.borrow().heard.elapsed(),
+            silence: self.notice.borrow().heard.elapsed(),
             leader: controller.filter(|controller| controller.leadership().borrow().is_me),
             timings: self.timings,
         })
     }
 
-    fn tell_clients(&self, node: NodeId) {
+    fn update_clients(&self, node: NodeId) {
         let address = self.members.seen_at(node);
         self.clients
             .iter()
@@ -180,7 +180,7 @@ impl Presence {
                 event = looking.next() => match event {
                     Event::Sighted(sighting) => {
                         self.members.add_sighting(&sighting, self.bramble);
-                        self.tell_clients(sighting.announcement.node);
+                        self.update_clients(sighting.announcement.node);
                         self.meetings.sighted(&sighting, self.bramble);
                         let node = sighting.announcement.node;
                         // Claims of nodes that are not members do not count.
@@ -190,7 +190,7 @@ impl Presence {
                     }
                     Event::Lost(node) => {
                         self.members.remove_sighting(node);
-                        self.tell_clients(node);
+                        self.update_clients(node);
                         self.meetings.lost(node);
                         one_name.lost(node);
                     }
@@ -205,17 +205,17 @@ impl Presence {
                 }
                 _ = look.tick() => {}
             }
-            let told = self.told.borrow().clone();
-            if told.dissolved.is_some() || told.removed {
+            let notice = self.notice.borrow().clone();
+            if notice.dissolved.is_some() || notice.removed {
                 return false;
             }
-            if let Some(name) = told.name.filter(|name| *name != self.discovery_config.name) {
+            if let Some(name) = notice.name.filter(|name| *name != self.discovery_config.name) {
                 info!(name, "has a new name");
                 let note = {
                     let name = name.clone();
                     move |home: &NodeDirectory| home.note_name(&name)
                 };
-                if let Err(error) = self.home.in_a_thread(note).await {
+                if let Err(error) = self.home.run_blocking(note).await {
                     warn!(%error, "failed to save this node's name");
                 }
                 looking.rename(&name);
@@ -231,13 +231,13 @@ impl Presence {
                     ..
                 }
             ) && !std::mem::replace(&mut self.modification_saved, true)
-                && let Err(error) = self.home.in_a_thread(NodeDirectory::note_work).await
+                && let Err(error) = self.home.run_blocking(NodeDirectory::note_modified).await
             {
                 warn!(%error, "failed to save that this bramble is in use");
             }
             if standing != before.standing {
                 let now = Announcement { standing, ..before };
-                *self.said.write().unwrap_or_else(PoisonError::into_inner) = now.clone();
+                *self.announced.write().unwrap_or_else(PoisonError::into_inner) = now.clone();
                 looking.announce(&now);
             }
             let term = match standing {
@@ -262,11 +262,14 @@ impl Presence {
     /// Whether this node may answer for the bramble's name: a leader that hears no other node is not the leader any
     /// more, though it does not know.
     fn is_followed(&self) -> bool {
-        let controller = self.running.controller();
+        let controller = self.local_controller.controller();
         controller.is_some_and(|controller| controller.is_followed())
     }
 
     fn announcement(&self) -> Announcement {
-        self.said.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.announced
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }

@@ -77,7 +77,7 @@ pub(super) fn status(error: &Error) -> Option<u16> {
 }
 
 /// Ignores the statuses of requests that change nothing: 304 not modified, 404 not there, 409 under way.
-pub(super) fn forgive(result: Result<(), Error>, statuses: &[u16]) -> Result<(), Error> {
+pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Result<(), Error> {
     match result {
         Err(error) if status(&error).is_some_and(|s| statuses.contains(&s)) => Ok(()),
         other => other,

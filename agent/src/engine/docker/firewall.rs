@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(8);
 const BRIDGES_ARE_FILTERED: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
 /// Removes the rules of a node that is gone. Where they cannot be removed there were none.
-pub async fn forget_rules(node: NodeId) {
+pub(super) async fn forget_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
 }
 

@@ -58,16 +58,15 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 use tracing::warn;
 
 use super::{
-    Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Sign, State, Step, Written,
-    platforms::node_platforms,
+    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, State, Step,
+    Written, platforms::node_platforms,
 };
 use crate::images::Sources;
 use callers::Callers;
 pub use client::connect;
-use client::{forgive, is_gone, start_failed, status, unreachable};
+use client::{ignore_statuses, is_gone, start_failed, status, unreachable};
 use create::Capabilities;
 use ending::Endings;
-pub use firewall::forget_rules;
 use freezer::Freezer;
 pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
@@ -76,9 +75,6 @@ pub use images::image_store::DockerImageStore;
 use labels::Labels;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
-
-/// The label that marks a node's containers and networks; its value is the node's id.
-pub use labels::NODE as NODE_LABEL;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
@@ -235,7 +231,7 @@ impl DockerEngine {
             .force(true)
             .v(true)
             .build();
-        forgive(docker.remove_container(id, Some(options)).await, &[404, 409])
+        ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409])
             .map_err(|error| self.failed("remove the container", error))
     }
 
@@ -382,7 +378,8 @@ impl DockerEngine {
             self.log_shares.detach(id);
             let stopped = docker.stop_container(id, Some(options)).await;
             self.log_shares.forget(id);
-            forgive(stopped, &[304, 404]).map_err(|error| self.failed("stop the container", error))?;
+            ignore_statuses(stopped, &[304, 404])
+                .map_err(|error| self.failed("stop the container", error))?;
         }
         Ok(())
     }
@@ -580,10 +577,10 @@ impl Engine for DockerEngine {
         self.changed.notified().await;
     }
 
-    fn caller(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        match sign {
-            Sign::Address(address) => self.callers.at(address),
-            Sign::Token(_) => None,
+    fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
+        match identity {
+            CallerIdentity::Address(address) => self.callers.at(address),
+            CallerIdentity::Token(_) => None,
         }
     }
 

@@ -24,7 +24,7 @@ use tracing::warn;
 
 use super::{
     DockerEngine, STARTS_AT_ONCE,
-    client::forgive,
+    client::ignore_statuses,
     firewall::Firewall,
     labels,
     rules::{Surroundings, rules},
@@ -194,7 +194,7 @@ impl Networks {
         for (interface, egress) in unused {
             // Docker keeps a network that a container uses.
             let removed = docker.remove_network(&name(self.node, &egress)).await;
-            if forgive(removed, &[404]).is_ok() {
+            if ignore_statuses(removed, &[404]).is_ok() {
                 self.closed.remove(&interface);
             }
         }
@@ -240,7 +240,7 @@ impl Networks {
                 made = self.make(docker, egress, None).await;
             }
             // 409: created at the same moment.
-            forgive(made, &[409])?;
+            ignore_statuses(made, &[409])?;
             found = called(docker, &name).await?;
         }
         let mut surplus = found.len().saturating_sub(1);

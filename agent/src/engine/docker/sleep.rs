@@ -6,7 +6,7 @@ use bollard::{
     query_parameters::{RenameContainerOptionsBuilder, StartContainerOptions},
 };
 
-use super::{DockerEngine, Open, client::forgive};
+use super::{DockerEngine, Open, client::ignore_statuses};
 use crate::engine::{EngineError, UNLOAD_GRACE};
 
 /// The end of a container's name while its replica is unloaded: an agent that starts anew has no other way to tell it from one
@@ -113,7 +113,7 @@ impl DockerEngine {
             .docker
             .start_container(id, None::<StartContainerOptions>)
             .await;
-        forgive(started, &[304]).map_err(|error| self.failed("start the container again", error))?;
+        ignore_statuses(started, &[304]).map_err(|error| self.failed("start the container again", error))?;
         // Afterwards, since a call waits for the start.
         self.rename(open, container, false).await
     }

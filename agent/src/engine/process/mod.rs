@@ -36,8 +36,8 @@ use rustix::{
 use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
-    Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, SOURCE_FILES, Seen, Sign,
-    State, Step, UNLOAD_GRACE, Written, egress, last_output,
+    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, SOURCE_FILES,
+    Seen, State, Step, UNLOAD_GRACE, Written, egress, last_output,
 };
 use crate::images::builtin::{self, Builtins, Programs};
 use child::{Running, Spawner};
@@ -92,7 +92,7 @@ struct Replica {
     frozen: bool,
     unloaded: bool,
     address: SocketAddr,
-    /// Its [`Sign::Token`]: all replicas share this machine's address.
+    /// Its [`CallerIdentity::Token`]: all replicas share this machine's address.
     token: String,
     /// Processor time when it was last measured.
     cpu_time: Duration,
@@ -497,8 +497,10 @@ impl Engine for ProcessEngine {
         self.changed.notified().await;
     }
 
-    fn caller(&self, sign: Sign<'_>) -> Option<FunctionName> {
-        let Sign::Token(token) = sign else { return None };
+    fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
+        let CallerIdentity::Token(token) = identity else {
+            return None;
+        };
         let replicas = self.replicas.lock().expect("no panic while held");
         let mut found = replicas.values().filter(|replica| replica.token == token);
         Some(found.next()?.seen.function.clone())

@@ -13,7 +13,7 @@ mod world;
 
 use std::time::{Duration, Instant};
 
-use agent::engine::{Engine, Sign, docker::labels};
+use agent::engine::{CallerIdentity, Engine, docker::labels};
 use api::{Memory, NodeId, ReplicaId};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -113,13 +113,13 @@ fn a_container_is_recognised_by_its_address_as_long_as_it_is_there() {
         }
         let addresses = [world.ready(R1).await.ip(), world.ready(R2).await.ip()];
         world.list().await;
-        let function = |address| world.engine.caller(Sign::Address(address));
+        let function = |address| world.engine.caller(CallerIdentity::Address(address));
         assert_eq!(function(addresses[0]), "one".parse().ok());
         assert_eq!(function(addresses[1]), "two".parse().ok());
         assert_eq!(function(world.engine_facts.gateway.unwrap()), None);
         world.run(stop(R1)).await;
         world.list().await;
-        assert_eq!(world.engine.caller(Sign::Address(addresses[0])), None);
+        assert_eq!(world.engine.caller(CallerIdentity::Address(addresses[0])), None);
     });
 }
 

@@ -12,7 +12,7 @@ use std::{
 
 use agent::{
     engine::{
-        Engine, LogsWanted, Progress, Sign, State,
+        CallerIdentity, Engine, LogsWanted, Progress, State,
         process::{ProcessConfig, ProcessEngine},
     },
     replicas::{plan::Step, probe},
@@ -212,11 +212,15 @@ async fn a_replica_is_recognised_by_the_address_of_its_store_as_long_as_it_runs(
         tokens.push(token.to_owned());
     }
     assert_ne!(tokens[0], tokens[1]);
-    let function = |token: &str| world.engine.caller(Sign::Token(token));
+    let function = |token: &str| world.engine.caller(CallerIdentity::Token(token));
     assert_eq!(function(&tokens[0]), "test".parse().ok());
     assert_eq!(function(""), None);
     let here = Ipv4Addr::LOCALHOST.into();
-    assert_eq!(world.engine.caller(Sign::Address(here)), None, "everybody has it");
+    assert_eq!(
+        world.engine.caller(CallerIdentity::Address(here)),
+        None,
+        "everybody has it"
+    );
     let stop = Step::Stop {
         replica: R1,
         grace: Duration::ZERO,

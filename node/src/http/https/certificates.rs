@@ -43,12 +43,12 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Keeps the certificates of `https`.
 #[derive(Debug)]
-pub(crate) struct Keeper {
+pub(crate) struct CertificateRenewer {
     pub(crate) https: Https,
     pub(crate) home: NodeDirectory,
     pub(crate) client: Client,
     pub(crate) members: Members,
-    pub(crate) running: LocalController,
+    pub(crate) local_controller: LocalController,
     /// The `.local` name that the leader answers for.
     pub(crate) portal: String,
     pub(crate) address: OwnAddress,
@@ -56,7 +56,7 @@ pub(crate) struct Keeper {
     pub(crate) listens_at: Vec<IpAddr>,
 }
 
-impl Keeper {
+impl CertificateRenewer {
     /// Serves what the card has, from now on; the future keeps it up to date, and never ends.
     pub(crate) fn start(self) -> impl Future<Output = ()> {
         let saved = self.home.certificates().filter(|saved| self.serve(saved).is_ok());
@@ -121,7 +121,7 @@ impl Keeper {
             id,
             address: self.members.address(id)?,
         };
-        let answer = ask::controller(peer, request, &self.client, &self.running).await?;
+        let answer = ask::controller(peer, request, &self.client, &self.local_controller).await?;
         let answer = Some(answer).filter(|answer| answer.status() == StatusCode::OK)?;
         decode(&answer.into_body().collect().await.ok()?.to_bytes()).ok()
     }
@@ -140,7 +140,7 @@ impl Keeper {
         if saved.as_ref() != Some(&new) {
             *saved = Some(new.clone());
             self.home
-                .in_a_thread(move |home| home.keep_certificates(&new))
+                .run_blocking(move |home| home.keep_certificates(&new))
                 .await?;
         }
         Ok(())

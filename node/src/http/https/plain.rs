@@ -16,7 +16,7 @@ use crate::http::proxy::says_https;
 /// The answer to a plain `request` of `client`, where HTTPS is at `port`; `None` if it is served all the same.
 ///
 /// Names are taken on trust: the setting keeps people from sending a password in the clear by mistake, and opens or closes nothing else.
-pub(crate) fn send_away<B>(
+pub(crate) fn redirect_or_refuse<B>(
     request: &Request<B>,
     client: IpAddr,
     port: u16,
@@ -75,7 +75,7 @@ mod tests {
         let request = headers.iter().fold(Request::get(path), |request, (name, value)| {
             request.header(*name, *value)
         });
-        let answer = send_away(
+        let answer = redirect_or_refuse(
             &request.body(()).unwrap(),
             client.parse().unwrap(),
             443,

@@ -11,8 +11,8 @@ use transport::{Hosts, join::JoinHost};
 
 use super::{Member, Tasks, spawn_infallible};
 use crate::http::{
-    forward::PassOn,
-    https::{self, Https, certificates::Keeper},
+    forward::Forwarder,
+    https::{self, Https, certificates::CertificateRenewer},
     kv::KeyValueRequests,
     listener, metrics,
     node_port::{self, NodePort},
@@ -100,7 +100,7 @@ impl Member<'_> {
         https: Https,
     ) -> RequestRouter {
         let (client, members, controller) = (&self.clients.control, &self.members, &self.controller);
-        let forwarder = PassOn::new(
+        let forwarder = Forwarder::new(
             &self.membership.name,
             client.clone(),
             members.clone(),
@@ -125,12 +125,12 @@ impl Member<'_> {
 
     /// Keeps the certificates of `https` up to date in the background.
     fn renew_certificates(&self, https: Https) {
-        let renewer = Keeper {
+        let renewer = CertificateRenewer {
             https,
             home: self.node.home.clone(),
             client: self.clients.control.clone(),
             members: self.members.clone(),
-            running: self.controller.clone(),
+            local_controller: self.controller.clone(),
             portal: self.portal_name(),
             address: self.node.address.clone(),
             listens_at: self.node.http_addresses().into_iter().flatten().collect(),

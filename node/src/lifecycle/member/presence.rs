@@ -37,10 +37,10 @@ impl Member<'_> {
     /// Creates the handler for join requests from other nodes.
     pub(super) fn join_host(&self, announcement: &OwnAnnouncement) -> Result<JoinHost> {
         let handler = MemberJoinHandler {
-            said: Arc::clone(announcement),
+            announced: Arc::clone(announcement),
             authority: self.identity.authority().clone(),
             secret: self.node.secret.clone(),
-            running: self.controller.clone(),
+            local_controller: self.controller.clone(),
             members: self.members.clone(),
             rejected_peers: self.node.rejected_peers.clone(),
         };
@@ -59,12 +59,12 @@ impl Member<'_> {
             key_tag: node.secret.as_ref().map(|secret| secret.tag()),
             name: self.portal_name(),
             http_port: node.http_port,
-            said: announcement,
-            running: self.controller.clone(),
+            announced: announcement,
+            local_controller: self.controller.clone(),
             gateway: self.gateway.clone(),
             members: self.members.clone(),
             clients: self.clients.all(),
-            told: agent.leader_notice(),
+            notice: agent.leader_notice(),
             leave: agent.leave(),
             empty: Box::pin(agent.is_empty()),
             meetings: Meetings::new(Arc::clone(&node.key), node.secret.clone(), node.http_port),
