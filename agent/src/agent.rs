@@ -1,4 +1,4 @@
-//! The agent, as the node's program uses it.
+//! Assembles the agent's tasks, and exposes the handles that the rest of the node needs.
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc};
 
@@ -47,17 +47,17 @@ use crate::{
     updates::{self, Updates},
 };
 
-/// A loopback address for this node, so that several on one machine have each its own port 8080.
+/// Derives a loopback address from the node's id, so that several nodes on one machine can each use port 8080.
 fn loopback_of(node: NodeId) -> IpAddr {
     let number = u16::from_str_radix(&node.tail(), 16).unwrap_or_default();
     let [high, low] = number.to_be_bytes();
     IpAddr::from([127, 88, high, low])
 }
 
-/// Why an agent cannot start.
+/// The reason why an agent cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    /// Its directory cannot be used.
+    /// The state directory cannot be used.
     #[error("failed to use {} as this node's directory", path.display())]
     StateDir {
         /// The directory.
@@ -68,19 +68,18 @@ pub enum AgentError {
     },
 }
 
-/// Makes an agent stop all its replicas in good order, because its node leaves the bramble.
+/// Stops all replicas gracefully when the node leaves its bramble.
 #[derive(Clone, Debug)]
 pub struct LeaveHandle(OrderSink);
 
 impl LeaveHandle {
-    /// From now on, runs nothing of the bramble here, whatever its leader orders; [`Agent::is_empty`] tells when that
-    /// is done.
+    /// Stops all replicas and ignores any further orders. Use [`Agent::is_empty`] to wait until they are gone.
     pub fn leave(&self) {
         self.0.stop_all();
     }
 }
 
-/// The part of a node that reports, runs replicas and follows the leader's orders.
+/// Runs this node's replicas as the leader orders, and reports their state.
 #[derive(Debug)]
 pub struct Agent {
     config: Arc<AgentConfig>,
@@ -108,11 +107,11 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Creates an agent that does nothing yet. The gateway of `members` is given routes and replicas, `client` reaches the
-    /// leader, and `bulk` reaches other nodes for images and backups.
+    /// Creates an agent without starting it. The agent supplies routes and replica addresses to the gateway of
+    /// `members`. It uses `client` to reach the leader, and `bulk` to transfer images and backups.
     ///
     /// # Errors
-    /// [`AgentError`] where the node's directory cannot be used.
+    /// Fails if the node's directory cannot be used.
     pub fn new(
         mut config: AgentConfig,
         members: Members,
@@ -164,21 +163,21 @@ impl Agent {
         })
     }
 
-    /// Shows the signals that the leader asks for on this light.
+    /// Shows the leader's signals on this status light.
     #[must_use]
     pub fn with_light(mut self, light: NodeLight) -> Self {
         self.sync_outputs.light = light;
         self
     }
 
-    /// Writes the message for people in front of this Pi to this screen message.
+    /// Shows messages such as the first-visit code on this screen.
     #[must_use]
     pub fn with_screen_message(mut self, screen_message: ScreenMessage) -> Self {
         self.sync_outputs.screen_message = screen_message;
         self
     }
 
-    /// Updates this node when the leader says so.
+    /// Installs updates when the leader orders them.
     #[must_use]
     pub fn with_updates(self, updates: Updates) -> Self {
         Self {
@@ -187,7 +186,7 @@ impl Agent {
         }
     }
 
-    /// Beats this heartbeat while the exchange with the leader goes on.
+    /// Sends a heartbeat on each round of the sync loop.
     #[must_use]
     pub fn with_heartbeat(self, heartbeat: Heartbeat) -> Self {
         Self { heartbeat, ..self }
@@ -202,7 +201,7 @@ impl Agent {
         }
     }
 
-    /// Answers other nodes' requests about images.
+    /// Returns the handler for other nodes' image requests.
     pub fn images(&self) -> ImagePort {
         let builder = |image_store| {
             let (builtin_dir, sources) = (self.config.builtin_dir.clone(), self.image_sources.clone());
@@ -217,7 +216,7 @@ impl Agent {
         )
     }
 
-    /// This node's USB sticks.
+    /// Returns this node's USB sticks.
     pub fn sticks(&self) -> Sticks {
         Sticks::new(
             &self.config,
@@ -230,51 +229,51 @@ impl Agent {
         )
     }
 
-    /// The logs of this node's replicas.
+    /// Returns a reader for the logs of this node's replicas.
     pub fn logs(&self) -> Logs {
         self.logs.clone()
     }
 
-    /// Recognises the functions that run here.
+    /// Returns a handle that identifies local functions by their requests.
     pub fn callers(&self) -> Callers {
         self.callers.clone()
     }
 
-    /// What the leader reports about the bramble as a whole, now and at each change.
+    /// Subscribes to the leader's information about the bramble.
     pub fn leader_notice(&self) -> watch::Receiver<LeaderNotice> {
         self.sync_outputs.notice.subscribe()
     }
 
-    /// Invocation counts, to be saved at a planned stop.
+    /// Returns the invocation counts, which must be saved at a planned stop.
     pub fn counts(&self) -> Counts {
         self.counts.clone()
     }
 
-    /// A handle for a node that leaves its bramble by itself.
+    /// Returns a handle for leaving the bramble without an order from the leader.
     pub fn leave(&self) -> LeaveHandle {
         LeaveHandle(self.sync_outputs.orders.clone())
     }
 
-    /// Waits until the engine reports that nothing of the bramble runs here any more.
+    /// Waits until the engine reports that no replicas are left.
     pub fn is_empty(&self) -> impl Future<Output = ()> + use<> {
         let mut report = self.reconciler_outputs.report.subscribe();
         async move {
             let empty = |report: &Report| report.replicas.as_ref().is_some_and(BTreeMap::is_empty);
-            // Fails only when the agent ends.
+            // Fails only if the agent has stopped.
             _ = report.wait_for(empty).await;
         }
     }
 
-    /// The address at which replicas reach this node, once it is known: the node takes HTTP there, for functions that
-    /// call `http://gateway:8080`. Stays `None` where replicas have no network of their own.
+    /// Subscribes to the address at which replicas reach this node. The node listens there for calls to
+    /// `http://gateway:8080`. The value stays `None` if replicas share the host's network.
     pub fn bridge_gateway(&self) -> watch::Receiver<Option<IpAddr>> {
         self.reconciler_outputs.bridge.subscribe()
     }
 
-    /// Runs until `stop`. Containers are left running then, as they are when this process is killed: the next agent
-    /// finds them again. Child processes end. An engine or a leader that does not answer is waited for.
+    /// Runs until `stop` is cancelled. Containers keep running afterwards, as they do if this process is killed, and
+    /// the next agent adopts them. Child processes exit. The agent waits for an engine or leader that does not respond.
     ///
-    /// Boxed, so that the agent is compiled once, here, and not into each program that runs one.
+    /// The future is boxed so that the agent is compiled once, not into every program that uses it.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(self.run_on_its_engine(stop))
     }
@@ -317,7 +316,7 @@ impl Agent {
         }
     }
 
-    /// Runs on any engine until `stop`.
+    /// Runs on the given engine until `stop` is cancelled.
     pub async fn run_with(self, engine: impl Engine, stop: CancellationToken) {
         let engine = Arc::new(engine);
         self.logs.read_from(engine.clone());

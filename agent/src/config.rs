@@ -41,8 +41,8 @@ pub struct AgentConfig {
 }
 
 impl AgentConfig {
-    /// Whether this node has a machine to itself. A virtual Pi has neither card nor power supply: problems of the
-    /// computer that it runs on are not its own. One that is given files of its own does count.
+    /// Returns whether this node has its own hardware. A virtual Pi has no SD card or power supply, and must not report
+    /// the host's problems, unless it was given its own root directory.
     pub(crate) fn is_its_own_machine(&self) -> bool {
         self.virtual_board.is_none() || self.root != Path::new("/")
     }

@@ -1,34 +1,30 @@
-//! The part of every node that reports, runs replicas and follows the leader's orders.
+//! The agent runs on every node. It starts and stops replicas as the leader orders, and reports their state.
 //!
 //! ```text
-//!                      ┌────────────── one node ──────────────────────────────────────────┐
-//!   leader ◄── sync ──►│ replicas (what was ordered, shown, remembered) ──► plan ──► steps │
-//!                      │     ▲ observe        ▲ answered                               │   │
-//!                      │   engine.list      prober                      engine.run ◄───┘   │
-//!                      │  (docker | process | fake)                                        │
-//!                      └── routes and own replicas' addresses ──► gateway ─────────────────┘
+//! leader ◄─► sync ── orders ──► replicas ──► plan ──► engine (docker, process or fake)
+//!             │ ▲                │    ▲                 │
+//!             │ └─── report ─────┤    └─ listings, probes ┘
+//!             └─── routes ──► gateway ◄── replica addresses
 //! ```
 //!
-//! Steps are decided without effects ([`plan`], [`replicas`]); the [`engine`]s and the reconciler carry them out
-//! without choices of their own. Nothing is written to disk while it runs: containers carry labels, and the leader
-//! knows the rest.
+//! | Module | Purpose |
+//! | --- | --- |
+//! | `leader` | syncs with the leader, and tracks the bramble's members |
+//! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
+//! | [`engine`] | runs replicas as containers or processes |
+//! | [`images`] | copies images between nodes, and removes unused ones |
+//! | [`files`] | provides replicas with secrets and source code |
+//! | [`machine`] | monitors the Pi, and drives its status light and screen |
+//! | [`discovery`] | finds other nodes on the network |
+//! | [`updates`] | installs new versions, and selects the one to run |
+//! | [`backup`] | saves backups to USB sticks, and finds updates on them |
 //!
-//! [`images`] copies images from node to node, [`mod@logs`] reads the replicas' output, and [`secrets`] and [`sources`] give
-//! replicas their secrets and their source code.
+//! [`Agent`] connects these tasks with channels. Each channel that carries state has a single writer.
 //!
-//! [`updates`] brings other versions of this program, and chooses which one runs.
+//! The agent stores no records of its replicas: containers carry labels, and the leader knows the rest. It writes only
+//! updates, backups, the measured speed of the SD card and, at a planned stop, the invocation totals.
 //!
-//! The node's [`light`] shows the leader's signals, and those that only this node can know.
-//!
-//! [`mod@sticks`] brings backups to USB sticks, and finds updates on them.
-//!
-//! [`discovery`] finds other nodes on the network, before and after this one is part of a bramble.
-//!
-//! May touch: its engine, the replicas' health paths, the leader through `transport`, the node's gateway,
-//! multicast DNS.
-//!
-//! Not here: placing replicas (the `cluster` crate), carrying invocations (`gateway`), detecting the board
-//! (`hardware`).
+//! Replicas are placed by the `cluster` crate, calls are forwarded by `gateway`, and boards are detected by `hardware`.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

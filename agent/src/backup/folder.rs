@@ -1,4 +1,4 @@
-//! The backups on a stick: any folder will do.
+//! Manages the backup files in a folder, normally on a USB stick.
 
 use std::{
     fs::{self, File},
@@ -12,7 +12,7 @@ use api::{
 };
 use bytes::Bytes;
 
-/// How many backups of one bramble are kept.
+/// The number of backups retained per bramble.
 const KEPT: usize = 7;
 
 /// Length of the day at the end of a name, with the hyphen before it.
@@ -50,8 +50,8 @@ fn header_of(path: &Path) -> io::Result<Option<Header>> {
     Ok(Header::find(&head))
 }
 
-/// Saves the backup with this header, which is made of `pieces`, in place of one of the same day, and removes the oldest ones. If the
-/// latest one has the same content, nothing is changed, and that one is returned.
+/// Writes the backup from `pieces`, replacing one from the same day, and removes the oldest backups. If the latest
+/// backup has the same content, changes nothing and returns its header.
 pub(super) fn save(
     folder: &Path,
     header: &Header,
@@ -79,7 +79,7 @@ pub(super) fn save(
         if header_of(&folder.join(&file))?.is_some_and(|today| today.salt != header.salt) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        // The change may be a mistake, for which somebody has just plugged the stick in.
+        // The change may be the very mistake that the user plugged in the stick to undo.
         fs::rename(
             folder.join(&file),
             folder.join(format!("{}-replaced{ENDING}", bramble_of(name))),
@@ -88,7 +88,7 @@ pub(super) fn save(
     replace(&folder.join(&file), 0o600, |file| {
         pieces.try_for_each(|piece| file.write_all(&piece?))
     })?;
-    // What another passphrase opens may be of another bramble with this name, which is lost, and all that is left of it.
+    // A backup with a different passphrase may be the only copy of a lost bramble with the same name.
     let has_same_key = |old: &String| {
         let old = header_of(&folder.join(old)).ok().flatten();
         old.is_some_and(|old| old.salt == header.salt)
@@ -122,7 +122,7 @@ mod tests {
         [MAGIC.as_bytes(), b"00000000\n", &encode(header), b"\n"].concat()
     }
 
-    /// Saves a backup with this name and content, if it is news.
+    /// Saves a backup with this name and content, unless the latest one is identical.
     fn saved(folder: &Path, name: &str, content: &str) -> bool {
         let header = header(name, content);
         let pieces = [head(&header), b"sealed".to_vec()].map(|piece| Ok(Bytes::from(piece)));

@@ -1,4 +1,4 @@
-//! Borrows a USB stick from the system: the node itself may mount nothing.
+//! Asks the system to mount a USB stick, because the node is not allowed to mount anything itself.
 //!
 //! ```text
 //! /run/bramble-stick/asked/sda1   made by the node, and taken away when it is done
@@ -6,7 +6,7 @@
 //! /run/bramble-stick/refused      in its place, if the stick cannot be mounted
 //! ```
 //!
-//! The other side is `bramble-stick.service` of the appliance.
+//! The appliance's `bramble-stick.service` handles these requests.
 
 use std::{
     fs,
@@ -26,7 +26,7 @@ const LOOK: Duration = Duration::from_millis(250);
 /// How long it may take. A slow stick is mounted and unmounted within seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The system, as far as it lends sticks. Clones share the turn.
+/// The system service that mounts sticks. Clones share one lock.
 #[derive(Clone, Debug)]
 pub(crate) struct Lender {
     folder: PathBuf,
@@ -42,7 +42,7 @@ impl Lender {
         }
     }
 
-    /// Waits until nobody else looks for sticks or has one: it is not in the list meanwhile.
+    /// Waits for exclusive access to the sticks. A stick is not listed while it is mounted.
     pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
         self.turn.lock().await
     }
@@ -52,7 +52,7 @@ impl Lender {
         self.folder.join("asked").is_dir()
     }
 
-    /// Gives back what this node borrowed before its last end.
+    /// Releases the sticks that were still mounted when this node last stopped.
     pub(super) fn give_all_back(&self) {
         for asked in fs::read_dir(self.folder.join("asked"))
             .into_iter()
@@ -99,7 +99,7 @@ pub(super) struct Loan<'a> {
 }
 
 impl Loan<'_> {
-    /// Where its files are.
+    /// Returns the mount point.
     pub(super) fn folder(&self) -> PathBuf {
         self.lender.folder.join("lent")
     }

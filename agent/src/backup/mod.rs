@@ -1,12 +1,12 @@
-//! Brings backups to USB sticks that are plugged into this node, if the bramble wants that, and finds updates on them.
+//! Saves backups to this node's USB sticks if the bramble is configured to, and looks for updates on them.
 //!
 //! ```text
-//! a stick ─┬─► the leader's present backup ─► is it news? ─► borrow the stick ─► save ─► give it back ─► tell the leader
-//!          └─► borrow it once ─► the newest update ─► tell the leader ─► a user begins it ─► keep its file
+//! stick ─┬─► fetch the backup ─► changed? ─► mount ─► save ─► unmount ─► report to the leader
+//!        └─► mount once ─► report the newest update ─► a user starts it ─► copy the file
 //! ```
 //!
-//! The backup is sealed: this node cannot read it. Not here: what is in it, and when a stick gets one (`api::backup`); what becomes of
-//! an update (`crate::updates`).
+//! Backups are encrypted, so this node cannot read them. `api::backup` defines their contents and schedule, and
+//! [`crate::updates`] installs updates.
 
 mod folder;
 mod loan;
@@ -52,7 +52,7 @@ const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 /// Pieces of a backup that wait for a slow stick.
 const WAITING: usize = 4;
 
-/// What is wrong with a stick that cannot be mounted, or has files of a system's users.
+/// The problem reported for a stick that cannot be mounted, or whose files belong to system users.
 const NO_FILES: &str = "it cannot be used as it is: format it on a computer, as FAT32 or exFAT";
 
 /// A backup that the leader offers.
@@ -151,7 +151,7 @@ impl Sticks {
         }
     }
 
-    /// Brings the present backup to a stick, if it is news there; returns after how long to try again.
+    /// Saves the current backup to a stick unless it is already there. Returns the time until the next attempt.
     async fn visit(&self, device: &str, latest: &mut Option<Header>) -> Duration {
         let Some(offer) = self.offer().await else {
             return UNTIL_OFFERED;
@@ -185,8 +185,8 @@ impl Sticks {
         pause
     }
 
-    /// Saves a backup on a stick; returns the latest one there if the new one is no news. An error is the stick's problem in words, or
-    /// none if the backup broke off.
+    /// Saves a backup to a stick. Returns the stick's latest backup if the new one is identical. The error describes
+    /// the stick's problem, or is `None` if the download was interrupted.
     async fn save(&self, device: &str, offer: Offer) -> Result<Option<Header>, Option<String>> {
         let loan = self.lender.borrow(device).await;
         let loan = loan.ok_or_else(|| Some(NO_FILES.to_owned()))?;
@@ -197,7 +197,7 @@ impl Sticks {
         let mut rest = offer.rest;
         loop {
             let is_end = piece.is_none();
-            // The other end takes no more if it has failed, or needs none.
+            // The receiver closes early if it has failed or does not need the data.
             if give.send(piece).await.is_err() || is_end {
                 break;
             }
@@ -253,8 +253,8 @@ impl Sticks {
     }
 }
 
-/// The pieces of a backup up to its end, which is `None`. Where none comes, because this node stops, the backup breaks off: half of one
-/// must not pass for a whole one.
+/// Yields the chunks of a backup until the end marker, `None`. A missing marker means that the node is stopping, and
+/// yields an error so that a partial backup is never mistaken for a complete one.
 fn pieces(mut take: mpsc::Receiver<Option<io::Result<Bytes>>>) -> impl Iterator<Item = io::Result<Bytes>> {
     iter::from_fn(move || match take.blocking_recv() {
         Some(piece) => piece,
@@ -267,7 +267,7 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(is_plain)
 }
 
-/// What is wrong with a stick, and what helps; `None` if the backup broke off.
+/// Describes a stick's problem and its fix. Returns `None` if the download was interrupted.
 fn problem(error: &io::Error) -> Option<String> {
     match error.kind() {
         io::ErrorKind::ConnectionAborted => None,

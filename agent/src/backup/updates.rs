@@ -1,4 +1,4 @@
-//! Updates on sticks: they are found when a stick is plugged in, and kept when a user begins one.
+//! Finds updates on a newly inserted USB stick, and copies one when a user starts it.
 
 use std::path::PathBuf;
 
@@ -29,10 +29,10 @@ impl Sticks {
         found.ok().flatten()
     }
 
-    /// Answers a controller that wants this node to keep the update that it has reported.
+    /// Handles a controller's request to copy the update that this node reported.
     pub async fn answer(&self) -> Response<Body> {
         let sticks = self.clone();
-        // Goes on if the controller is gone: the light has to go back.
+        // Spawned so that the status light is reset even if the controller disconnects.
         let kept = spawn(async move { sticks.keep_update().await }).await;
         told(kept.unwrap_or_else(|error| Err(UpdateError::Broken(error.to_string()))))
     }

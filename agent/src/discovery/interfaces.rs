@@ -1,5 +1,5 @@
-//! Selects the network interfaces that count. The real ones do; bridges, their ports and Docker's own do not, since an
-//! address on those is of no use to another machine.
+//! Selects the network interfaces to use. Bridges, their ports and Docker's interfaces are excluded, because other
+//! machines cannot use their addresses.
 
 use std::{
     collections::BTreeSet,
@@ -42,8 +42,7 @@ pub fn all() -> BTreeSet<String> {
         .collect()
 }
 
-/// Prefixes of Docker's interfaces: its first bridge, those of its networks, and the host's ends of its containers'
-/// virtual cables.
+/// The prefixes of Docker's interfaces: the default bridge, network bridges, and the host side of veth pairs.
 const DOCKERS: [&str; 3] = ["docker", "br-", "veth"];
 
 impl Interfaces {
@@ -63,7 +62,7 @@ impl Interfaces {
     pub fn link_is_up(&self) -> bool {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         interfaces.iter().any(|interface| {
-            // Some drivers do not say; having an address is the better sign then.
+            // Some drivers do not report a state, in which case having an address is the best indicator.
             let up = matches!(interface.oper_status, IfOperStatus::Up | IfOperStatus::Unknown);
             up && self.counts(interface)
         })

@@ -1,7 +1,7 @@
-//! Multicast DNS: `_bramble._tcp`, one instance for each node, named by its id.
+//! Discovers nodes by multicast DNS. Each node is one instance of `_bramble._tcp`, named after its id.
 //!
-//! Names are not probed for: an instance's name is an id and taken by no other node, and a hostname that two boards
-//! share (board and four digits of the id) must not be renamed silently.
+//! Name probing is disabled: instance names are unique ids, and a host name that two boards share (the board and four
+//! digits of the id) must not be changed silently.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,13 +34,13 @@ const SAY_AGAIN: u8 = 2;
 /// Time between a goodbye and the announcement that replaces it: a goodbye is repeated after 120 ms.
 pub(super) const GOODBYE: Duration = Duration::from_millis(300);
 
-/// How long a node that ends waits for its goodbyes to be sent.
+/// The time that a stopping node waits for its goodbye packets to be sent.
 const ENDING: Duration = Duration::from_millis(500);
 
 /// Most nodes that are tracked; more than that are invented by an attacker.
 const MAX_IN_SIGHT: usize = 1024;
 
-/// Discovers nodes by multicast DNS, and announces this one. Says goodbye when it is dropped.
+/// Discovers nodes by multicast DNS, and announces this one. Sends goodbye packets when dropped.
 pub struct Mdns {
     daemon: ServiceDaemon,
     browser: Receiver<ServiceEvent>,
@@ -66,12 +66,11 @@ impl std::fmt::Debug for Mdns {
 }
 
 impl Mdns {
-    /// Starts discovery. `name` is this node's: it answers for `name.local`. `port` is its node-to-node port.
-    ///
-    /// Needs a tokio runtime.
+    /// Starts discovery, and publishes this node as `name.local` with the node-to-node `port`. Requires a Tokio
+    /// runtime.
     ///
     /// # Errors
-    /// [`DiscoveryError::Mdns`] where the machine has no multicast sockets to give.
+    /// Returns [`DiscoveryError::Mdns`] if no multicast socket can be opened.
     pub fn start(interfaces: Interfaces, name: &str, port: u16) -> Result<Self, DiscoveryError> {
         let daemon = daemon(&interfaces)?;
         let browser = daemon.browse(SERVICE).map_err(DiscoveryError::Mdns)?;
@@ -97,7 +96,7 @@ impl Mdns {
         &self.daemon
     }
 
-    /// From now on, answers for `name.local`, and no longer for the earlier name.
+    /// Publishes `name.local` instead of the previous name.
     pub fn rename(&mut self, name: &str) {
         let hostname = format!("{name}.local.");
         if hostname == self.hostname {
@@ -247,7 +246,7 @@ impl Drop for Mdns {
         if let Some(me) = self.me() {
             _ = self.daemon.unregister(&format!("{me}.{SERVICE}"));
         }
-        // Its thread ends within a millisecond; a program that exits before it would not say goodbye.
+        // The thread exits within a millisecond. If the process exited first, no goodbye would be sent.
         if let Ok(ended) = self.daemon.shutdown() {
             _ = ended.recv_timeout(ENDING);
         }
@@ -300,7 +299,7 @@ fn reached(address: &ScopedIp, port: u16) -> Option<SocketAddr> {
     }
 }
 
-/// IPv4 first, since that is what people test their networks with; link-local last, but it works without a router.
+/// IPv4 comes first, because users test their networks with it. Link-local comes last, but works without a router.
 fn preference(address: &SocketAddr) -> u8 {
     match address.ip() {
         IpAddr::V4(v4) if !v4.is_link_local() => 0,

@@ -1,4 +1,4 @@
-//! Finds the other nodes on this network.
+//! Finds the other nodes on the network.
 //!
 //! ```text
 //!   multicast (Mdns) ───┐                      ┌─► cluster::nodes::bootstrap, while this node is part of nothing
@@ -6,14 +6,14 @@
 //!   addresses (Peers) ──┘                      └─► cluster::nodes::bootstrap::meet, and who claims to lead
 //! ```
 //!
-//! Two sources of the same [`Event`]s: multicast DNS where the network carries it, and a list of addresses where it
-//! does not. Both report unauthenticated claims; nothing of it is proof. Besides, the leader's node publishes the
-//! bramble's own name, `bramble.local` ([`BrambleName`]).
+//! There are two sources of [`Event`]s: multicast DNS, and a list of addresses for networks without multicast. Events
+//! from both are unauthenticated claims. The leader also publishes the bramble's name, `bramble.local`
+//! ([`BrambleName`]).
 //!
-//! Decided without I/O: which interfaces count ([`interfaces`]), what an announcement looks like in a TXT record, and
-//! whether to answer for the bramble's name ([`OneName`]).
+//! Selecting [`interfaces`], encoding TXT records and deciding which node publishes the name ([`OneName`]) involve no
+//! I/O.
 //!
-//! Not here: how to act on discovered nodes (`cluster::nodes::bootstrap`), asking to join (`transport::join`).
+//! `cluster::nodes::bootstrap` decides what to do about discovered nodes, and `transport::join` sends join requests.
 
 pub mod interfaces;
 mod mdns;
@@ -41,16 +41,16 @@ pub use peers::Peers;
 pub enum Event {
     /// A node is there, with all that is known of it.
     Sighted(Sighting),
-    /// A node is gone: it said goodbye, or has been silent for long.
+    /// A node sent a goodbye packet or timed out.
     Lost(NodeId),
 }
 
 /// A source of discovery events.
 pub trait Discovery: Send {
-    /// From now on, announces this to all listeners.
+    /// Replaces this node's announcement.
     ///
     /// # Errors
-    /// [`DiscoveryError`] where it cannot be said.
+    /// Fails if the announcement cannot be published.
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError>;
 
     /// Waits for the next event. May be dropped and called again without losing anything.

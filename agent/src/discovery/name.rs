@@ -1,10 +1,10 @@
-//! The bramble's name on the network: `bramble.local`, which leads to the leader.
+//! Publishes the bramble's name, `bramble.local`, which resolves to the leader.
 //!
-//! Its address records stay in other machines' caches for 120 seconds at most, a new leader's records replace them
-//! there, and a goodbye ends them at once. The name is never changed because another machine claims it too.
+//! Other machines cache the address records for at most 120 seconds. A new leader's records replace them, and a goodbye
+//! packet expires them immediately. The name is never changed because of a conflict with another machine.
 //!
-//! In a network that a node makes itself, such as a Wi-Fi for tablets, the announcements of a leader elsewhere are not
-//! heard. There the node answers for the name, whoever leads: every node forwards portal requests to the leader.
+//! A network that a node hosts, such as Wi-Fi for tablets, does not receive announcements from a leader elsewhere. The
+//! node therefore always publishes the name on that network, and forwards portal requests to the leader.
 
 use std::time::Instant;
 
@@ -19,12 +19,12 @@ use super::{
 /// The portal's service type, for programs that browse for web pages.
 const PORTAL: &str = "_http._tcp.local.";
 
-/// Publishes the bramble's name when told to.
+/// Publishes and withdraws the bramble's name on request.
 pub struct BrambleName {
     daemon: ServiceDaemon,
     name: String,
     port: u16,
-    /// The interface of the network that this node makes, if it makes one.
+    /// The interface of the network that this node hosts, if any.
     own_network: Option<String>,
     /// The full name under which the portal is published.
     published: Option<String>,
@@ -53,17 +53,17 @@ impl BrambleName {
         }
     }
 
-    /// Sets the interface of the network that this node makes, if it makes one.
+    /// Sets the interface of the network that this node hosts, if any.
     #[must_use]
     pub fn with_own_network(mut self, interface: Option<String>) -> Self {
         self.own_network = interface;
         self
     }
 
-    /// Carries out a decision of [`OneName`](super::OneName). Also to be called when there is nothing to do.
+    /// Applies a decision of [`OneName`](super::OneName). Must also be called when there is nothing to do.
     ///
     /// # Errors
-    /// [`DiscoveryError`] where the name server is gone or the name is none.
+    /// Fails if the mDNS daemon has stopped or the name is not valid.
     pub fn carry_out(&mut self, step: NameStep) -> Result<(), DiscoveryError> {
         match step {
             NameStep::Keep => match self.own_network.clone() {

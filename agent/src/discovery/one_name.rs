@@ -1,7 +1,7 @@
-//! Decides whether this node answers for the bramble's name. Pure: time is passed in.
+//! Decides whether this node publishes the bramble's name. The logic is pure, with time passed in.
 //!
-//! Only the leader does. When leadership moves there is a moment in which two nodes think they lead; the Raft term,
-//! which each announces with its claim, settles which of the two is wrong.
+//! Only the leader publishes the name. During a change of leader, two nodes may briefly both claim to lead. Each
+//! announces its Raft term, which settles the conflict.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,15 +17,15 @@ const DOUBT: Duration = Duration::from_secs(120);
 /// A step concerning the bramble's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameStep {
-    /// Answer for it, as the leader since this term.
+    /// Publish the name, as the leader since this term.
     Publish(u64),
-    /// Say goodbye and answer no longer.
+    /// Send a goodbye packet and stop publishing the name.
     Withdraw,
     /// Change nothing.
     Keep,
 }
 
-/// Decides whether this node answers for the bramble's name.
+/// Decides whether this node publishes the bramble's name.
 #[derive(Clone, Debug)]
 pub struct OneName {
     bramble: BrambleId,
@@ -48,13 +48,12 @@ impl OneName {
         }
     }
 
-    /// Takes over from the node's own controller whether it leads, and since which term.
+    /// Records whether this node's controller is the leader, and since which term.
     pub fn leads(&mut self, term: Option<u64>) {
         self.leads = term;
     }
 
-    /// Takes in the announcement of another node of the bramble. Only for admitted nodes: claims of others do not
-    /// count.
+    /// Records another node's announcement. Call this only for admitted nodes, because other claims cannot be trusted.
     pub fn sighted(&mut self, announcement: &Announcement, now: Duration) {
         match announcement.standing {
             Standing::Member {
@@ -76,7 +75,7 @@ impl OneName {
         self.claims.remove(&node);
     }
 
-    /// The step to take now; to be called after every change, and every second or so. The returned step counts as done.
+    /// Returns the next step and assumes that it is carried out. Call this after every change, and about once a second.
     pub fn decide(&mut self, now: Duration) -> NameStep {
         let outdone = |term: u64| {
             let mut claims = self.claims.values();

@@ -1,7 +1,6 @@
-//! Discovers nodes from a list of places, where the network carries no multicast: each is queried in turn.
+//! Discovers nodes by polling a list of addresses and host names, for networks without multicast.
 //!
-//! A place is an address or a name. Names are resolved each time, since addresses change and a network's name server
-//! may come up later than a Pi.
+//! Names are resolved on every poll, because addresses change and the name server may start later than the Pi.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -28,7 +27,7 @@ use transport::{NodeKey, join::look};
 
 use super::{Discovery, DiscoveryError, Event};
 
-/// Misses after which a node counts as gone.
+/// The number of missed polls after which a node is considered gone.
 const MISSES: u32 = 3;
 
 /// How long one query may take.
@@ -40,11 +39,11 @@ const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
 /// Most addresses of one name that are queried.
 const MOST_ADDRESSES: usize = 8;
 
-/// Longest time between two queries to a place that does not answer.
+/// The longest interval between polls of an address that does not respond.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// Discovers nodes at given places. Announces nothing by itself: a queried node learns of this one from this node's
-/// listener, and queries it in turn if its own list says so.
+/// Discovers nodes at the given addresses. Announces nothing: another node learns about this one only by polling its
+/// listener, which it does if this node is on its own list.
 #[derive(Debug)]
 pub struct Peers {
     heard: mpsc::Receiver<(usize, Vec<Sighting>)>,
@@ -56,8 +55,8 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts to query `places`, each time `pause` after the last answer; this node's own address may be among them.
-    /// Needs a tokio runtime; ends when dropped.
+    /// Starts polling `places`, which may include this node, waiting for `pause` after each response. Requires a Tokio
+    /// runtime. Polling stops on drop.
     pub fn start(key: Arc<NodeKey>, places: impl IntoIterator<Item = Peer>, pause: Duration) -> Self {
         Self::start_with(key, places, pause, lookup)
     }

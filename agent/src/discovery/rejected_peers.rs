@@ -1,5 +1,5 @@
-//! The peers that this node rejected, kept until they are reported to the leader, which shows them in the activity
-//! list. Repetitions and their number are limited, so that an attacker cannot flood the list.
+//! Records rejected peers until they are reported to the leader, which shows them in the activity list. Entries are
+//! deduplicated and limited in number, so that an attacker cannot flood the list.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -9,10 +9,10 @@ use std::{
 use api::sync::RejectedPeer;
 use tokio::time::Instant;
 
-/// The same rejection is not noted again for this long.
+/// The time for which repeats of a rejection are ignored.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
 
-/// Most rejected peers that are kept at a time.
+/// The maximum number of recorded peers.
 const MOST: usize = 12;
 
 /// How long each is reported to the leader, so that a new leader hears of it too where the old one failed meanwhile.

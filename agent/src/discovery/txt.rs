@@ -1,5 +1,5 @@
-//! Writes an announcement as the TXT record of `_bramble._tcp`, and reads it back. Records are untrusted: everything is
-//! checked, and one that does not fit is ignored.
+//! Encodes and decodes announcements as TXT records of `_bramble._tcp`. Records are untrusted, so every field is
+//! validated and invalid records are ignored.
 
 use api::{
     Memory,
@@ -80,7 +80,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
     })
 }
 
-/// Shortens texts that are shown to people, and removes control characters.
+/// Truncates a string for display, and removes control characters.
 fn shortened(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(LONGEST).collect()
 }

@@ -1,6 +1,6 @@
-//! A simulated engine, for tests of plan and sync and for simulations.
+//! A simulated engine for tests and simulations.
 //!
-//! Synchronous and without a clock of its own: a started replica runs at once, and the test decides what dies.
+//! It is synchronous and has no clock: a replica runs as soon as it is started, and the test decides when it dies.
 
 use std::{
     collections::BTreeMap,
@@ -28,7 +28,7 @@ pub struct FakeEngine {
     worked: BTreeMap<ReplicaId, Duration>,
     /// Its images. That they change is noticed only by who looks.
     pub images: Vec<HeldImage>,
-    /// What [`EngineFacts`] says of it.
+    /// The value reported in [`EngineFacts`].
     pub is_open: bool,
 }
 
@@ -41,7 +41,7 @@ impl FakeEngine {
         Self::default()
     }
 
-    /// An engine all of whose replicas answer at `address`.
+    /// Creates an engine whose replicas all listen at `address`.
     pub fn answering_at(address: SocketAddr) -> Self {
         Self {
             address: Some(address),
@@ -103,7 +103,7 @@ impl FakeEngine {
         }
     }
 
-    /// Has every running replica use so much processor time.
+    /// Adds CPU time to every running replica.
     pub fn work(&mut self, time: Duration) {
         for (replica, worked) in &mut self.worked {
             let state = self.replicas.get(replica).map(|seen| &seen.state);
@@ -125,7 +125,7 @@ impl FakeEngine {
     }
 }
 
-/// The same behind a lock, for tests of the tasks that run on their own.
+/// A [`FakeEngine`] behind a lock, for testing background tasks.
 #[derive(Clone, Debug, Default)]
 pub struct SharedFakeEngine(Arc<Inner>);
 
@@ -150,7 +150,7 @@ impl SharedFakeEngine {
         self.0.engine.lock().expect("no panic while held")
     }
 
-    /// Sets whether the engine answers.
+    /// Sets whether the engine responds.
     pub fn set_reachable(&self, reachable: bool) {
         *self.0.unreachable.lock().expect("no panic while held") = !reachable;
         self.0.changed.notify_one();

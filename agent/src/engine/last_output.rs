@@ -1,6 +1,6 @@
-//! The end of a replica's output, short enough for a sentence.
+//! Shortens the end of a program's output so that it fits into a message.
 
-/// Most lines, and most characters, that are kept.
+/// The maximum numbers of lines and characters.
 const LINES: usize = 3;
 const CHARACTERS: usize = 300;
 

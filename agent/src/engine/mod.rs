@@ -1,8 +1,8 @@
-//! Runs replicas on this node: the interface between the agent and its engine.
+//! Defines the interface between the agent and the engine that runs its replicas.
 //!
-//! [`docker`] is the real one, [`process`] the one for machines without Docker, [`fake`] that of tests and simulations.
-//! An engine is thin and idempotent: it carries out one [`Step`] and lists what is there; the steps are decided in
-//! [`crate::replicas::plan`], and when to retry them in [`crate::replicas`].
+//! [`docker`] is the production engine, [`process`] is for machines without Docker, and [`fake`] is for tests and
+//! simulations. An engine is thin and idempotent: it executes one [`Step`] at a time and lists what exists.
+//! [`crate::replicas`] decides which steps to run and when to retry them.
 
 pub mod docker;
 pub mod fake;
@@ -30,10 +30,10 @@ pub use step::Step;
 
 /// The interface that the agent requires of an engine.
 pub trait Engine: Send + Sync + 'static {
-    /// Prepares to run replicas, and returns what this engine can do here. Called again after the connection was lost.
+    /// Prepares to run replicas, and returns the engine's capabilities. Called again after a lost connection.
     ///
     /// # Errors
-    /// Where it cannot be reached; the words of the error say so to people.
+    /// Fails with a message for users if the engine cannot be reached.
     fn open(&self) -> impl Future<Output = Result<EngineFacts, EngineError>> + Send;
 
     /// Every present replica of this node.
@@ -42,11 +42,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Where the engine cannot be reached.
     fn list(&self) -> impl Future<Output = Result<BTreeMap<ReplicaId, Seen>, EngineError>> + Send;
 
-    /// Carries out one step; takes as long as it takes (an image may have to be fetched), beside other steps. May be
-    /// dropped at any time: the next [`Self::list`] shows what it leaves.
+    /// Executes one step, concurrently with others and without a time limit, because an image may have to be pulled.
+    /// The future may be dropped at any time; the next [`Self::list`] shows the resulting state.
     ///
     /// # Errors
-    /// Why the step failed, in words that are shown to users.
+    /// Fails with a message for users.
     fn run(&self, step: &Step, progress: &Progress) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// Every image here that has a name, or was brought by Bramble.
@@ -58,11 +58,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns when something may have changed among the images since the last call.
     fn images_changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// The output of `replica`, the oldest line first. Ends with the replica, or with the last line so far where it is
-    /// not to be followed.
+    /// Streams the output of `replica`, oldest line first. The stream ends when the replica exits or, unless it is
+    /// followed, after the last existing line.
     ///
     /// # Errors
-    /// Where the engine cannot be reached, or knows no such replica any more.
+    /// Fails if the engine cannot be reached or the replica no longer exists.
     fn logs(
         &self,
         replica: ReplicaId,
@@ -75,7 +75,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns when something may have changed since the last call.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// The function whose replica makes a request with this sign. Quick: asks nobody.
+    /// Returns the function that a request with this identity comes from. Does not block.
     fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
 
     /// Whether `address` is on one of this node's closed networks. Only Docker has any.
@@ -83,26 +83,26 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
-    /// What the programs of these replicas, named by [`Seen::run`], have used; without those that cannot be measured.
-    /// Reads files of the kernel, and asks nobody else: for a thread that may block.
+    /// Measures the replicas identified by [`Seen::run`], omitting any that cannot be measured. Reads kernel files, so
+    /// it must run on a thread that may block.
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured>;
 }
 
-/// What shows which replica makes a request.
+/// Identifies the replica that sent a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerIdentity<'a> {
-    /// The address that it comes from, for replicas that have one of their own.
+    /// The source address, for replicas with their own address.
     Address(IpAddr),
-    /// A word that only this replica was given, in the variable `kv_url`.
+    /// A token that only this replica received, in the variable `kv_url`.
     Token(&'a str),
 }
 
-/// What the program of a replica has used, with all its processes.
+/// The resource usage of all processes of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measured {
     /// Processor time since its start.
     pub cpu_time: Duration,
-    /// Memory at present, without what the kernel could take back at once; zero where that is not counted.
+    /// Current memory, excluding what the kernel can reclaim immediately. Zero if memory is not accounted.
     pub memory: Memory,
 }
 
@@ -113,11 +113,10 @@ pub const GATEWAY_NAMES: [&str; 3] = [
     "gateway.openfaas.svc.cluster.local",
 ];
 
-/// How long a program that nobody calls may take to end. It has no invocation to finish, and calls that come now wait.
+/// The time that an idle replica gets to exit. It has no calls to finish, and new calls are waiting.
 const UNLOAD_GRACE: Duration = Duration::from_secs(2);
 
-/// How readily the kernel ends a replica where the node runs out of memory: before any other program. The node itself has a
-/// negative number.
+/// Makes the kernel kill replicas first when the node runs out of memory. The node's own score is negative.
 const OOM_SCORE: i16 = 500;
 
 /// Most files that each process of a function with source code may have open: enough for a thousand calls at a time.
@@ -128,7 +127,7 @@ const SOURCE_FILES: u64 = 1024;
 pub struct EngineFacts {
     /// Platforms that it runs, where it supports fewer than the board; empty where it does not restrict them.
     pub platforms: Vec<Platform>,
-    /// Problems and missing features, in sentences with the cure.
+    /// Problems and missing features, each with its fix.
     pub warnings: BTreeSet<String>,
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
@@ -143,11 +142,11 @@ pub type Progress = Arc<dyn Fn(String) + Send + Sync>;
 /// Selects lines of a replica's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogsWanted {
-    /// At most so many of the last lines.
+    /// The maximum number of recent lines.
     pub tail: Option<u32>,
     /// Only lines since this time.
     pub since: Option<Timestamp>,
-    /// Whether to go on with lines that are written later.
+    /// Whether to continue with new lines as they are written.
     pub follow: bool,
 }
 
@@ -165,7 +164,7 @@ pub(crate) fn ago(age: Duration) -> Timestamp {
 pub struct Written {
     /// When it was written, RFC 3339.
     pub time: String,
-    /// The text, without the end of the line.
+    /// The text, without the line ending.
     pub text: String,
 }
 
@@ -181,7 +180,7 @@ pub enum EngineError {
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The deployment requires something that is impossible here; the text says what would help.
+    /// The deployment needs something that this node cannot provide. The message includes the fix.
     #[error("{0}")]
     Refused(String),
     /// Something failed.
@@ -215,7 +214,7 @@ pub struct Seen {
     pub grace: Duration,
     /// The memory that it requests.
     pub memory: Memory,
-    /// What it was started to reach besides the gateway.
+    /// The destinations that it was allowed at its start, besides the gateway.
     pub egress: Egress,
     /// Differs for each start of the program: the container's id, the process' number.
     pub run: String,
@@ -231,7 +230,8 @@ impl Seen {
     }
 }
 
-/// What a replica is to reach besides the gateway, with one word for everything.
+/// Returns the destinations that a replica may reach besides the gateway, normalised to [`Egress::ALL`] if
+/// unrestricted.
 pub(crate) fn egress(desired: &DesiredReplica) -> Egress {
     let limited = desired.egress.clone().filter(|egress| !egress.is_all());
     limited.unwrap_or(Egress::ALL)
@@ -242,7 +242,7 @@ pub(crate) fn egress(desired: &DesiredReplica) -> Egress {
 pub enum State {
     /// Created but never started, or running without an address: the remains of an interrupted start.
     Made,
-    /// Running; a probe finds out whether it answers.
+    /// Running, although only a probe shows whether it responds.
     Running {
         /// The address at which it takes HTTP.
         address: SocketAddr,
@@ -252,22 +252,22 @@ pub enum State {
         /// The address at which it will take HTTP again.
         address: SocketAddr,
     },
-    /// Stopped because nobody called it: kept, but not in memory.
+    /// Stopped for being idle. It still exists, but uses no memory.
     Unloaded,
     /// Not running any more.
     Ended(Ending),
 }
 
-/// How a replica ended.
+/// Describes how a replica exited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ending {
-    /// Exit code; 128 and the signal's number where a signal ended it.
+    /// The exit code, or 128 plus the signal number.
     pub code: i32,
     /// Whether the kernel killed it for its use of memory.
     pub out_of_memory: bool,
     /// Its memory limit, where it had one.
     pub memory_limit: Option<Memory>,
-    /// The end of its output, at most a few lines.
+    /// The last few lines of its output.
     pub last_words: String,
 }
 

@@ -16,14 +16,14 @@ pub enum Step {
         /// Generation of the orders.
         generation: Generation,
     },
-    /// Stop it: ask it to end, kill it after `grace`, remove it. A start under way is given up.
+    /// Ask the replica to exit, kill it after `grace`, and remove it. Cancels a start that is in progress.
     Stop {
         /// The replica.
         replica: ReplicaId,
         /// How long it may take to finish its invocations.
         grace: Duration,
     },
-    /// Pause it: it keeps its memory and uses no CPU.
+    /// Freeze the replica. It retains its memory and uses no CPU.
     Freeze {
         /// The replica.
         replica: ReplicaId,
@@ -33,8 +33,8 @@ pub enum Step {
         /// The replica.
         replica: ReplicaId,
     },
-    /// End the program of one that nobody calls, and keep the rest: its memory is free, and [`Self::Start`] has it run again
-    /// sooner than a new one.
+    /// Stop an idle replica without removing it. This frees its memory, and [`Self::Start`] restarts it faster than it
+    /// creates a new one.
     Unload {
         /// The replica.
         replica: ReplicaId,

@@ -1,13 +1,13 @@
-//! Files that functions are given: requested from the leader, kept in memory, changed in place.
+//! Provides functions with files, which are fetched from the leader, held in memory and updated in place.
 //!
 //! ```text
 //! start of a replica ─► fetch ─┐
 //! new orders ─────────► follow ┴─► leader ─► <home>/env.openfaas-fn/…   every replica of `env` here has it mounted
 //! ```
 //!
-//! Nothing is written to the card. The files outlive the agent, as containers do, and are gone with the power.
+//! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
-//! Not here: what the files are ([`crate::files::secrets`], [`crate::files::sources`]).
+//! [`secrets`] and [`sources`] define the two kinds of files.
 
 pub mod secrets;
 pub mod sources;
@@ -41,7 +41,7 @@ use transport::{Body, Client, Peer};
 
 use crate::engine::EngineError;
 
-/// How long the leader may take to answer.
+/// The time limit for the leader's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Pause before trying again what did not work.
@@ -58,33 +58,33 @@ pub(crate) fn in_memory(node: NodeId) -> PathBuf {
 
 /// One kind of files.
 pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
-    /// What it is called in sentences: `secrets`.
+    /// The name used in messages, such as `secrets`.
     const NAME: &'static str;
     /// Path on the leader's node-to-node port.
     const PATH: &'static str;
-    /// Longest answer that is read.
+    /// The maximum size of a response.
     const MAX_ANSWER_BYTES: usize;
     /// Versions of what one function is given.
     type Versions: Clone + fmt::Debug + PartialEq + Send + Sync + 'static;
     /// Asks for everything that one function is given.
     type Request: Versioned;
-    /// The answer.
+    /// The leader's response.
     type Answer: Versioned + Send + 'static;
 
     /// The request for `function`.
     fn request(function: FunctionName) -> Self::Request;
 
-    /// The versions in an answer.
+    /// Returns the versions in a response.
     fn versions(answer: &Self::Answer) -> Self::Versions;
 
-    /// What is wanted and not there, or only in an earlier version: `the secret api-key`.
+    /// Describes the first file that is missing or outdated, such as `the secret api-key`.
     fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<String>;
 
-    /// Makes `directory` hold `answer`. It exists, and stays the same, as running replicas have it mounted.
+    /// Writes `answer` to `directory`. The directory exists and must not be replaced, because replicas have it mounted.
     fn write(directory: &Path, answer: &Self::Answer) -> io::Result<()>;
 }
 
-/// What the functions here are to be given.
+/// The file versions that each function on this node needs.
 pub(crate) type Needed<K> = BTreeMap<FunctionName, <K as Kind>::Versions>;
 
 /// The files of one kind on this node. Clones share everything.
@@ -96,7 +96,7 @@ struct Inner<K: Kind> {
     home: PathBuf,
     client: Client,
     gateway: Gateway,
-    /// Versions in the files. Empty at the start: those of an earlier agent are fetched again.
+    /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
 }
 
@@ -145,10 +145,10 @@ impl<K: Kind> FunctionFiles<K> {
         }
     }
 
-    /// Makes sure that the files of `function` are there in the `wanted` versions, or in later ones.
+    /// Ensures that the files of `function` are present in the `wanted` versions or later ones.
     ///
     /// # Errors
-    /// Where they cannot be had at present.
+    /// Fails if they are currently unavailable.
     pub(crate) async fn fetch(
         &self,
         function: &FunctionName,
@@ -217,7 +217,7 @@ impl<K: Kind> FunctionFiles<K> {
         wanted: &mut watch::Receiver<Option<Needed<K>>>,
         leaving: &impl Fn() -> Option<BTreeSet<FunctionName>>,
     ) -> bool {
-        // Held to the end: nothing is fetched for a function that begins here while its directory is removed.
+        // The lock is held throughout, so that nothing is fetched into a directory while it is being removed.
         let mut have = self.0.have.lock().await;
         let Some(wanted) = wanted.borrow_and_update().clone() else {
             return true;

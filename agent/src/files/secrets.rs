@@ -1,4 +1,4 @@
-//! The secrets of the functions that run here.
+//! Provides local functions with their secrets.
 //!
 //! ```text
 //! <home>/env.openfaas-fn/api-key   every replica of `env` here finds it as /var/openfaas/secrets/api-key
@@ -50,10 +50,10 @@ pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> N
 }
 
 impl Secrets {
-    /// Makes sure that the files hold every secret that `desired` names.
+    /// Ensures that every secret that `desired` names is present.
     ///
     /// # Errors
-    /// Where a secret was removed, or its value cannot be had at present.
+    /// Fails if a secret was removed or is currently unavailable.
     pub(crate) async fn ensure(&self, desired: &DesiredReplica) -> Result<(), EngineError> {
         if desired.spec.secrets.is_empty() {
             return Ok(());

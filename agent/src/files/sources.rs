@@ -1,11 +1,11 @@
-//! The source code of the functions that run here.
+//! Provides local functions with their source code.
 //!
 //! ```text
 //! <home>/hello.openfaas-fn/current          the version that runs: `7`
 //! <home>/hello.openfaas-fn/7/handler.py     every replica of `hello` here finds it as /home/app/function/7/handler.py
 //! ```
 //!
-//! `current` changes last, and as a whole: whoever reads it finds all files of that version.
+//! `current` is replaced last and atomically, so readers always find a complete version.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ use crate::{
     files::{FunctionFiles, Kind, Needed, in_memory, open_folder},
 };
 
-/// How many versions of a function stay: a call that began with an earlier one may still read its files.
+/// The number of versions retained per function. A call that started with an earlier version may still read its files.
 const KEPT_VERSIONS: usize = 4;
 
 /// Source code as files.
@@ -61,10 +61,10 @@ pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> N
 }
 
 impl SourceCode {
-    /// Makes sure that the source code of `desired` is here, if it has any.
+    /// Ensures that the source code of `desired` is present, if it has any.
     ///
     /// # Errors
-    /// Where it cannot be had at present.
+    /// Fails if the source code is currently unavailable.
     pub(crate) async fn ensure(&self, desired: &DesiredReplica) -> Result<(), EngineError> {
         match &desired.source {
             Some(version) => self.fetch(&desired.spec.name, version).await,
@@ -193,7 +193,7 @@ mod tests {
             (read("7/handler.py"), read("9/handler.py")),
             ("old".to_owned(), "new".to_owned())
         );
-        // Once more, for an agent that has just started.
+        // A restarted agent writes the same version again.
         write(directory.path(), 9, &[("handler.py", "new")]).unwrap();
         assert_eq!(read("current"), "9");
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 3);

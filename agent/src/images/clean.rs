@@ -1,8 +1,8 @@
-//! Selects the images to remove when the disk runs low. Pure: images, disk and the images in use are passed in.
+//! Selects the images to remove when disk space runs low, without I/O.
 //!
-//! Only images that Bramble brought, that no container and no function uses, and that can be fetched again: a registry
-//! or another node has them. Images that users sent to the bramble stay on the node that took them until they are
-//! removed by name. The longest unused goes first, until there is enough space.
+//! An image is removed only if Bramble added it, no container or function uses it, and a registry or another node still
+//! has it. Uploaded images stay on the node that received them until they are removed by name. The least recently used
+//! images are removed first, until there is enough space.
 
 use std::collections::BTreeSet;
 

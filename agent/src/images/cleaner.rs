@@ -1,5 +1,4 @@
-//! Frees space when the disk runs low: checks the disk, asks which images are used, and removes those that
-//! [`super::clean`] selects.
+//! Frees disk space when it runs low, by removing the unused images that [`super::clean`] selects.
 
 use std::time::Duration;
 

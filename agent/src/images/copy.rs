@@ -1,8 +1,7 @@
-//! Copies an image from nodes that hold it.
+//! Copies an image from the nodes that have it.
 //!
-//! The engine loads the archive while it arrives. When the connection breaks, the engine is kept waiting and the
-//! archive is requested again from that byte on; the node that answers first has to make sure that it would have sent
-//! the same bytes before.
+//! The engine loads the archive as it arrives. If the connection breaks, the engine waits while the rest is requested
+//! from any holder, which first verifies that its archive starts with the same bytes.
 
 use std::time::{Duration, Instant};
 
@@ -37,7 +36,7 @@ const BUSY_PAUSE: Duration = Duration::from_secs(1);
 /// How often an archive is restarted because no node could continue it.
 const MAX_BEGINNINGS: u32 = 3;
 
-/// Progress is reported not more often than this, and not for steps smaller than so many percent.
+/// The minimum interval between progress reports, and their minimum step in percent.
 const TELL: (Duration, u64) = (Duration::from_secs(1), 5);
 
 /// An archive from some byte on.
@@ -67,7 +66,7 @@ pub enum Refused {
     Busy,
     /// It does not hold it any more.
     NotHeld,
-    /// Its archive begins with other bytes.
+    /// Its archive starts with different bytes.
     Differs,
     /// It cannot be reached, or its engine fails.
     Failed(String),
@@ -107,7 +106,7 @@ pub enum CopyError<E> {
     Engine(#[source] E),
 }
 
-/// Why sending to the engine ended early.
+/// The reason why sending to the engine stopped early.
 enum Ended {
     /// The archive has to be restarted.
     Differs,
@@ -162,7 +161,7 @@ async fn feed(
 ) -> Result<(), Ended> {
     let ended = feed_all(holders, &give, copied, progress).await;
     if ended.is_err() {
-        // The receiver is gone where the engine ended first.
+        // The receiver is gone if the engine finished first.
         _ = give.send(Err("the archive broke off".into())).await;
     }
     ended
@@ -276,7 +275,7 @@ mod tests {
 
     #[derive(Clone)]
     enum Does {
-        /// Sends so many bytes, and breaks off unless that is all.
+        /// Sends this many bytes, then disconnects unless the archive is complete.
         Gives(usize),
         Refuses(Refused),
         /// Sends entirely different bytes.

@@ -1,4 +1,4 @@
-//! Sends an image to another node from where it stopped: the earlier part is exported again and compared.
+//! Resumes an interrupted image transfer, by exporting the image again and verifying the part that was already sent.
 
 use api::text::hex;
 use bytes::{Buf, Bytes};
@@ -11,7 +11,7 @@ use super::Bytestream;
 /// Why an archive cannot be continued.
 #[derive(Debug, thiserror::Error)]
 pub enum ResumeError {
-    /// It begins with other bytes than those received before: it has to be sent anew.
+    /// The archive differs from the bytes already received, so the transfer must restart.
     #[error("the archive begins differently now")]
     Differs,
     /// The engine failed.
@@ -19,11 +19,11 @@ pub enum ResumeError {
     Engine(#[source] BoxError),
 }
 
-/// Skips the first `offset` bytes of `archive`, provided that `prefix` is their SHA-256 in hexadecimal. The same image
-/// gives the same archive from one engine, and often from another one; where it does not, this detects it.
+/// Skips the first `offset` bytes of `archive`, after verifying that `prefix` is their SHA-256 in hexadecimal. One
+/// engine always exports the same bytes for an image, but different engines may not.
 ///
 /// # Errors
-/// [`ResumeError`].
+/// Fails if the bytes differ or the engine fails.
 pub async fn resume(mut archive: Bytestream, offset: u64, prefix: &str) -> Result<Bytestream, ResumeError> {
     let mut hash = Sha256::new();
     let mut left = offset;

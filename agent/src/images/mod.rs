@@ -1,4 +1,4 @@
-//! Images between nodes, with no registry and no Internet.
+//! Transfers images between nodes, without a registry or Internet access.
 //!
 //! ```text
 //!   need ──► copy ──► sources ── mutual TLS ──► port ──► export ──► the holder's engine
@@ -7,11 +7,11 @@
 //!   clean (what to remove when the disk runs low: pure) ◄── cleaner
 //! ```
 //!
-//! Nothing is stored on the way: bytes go from engine to engine, some kilobytes at a time. A copy that breaks off is
-//! resumed at the byte where it stopped, from the same node or another one that has the image.
+//! Archives stream from engine to engine in small chunks, and are never stored in between. An interrupted copy resumes
+//! at the same byte, from any node that has the image.
 //!
-//! Not here: which node holds which image (the leader sends that with its orders), Docker itself
-//! ([`crate::engine::docker`]).
+//! The leader's orders list the nodes that have each image. The engine is reached only through [`ImageStore`] and
+//! `ImageBuilder`, which [`crate::engine::docker`] implements.
 
 pub mod builtin;
 pub mod clean;
@@ -40,7 +40,7 @@ pub use store::{Export, ImageStore, Inventory, LoadError};
 /// An archive as it arrives.
 pub type Bytestream = Pin<Box<dyn Stream<Item = Result<Bytes, BoxError>> + Send>>;
 
-/// The data of a request or an answer.
+/// Converts an HTTP body into a stream of its data.
 pub(crate) fn data_of<B>(body: B) -> Bytestream
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,
@@ -66,7 +66,7 @@ pub struct NeededImage {
 }
 
 impl NeededImage {
-    /// The image of `facts` that a node with these `platforms` needs; `None` where there is none for it.
+    /// Selects the variant of `facts` for a node with these `platforms`. Returns `None` if there is no such variant.
     pub fn of(facts: &ImageFacts, platforms: &[Platform]) -> Option<Self> {
         let (platform, variant) = facts.variant_for(platforms)?;
         let mut ids = variant.ids.clone();

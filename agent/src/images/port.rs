@@ -1,4 +1,4 @@
-//! Answers other nodes' requests about images, over the node-to-node port.
+//! Handles other nodes' image requests on the node-to-node port.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,8 +31,8 @@ use super::{
 /// Images that are sent at the same time: a card reads no faster for more.
 const AT_ONCE: usize = 2;
 
-/// How long a node waits for its turn before it is told to ask another holder: by then the nodes served first hold the
-/// image too.
+/// The time that a node waits before it is redirected to another holder. By then, the first receivers have the image
+/// too.
 const TURN: Duration = Duration::from_secs(5);
 
 /// Longest that a receiving node may accept no data.
@@ -44,7 +44,7 @@ const PIECES: usize = 8;
 /// Serves the images of this node. Clones share everything.
 #[derive(Clone, Debug)]
 pub struct ImagePort {
-    /// `None` where the engine keeps no images.
+    /// `None` if the engine does not store images.
     image_store: Option<Arc<dyn ImageStore>>,
     builder: Option<Arc<dyn ImageBuilder>>,
     lister: ImageLister,
@@ -72,10 +72,10 @@ impl ImagePort {
         }
     }
 
-    /// Answers a request of the node `from`.
+    /// Handles a request from the node `from`.
     ///
     /// # Errors
-    /// The request, untouched, where it is not about images of this node.
+    /// Returns the unchanged request if it is not about this node's images.
     pub async fn answer<B>(&self, from: NodeId, request: Request<B>) -> Result<Response<Body>, Request<B>>
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,
@@ -204,7 +204,7 @@ impl ImagePort {
     }
 }
 
-/// Builds as `request` says; the answer has a line for each thing that happens. The build ends with the connection.
+/// Starts the build that `request` describes, and responds with one line per event. Disconnecting cancels the build.
 fn build(builder: Arc<dyn ImageBuilder>, request: Bytestream) -> Response<Body> {
     let (news, lines) = mpsc::channel(PIECES);
     tokio::spawn(async move { builder.build(request, news).await });
@@ -226,8 +226,7 @@ fn json(value: &impl Versioned) -> Response<Body> {
     response
 }
 
-/// Sends `archive` on while the receiver reads it; the turn ends with it. A receiver that reads nothing for too long is
-/// given up.
+/// Streams `archive` as fast as the receiver reads, and then releases `turn`. Gives up on a receiver that stalls.
 fn pumped(mut archive: Bytestream, turn: OwnedSemaphorePermit) -> Bytestream {
     let (give, take) = mpsc::channel(PIECES);
     tokio::spawn(async move {
@@ -237,7 +236,7 @@ fn pumped(mut archive: Bytestream, turn: OwnedSemaphorePermit) -> Bytestream {
                 return;
             }
         }
-        // The end is marked explicitly: an aborted transfer must not pass for a complete one.
+        // An explicit end marker distinguishes a complete transfer from an aborted one.
         _ = timeout(STALL, give.send(Ok(Bytes::new()))).await;
     });
     Box::pin(stream::unfold((take, false), |(mut take, done)| async move {

@@ -1,4 +1,4 @@
-//! Reads the query string of an address, as nodes write it to each other: plain letters that need no escaping.
+//! Parses query strings between nodes, which never need escaping.
 
 /// The value of `name`.
 pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<&'a str> {

@@ -27,14 +27,14 @@ use super::{
     copy::{ArchivePart, Holders, Refused},
 };
 
-/// Name of the node that answers.
+/// The name of the responding node.
 pub(super) const NODE_HEADER: &str = "x-bramble-node";
 /// Identifies the content of the image in the archive.
 pub(super) const CONTENT_HEADER: &str = "x-bramble-content";
 /// Approximate length of the archive, in bytes.
 pub(super) const SIZE_HEADER: &str = "x-bramble-size";
 
-/// Longest answer that is read, apart from images.
+/// The maximum size of a response that is not an image.
 const MAX_BYTES: usize = 1 << 20;
 
 /// The nodes that hold each image, by its digest, as the leader last reported.
@@ -53,7 +53,7 @@ struct Inner {
 }
 
 impl Sources {
-    /// For a node by itself: images come from registries only.
+    /// Creates sources for a standalone node, which gets images only from registries.
     pub fn none() -> Self {
         Self(None)
     }
@@ -81,7 +81,7 @@ impl Sources {
         }
     }
 
-    /// The credentials for the registry of the function's image, as far as the leader knows them.
+    /// Returns the leader's credentials for the registry of the function's image, if it has any.
     pub(crate) async fn credentials(&self, function: &FunctionName) -> Option<RegistryCredentials> {
         let path = format!(
             "{CREDENTIALS_PATH}?name={}&namespace={}",
@@ -92,12 +92,12 @@ impl Sources {
         answer.credentials
     }
 
-    /// The images that functions use; `None` while no leader answers.
+    /// Returns the images that functions use, or `None` if no leader responds.
     pub(crate) async fn used(&self) -> Option<UsedImages> {
         self.ask_leader(Request::get(USED_PATH), Body::empty()).await
     }
 
-    /// Reports removed images to the leader. Lost where none answers: the report is only shown to people.
+    /// Reports removed images to the leader. The report is only informational, so it is not retried.
     pub(crate) async fn cleaned(&self, cleaned: &Cleaned) {
         let body = Body::from(Bytes::from(encode(cleaned)));
         _ = self.send_to_leader(Request::post(CLEANED_PATH), body).await;
@@ -138,7 +138,7 @@ pub(crate) struct Peers {
 }
 
 impl Holders for Peers {
-    /// Each node begins with another holder, so that they do not all ask the same one.
+    /// Each node starts with a different holder, to spread the load.
     fn now(&self) -> Vec<NodeId> {
         let Some(inner) = &self.inner else {
             return Vec::new();

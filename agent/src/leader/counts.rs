@@ -1,5 +1,5 @@
-//! Invocation totals, as the leader last reported them and this node's gateway counted: for the next leader, which may
-//! know less, and to survive a planned stop.
+//! Tracks invocation totals from the leader and from this node's gateway, so that they survive a change of leader and a
+//! planned stop.
 
 use std::{
     fs,
@@ -60,7 +60,7 @@ impl Counts {
         self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Takes over totals from the leader that are not yet in the log.
+    /// Records the leader's totals that are not in the Raft log yet.
     pub(crate) fn told(&self, totals: Totals) {
         *self.told.lock().unwrap_or_else(PoisonError::into_inner) = totals;
     }

@@ -1,5 +1,5 @@
-//! Shows that the agent is alive: it beats at each exchange with the leader, at least every few seconds, whether the
-//! leader answers or not. A supervisor restarts this program when the beats stop.
+//! Signals that the agent is alive. The heartbeat fires on each round of the sync loop, at least every few seconds,
+//! even if the leader does not respond. A supervisor restarts the process when the beats stop.
 
 use std::{fmt, sync::Arc};
 

@@ -1,16 +1,15 @@
-//! The members of the bramble, as this node knows them: who they are, at which address, and who leads.
+//! Tracks the bramble's members, their addresses and the leader, as seen from this node.
 //!
-//! | source | says |
+//! | Source | Provides |
 //! | --- | --- |
-//! | the leader's report to the gateway ([`Routes`]) | members with addresses, removed nodes, controllers, leader |
-//! | the controller of this node, if it runs one ([`OwnController`]) | the same, mostly earlier |
-//! | discovery | where members are at this moment, and their roles |
-//! | what this node saved before its last start ([`BeforeStart`]) | members and controllers of that time |
+//! | the leader's [`Routes`] | members with addresses, removed nodes, controllers and the leader |
+//! | the local controller, if any ([`OwnController`]) | the same information, usually sooner |
+//! | discovery | the current addresses and roles of members |
+//! | the saved list ([`BeforeStart`]) | the members and controllers before the last start |
 //!
-//! Addresses are hints only: a node that answers proves its identity by its key. They change while a bramble is switched
-//! off, and then no controller can tell the others: an address at which a node is discovered counts more than a reported
-//! one. The clients that send requests know the discovered addresses and try them first, then the reported one;
-//! therefore the addresses for requests are the reported ones, while there are any.
+//! Addresses are only hints, because every node proves its identity with its key. They can change while a bramble is
+//! switched off, when no controller can report them, so a discovered address takes precedence. Clients know the
+//! discovered addresses and try them first, so this module gives them the reported ones whenever those exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +31,7 @@ use transport::PeerStatus;
 
 use crate::discovery::interfaces::OwnAddress;
 
-/// The controller of this node, as far as it knows members. Everything is `None` or `false` while none runs.
+/// The local controller's view of the members. All methods return `None` or `false` if no controller is running.
 pub trait OwnController: Debug + Send + Sync {
     /// Whether `node` is in the state that the controller has applied, and the revision of that state.
     fn admits(&self, node: NodeId) -> Option<(Generation, bool)>;
@@ -51,7 +50,7 @@ pub struct SavedMembers {
     pub nodes: BTreeSet<NodeId>,
     /// Nodes that were removed from it.
     pub removed: BTreeSet<NodeId>,
-    /// The epoch of the bramble that this node follows. Whoever leads in an earlier one missed a recovery.
+    /// The epoch that this node follows. A leader with an earlier epoch has missed a recovery.
     #[serde(default)]
     pub epoch: u64,
 }
@@ -71,7 +70,7 @@ impl From<&Routes> for SavedMembers {
     }
 }
 
-/// What this node knew of its bramble before it started.
+/// The information about the bramble that this node saved before it started.
 #[derive(Clone, Debug, Default)]
 pub struct BeforeStart {
     /// The controllers, as they were when this node joined.
@@ -91,7 +90,7 @@ struct Inner {
     before: BeforeStart,
     gateway: Gateway,
     controller: Option<Box<dyn OwnController>>,
-    /// Members that discovery sees at present.
+    /// The members that discovery currently sees.
     sighted: RwLock<BTreeMap<NodeId, (SocketAddr, Role)>>,
     /// The leader according to this node's own controller, which learns of it long before the routes do.
     leader: watch::Sender<Option<NodeId>>,
@@ -144,7 +143,7 @@ impl Members {
         self.0.sighted.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in a discovered node; it counts only as a member of `bramble`.
+    /// Records a discovered node if it is a member of `bramble`.
     pub fn add_sighting(&self, sighting: &Sighting, bramble: BrambleId) {
         let node = sighting.announcement.node;
         match (sighting.announcement.standing, sighting.addresses.first()) {
@@ -165,7 +164,7 @@ impl Members {
         self.sighted_mut().remove(&node);
     }
 
-    /// Takes over the leader that this node's own controller reports; `None` where it knows none, or has ended.
+    /// Records the leader that the local controller reports, or `None` if it knows no leader or has stopped.
     pub fn set_leader(&self, leader: Option<NodeId>) {
         self.0
             .leader
@@ -177,7 +176,7 @@ impl Members {
         self.0.leader.subscribe()
     }
 
-    /// The leader, as far as this node knows.
+    /// Returns the last known leader.
     pub fn leader(&self) -> Option<NodeId> {
         let own = *self.0.leader.borrow();
         own.or_else(|| self.0.gateway.routes().leader)
@@ -216,7 +215,7 @@ impl Members {
         (!routes.nodes.is_empty()).then(|| routes.controllers.contains(&node))
     }
 
-    /// Whether a node was removed, as far as this one knows.
+    /// Returns whether a node is known to have been removed.
     pub fn is_removed(&self, node: NodeId) -> bool {
         let routes = self.0.gateway.routes();
         match self.before() {
@@ -231,8 +230,8 @@ impl Members {
         (*me == node).then(|| own.now())
     }
 
-    /// The address at which `node` is discovered at this moment, or this node's own; it counts more than a reported
-    /// one.
+    /// Returns the currently discovered address of `node`, or this node's own. It takes precedence over a reported
+    /// address.
     pub fn seen_at(&self, node: NodeId) -> Option<SocketAddr> {
         self.own_address(node)
             .or_else(|| Some(self.sighted().get(&node)?.0))

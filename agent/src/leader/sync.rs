@@ -1,7 +1,7 @@
-//! The exchange with the leader: sends report and counters, receives orders and routes (`api::sync`).
+//! Synchronises with the leader: sends this node's report and counters, and receives orders and routes (`api::sync`).
 //!
-//! A request hangs for up to a second. When a replica's phase changes, or an invocation waits for a replica, the
-//! hanging request is dropped and a new one is sent at once. A node that reaches no controller keeps what it runs.
+//! The leader holds each request open for up to a second. When a replica changes phase or a call waits for a replica,
+//! the open request is replaced immediately. A node that cannot reach any controller leaves its replicas running.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -37,17 +37,17 @@ use crate::{
     replicas::handles::Report,
 };
 
-/// Longest that an answer may take: a leader lets a request hang for a second. This must leave time to reach another
-/// leader before [`SILENCE`](api::sync::SILENCE) expires and this node is marked down.
+/// The time limit for a response, which the leader delays by up to a second. It must leave time to reach another leader
+/// before [`SILENCE`](api::sync::SILENCE) expires and this node is marked as down.
 const ANSWER_LIMIT: Duration = Duration::from_millis(2500);
 
-/// Pause before the next controller is tried; starts here and doubles.
+/// The initial and maximum delay before trying the next controller. The delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
-/// A request is not dropped for news before it is this old: even under a stream of news, answers must still arrive.
+/// The minimum age at which a request is replaced, so that responses arrive even during constant changes.
 const SHORTEST: Duration = Duration::from_millis(30);
 
-/// Largest answer that is read: routes and orders of a thousand nodes stay far below.
+/// The maximum size of a response, far above the routes and orders for a thousand nodes.
 const ANSWER_BYTES: usize = 32 << 20;
 
 pub(crate) struct Sync {
@@ -60,30 +60,30 @@ pub(crate) struct Sync {
     counts: Counts,
     client: Client,
     routes: Option<Generation>,
-    /// Version of this node's image list that the leader has.
+    /// The version of this node's image list that the leader has.
     leader_knows: Option<u64>,
     leader: Option<Peer>,
-    /// The controller that answered the last request with orders, and so has all totals that this node knows.
+    /// The controller that sent the last orders, and therefore has all totals that this node knows.
     informed: Option<NodeId>,
-    /// The controller that did not answer last: others are asked first.
+    /// The controller that last failed to respond. Others are tried first.
     missed: Option<NodeId>,
-    /// The last code for the first visit that was shown.
+    /// The first-visit code that is currently displayed.
     shown_code: Option<String>,
     next_controller: usize,
-    /// Whether the last attempts failed: logged once, since logs are written to the card.
+    /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     cut_off: bool,
     pause: Duration,
 }
 
 /// The outcome of one exchange.
 enum Exchange {
-    /// There is news to send: start again at once.
+    /// There are changes to report, so send a new request immediately.
     News,
-    /// Continue at once.
+    /// Orders arrived; continue immediately.
     Heard,
     /// Retry after a pause, perhaps at another controller.
     Again,
-    /// The bramble has ended, or goes on without this node, or this node's machine has to go off.
+    /// The bramble was dissolved, this node was removed, or the machine must shut down.
     Last,
 }
 
@@ -133,7 +133,7 @@ impl Sync {
         }
     }
 
-    /// Exchanges reports and orders until `stop`, and beats `heartbeat` while it does.
+    /// Exchanges reports and orders until `stop` is cancelled, and fires `heartbeat` on each round.
     pub(crate) async fn run(mut self, heartbeat: Heartbeat, stop: CancellationToken) {
         loop {
             heartbeat.beat();
@@ -223,8 +223,8 @@ impl Sync {
             Ok(SyncAnswer::NotLeader {
                 leader: Some((id, address)),
             }) => {
-                // Members are trusted: the leader that they name may have been removed and admitted again, and only the
-                // leader itself could tell this node so.
+                // Members are trusted. The leader that they name may have been removed and readmitted, which this node
+                // could otherwise only learn from that leader.
                 if self.is_member(peer) {
                     self.client.unblock(id);
                 }
@@ -255,13 +255,12 @@ impl Sync {
         }
     }
 
-    /// Whether `peer` is a member of the bramble, as far as this node knows: a removed node still has a certificate,
-    /// and might claim anything.
+    /// Returns whether `peer` is a member, or may be. A removed node still has a certificate and could claim anything.
     fn is_member(&self, peer: Peer) -> bool {
         self.members.is_reported(peer.id).unwrap_or(true)
     }
 
-    /// The controller to ask next.
+    /// Returns the controller to try next.
     fn controller(&self) -> Option<Peer> {
         let mut all = self.members.controllers();
         if all.len() > 1 {
@@ -278,13 +277,12 @@ impl Sync {
         Exchange::Again
     }
 
-    /// Follows a hint at once, unless it leads in a circle.
+    /// Follows a redirect to the leader, unless it forms a loop.
     fn turn_to(&mut self, leader: Peer, asked: Peer) -> Exchange {
         if leader == asked || self.leader == Some(leader) {
             return self.try_next();
         }
-        // A hint that follows another hint waits, so that two controllers that name each other are not asked in a
-        // storm.
+        // Consecutive redirects are delayed, so that two controllers that name each other are not flooded.
         let was_hint = self.leader.is_some();
         self.leader = Some(leader);
         if was_hint { Exchange::Again } else { Exchange::News }
@@ -330,7 +328,7 @@ impl Sync {
         }
     }
 
-    /// This node's health; the problems of its machine are already in it.
+    /// Combines the machine's vitals with the warnings from the controller and the engine.
     fn vitals(&self, warnings: BTreeSet<String>) -> NodeVitals {
         let mut vitals = self.inputs.vitals.borrow().clone();
         let warning = self.inputs.controller_warning.borrow().clone();
@@ -342,7 +340,7 @@ impl Sync {
         }
     }
 
-    /// The engine's images; complete only where the leader does not know them.
+    /// Returns the version of the image list, and the list itself if the leader does not have it.
     fn holdings(&self, images: Option<Arc<ImageList>>) -> Holdings {
         images.map_or_else(Holdings::default, |images| Holdings {
             version: images.version,
@@ -356,7 +354,7 @@ impl Sync {
         }
     }
 
-    /// Takes over orders; returns `false` where they are refused.
+    /// Applies the orders. Returns `false` if they are rejected.
     fn follow(&mut self, orders: Orders) -> bool {
         if let Some(routes) = orders.routes {
             self.routes = Some(routes.revision);
@@ -383,7 +381,7 @@ impl Sync {
             *last = orders.update;
             is_another
         });
-        // Before the orders that need them.
+        // The holders must be known before the replicas that need their images start.
         publish(&self.outputs.holders, orders.holders);
         let Some(desired) = orders.desired else {
             return true;

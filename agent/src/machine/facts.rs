@@ -1,4 +1,4 @@
-//! This node's report about itself.
+//! Collects the facts that this node reports about its board, system and engine.
 
 use std::path::Path;
 

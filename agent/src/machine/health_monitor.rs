@@ -1,7 +1,6 @@
-//! Monitors this node's health: reads its sensors every few seconds, and reports problems of the machine. In the same
-//! loop, [`Meter`] looks at what replicas use.
+//! Monitors this node's health: reads its sensors every few seconds, and reports hardware problems.
 //!
-//! One task looks, in a thread that may block: a dying card takes seconds for the smallest answer. Reports use the last
+//! Sensors are read on a blocking thread, because a failing SD card can take seconds to respond. Reports use the latest
 //! result.
 
 use std::{cmp::Reverse, fs, io::Write as _, path::Path, sync::Arc, time::Duration};
@@ -54,7 +53,7 @@ pub(crate) struct HealthMonitor {
 /// The saved speed of a card.
 #[derive(Debug, Serialize, Deserialize)]
 struct Kept {
-    /// The card that was measured: another one is measured anew.
+    /// The id of the measured card. A different card is measured again.
     card: Option<String>,
     writes: u32,
     p50_us: u64,

@@ -1,4 +1,4 @@
-//! The message for people in front of this Pi: kept in a file, for the program that shows it on the screen.
+//! Writes the message for the Pi's screen to a file, which another program displays.
 
 use std::{
     fs, io,
@@ -18,7 +18,7 @@ impl ScreenMessage {
         Self(file)
     }
 
-    /// Shows `words` from now on; `None` clears the message and removes the file.
+    /// Displays a message. `None` clears it and removes the file.
     pub fn say(&self, words: Option<&str>) {
         let Some(file) = &self.0 else { return };
         let done = match words {

@@ -6,8 +6,8 @@
 //!   └──────────── enough has been free for a while ───────────────────┘
 //! ```
 //!
-//! Pure: the caller passes readings and time in. What follows: [`crate::replicas::sleep`] stops replicas that nobody calls, and the leader
-//! places no new ones on a node whose shortage lasts (`cluster::placement::schedule`).
+//! The logic is pure, with readings and time passed in. During a shortage, [`crate::replicas::sleep`] stops idle
+//! replicas. If it lasts, the leader places no new replicas on the node (`cluster::placement::schedule`).
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use api::{Memory, node::Shortage};
 /// How long memory has to have been short without a break until the shortage lasts: stopping a few replicas takes as long.
 const LASTS: Duration = Duration::from_secs(15);
 
-/// How long enough has to have been free until the shortage ends: a new replica may take its time to use its memory.
+/// The time for which enough memory must be free to end a shortage. New replicas take a while to use their memory.
 const ENDS: Duration = Duration::from_secs(60);
 
 /// Share of the last minute in which programs waited for memory, in percent: from the first number on, memory is short; below
@@ -63,7 +63,7 @@ pub(crate) struct MemoryMonitor {
 }
 
 impl MemoryMonitor {
-    /// Takes in the reading at `now`; returns how short memory is.
+    /// Records the reading at `now`, and returns the resulting shortage.
     pub(crate) fn look(&mut self, reading: MemoryReading, now: Duration) -> Shortage {
         let since = |since: Option<Duration>, is_so: bool| is_so.then(|| since.unwrap_or(now));
         self.short_since = since(self.short_since, reading.is_short());
@@ -88,7 +88,7 @@ impl MemoryMonitor {
 mod tests {
     use super::*;
 
-    /// A Pi with 1 GB, with so much memory available at each second.
+    /// Simulates a 1 GB Pi, given its available memory at each second.
     fn follow(available_mib: impl IntoIterator<Item = u32>) -> Vec<Shortage> {
         let mut monitor = MemoryMonitor::default();
         let look = |(second, available)| {

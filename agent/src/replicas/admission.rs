@@ -1,6 +1,6 @@
-//! Holds new replicas back while their memory is taken by replicas that are to end.
+//! Delays new replicas while the memory that they need is still used by replicas that are about to stop.
 //!
-//! The leader places replicas by its state, which forgets those of a node that was away. Only the node knows what still runs.
+//! The leader forgets the replicas of a node that was unreachable, so only the node knows what is still running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +15,9 @@ use crate::{
 /// The reason that a replica shows meanwhile.
 pub(super) const WAITS: &str = "waits for the memory of replicas that are about to stop";
 
-/// The ordered replicas that must not begin yet, on a node with so much `room` for replicas.
+/// Returns the desired replicas that must not start yet, given the node's total `room` for replicas.
 ///
-/// None waits unless others are to end: the leader may order more than fits, for the moment of an update.
+/// Replicas wait only if others are about to stop, because the leader may deliberately overcommit during an update.
 pub(super) fn waiting(
     wanted: &DesiredSet,
     known: &BTreeMap<ReplicaId, Known>,
@@ -33,7 +33,7 @@ pub(super) fn waiting(
     let Some(ending) = ending.reduce(Memory::saturating_add) else {
         return waiting;
     };
-    // One that sleeps or has died keeps its room, so that no call waits for it.
+    // A sleeping or crashed replica retains its memory reservation, so that calls never wait for it.
     let (begun, new): (Vec<_>, Vec<_>) = wanted.replicas.iter().partition(|(replica, desired)| {
         known.get(replica).is_some_and(|Known { actual, .. }| {
             matches!(actual.busy, Some(Busy::Starting(_) | Busy::Settling))

@@ -1,4 +1,4 @@
-//! Recognises the functions of this node by their requests, so that each finds only what is its own.
+//! Identifies the local function that sent a request, so that each function can access only its own data.
 
 use std::{
     fmt,
@@ -42,7 +42,7 @@ impl Callers {
         _ = self.0.set(engine);
     }
 
-    /// The function whose replica makes a request with this sign.
+    /// Returns the function that a request with this identity comes from.
     pub fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
         self.0.get()?.function(identity)
     }

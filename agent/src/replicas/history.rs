@@ -1,4 +1,4 @@
-//! The history of one replica: its deaths, its answers, and their consequences.
+//! Tracks one replica's exits and probe results, and derives its phase and restart delay from them.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ use crate::{
     },
 };
 
-/// A replica that was ready for this long has recovered: the next death counts as the first.
+/// After being ready for this long, a replica has recovered and its count of exits is reset.
 const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 
-/// After this long without a first answer a replica is reported as failing. It is still probed: interpreters on a Pi 2
-/// take their time, and a restart would only make them begin again.
+/// A replica that has not responded after this long is reported as failing. It is still probed, because interpreters
+/// start slowly on a Pi 2 and a restart would only make them start over.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Silence shorter than this is not reported: every start takes a moment.
 const NOT_WORTH_A_WORD: Duration = Duration::from_secs(3);
 
-/// An engine that shuts down ends its containers and refuses steps before it is found to be gone. So a failure is final only
-/// once the engine has answered this long after it.
+/// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
+/// therefore final only if the engine still responds this long afterwards.
 const FINAL_AFTER: Duration = Duration::from_secs(10);
 
 /// Outages of the engine in a row that excuse a replica that is never ready in between. Beyond that, it may be their cause.
@@ -50,11 +50,11 @@ pub(super) struct History {
     unready: u32,
     liveness_failures: u32,
     last_miss: String,
-    /// The end of this run was counted, or was caused by the agent.
+    /// Whether this run's exit was already counted, or was caused by the agent.
     end_counted: bool,
     /// A start succeeded, and the engine has not been listed since.
     expected: bool,
-    /// It was stopped because nobody called it, is started again for a call, and has not answered since.
+    /// Whether the replica is being restarted for a call after being unloaded, and has not responded yet.
     wakes: bool,
     deaths: u32,
     restarts: u32,
@@ -62,7 +62,7 @@ pub(super) struct History {
     checkpoint: Option<Checkpoint>,
     /// Outages of the engine since it was last ready.
     outages: u32,
-    /// This run ended with the engine, so the next start is no restart.
+    /// Whether this run stopped together with the engine, so that the next start is not counted as a restart.
     end_excused: bool,
     /// The engine went away during the step under way.
     step_excused: bool,
@@ -73,7 +73,7 @@ impl History {
         self.restarts
     }
 
-    /// Whether its last answers to the readiness probe were good.
+    /// Returns whether the latest readiness probes succeeded.
     pub(super) fn is_ready(&self) -> bool {
         self.ready_since.is_some()
     }
@@ -89,7 +89,7 @@ impl History {
             true => 0,
             false => self.outages.saturating_add(1),
         };
-        // The count starts again, and zero would mean that health checks have not begun.
+        // Resets the count, but not to zero, which would mean that liveness checks have not started.
         self.liveness_failures = self.liveness_failures.min(1);
         self.unready = 0;
         actual.must_restart = false;
@@ -114,9 +114,9 @@ impl History {
         });
     }
 
-    /// Takes in the engine's listing `seen`; `actual` still holds the previous one. `after_gap` says that this is the first
-    /// listing since the agent or the engine started: a replica that has ended by then most likely ended with the engine or
-    /// the machine.
+    /// Records the engine's listing `seen`, while `actual` still holds the previous one. `after_gap` marks the first
+    /// listing since the agent or engine started, when an exited replica most likely stopped with the engine or the
+    /// machine.
     pub(super) fn observe(&mut self, actual: &mut Actual, seen: Option<&Seen>, after_gap: bool, now: Now) {
         self.checkpoint.take_if(|before| now >= before.at + FINAL_AFTER);
         let busy = actual.busy.is_some();
@@ -250,7 +250,7 @@ impl History {
                     self.successes = 0;
                     self.unready = self.unready.saturating_add(1);
                 }
-                // Health checks count from the first readiness: a slow start is no failure.
+                // Liveness checks apply only after the first readiness, so that a slow start is not a failure.
                 if question != Question::Ready && (was_ready || self.liveness_failures > 0) {
                     self.liveness_failures = self.liveness_failures.saturating_add(1);
                 }
@@ -297,7 +297,7 @@ impl History {
                     actual.must_restart = false;
                 }
                 actual.routable = false;
-                // It ended because we stopped it.
+                // The agent caused this exit.
                 self.end_counted = true;
             }
             (Step::Start { .. }, Ok(())) => self.expected = true,
@@ -305,7 +305,7 @@ impl History {
         }
     }
 
-    /// When a silent replica begins to count as failing.
+    /// Returns the time at which an unresponsive replica is reported as failing.
     pub(super) fn patience_ends(&self) -> Option<Now> {
         (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + PATIENCE)
     }

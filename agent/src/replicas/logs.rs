@@ -1,6 +1,6 @@
-//! The logs of this node's replicas, for the controller that requests them on a user's behalf.
+//! Streams the logs of this node's replicas to the controller that requests them for a user.
 //!
-//! The lines come from the engine; here they are found, limited, named and merged. Nothing is stored.
+//! The lines come from the engine. This module selects, labels and merges them, and stores nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,7 +49,7 @@ impl<E: Engine> Source for E {
     }
 }
 
-/// Started replicas only: for one that is merely created, the engine reports that its lines have ended.
+/// Returns only started replicas, because the engine immediately closes the log of one that is merely created.
 fn runs_of(function: &FunctionName, here: BTreeMap<ReplicaId, Seen>) -> BTreeSet<(ReplicaId, String)> {
     here.into_iter()
         .filter(|(_, seen)| seen.function == *function && seen.state != State::Made)
@@ -73,7 +73,7 @@ impl Logs {
         _ = self.0.set(engine);
     }
 
-    /// The requested lines. They end when there are no more, or, if they are followed, when they are dropped.
+    /// Streams the requested lines. A followed stream continues until it is dropped.
     pub fn read(&self, request: LogsRequest) -> BoxStream<'static, LogLine> {
         let Some(source) = self.0.get().cloned() else {
             return stream::empty().boxed();

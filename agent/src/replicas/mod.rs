@@ -1,6 +1,7 @@
-//! The agent's knowledge of its replicas: the orders, the engine's listing, and the history of each.
+//! Tracks this node's replicas: the orders, the engine's listing, and each replica's history.
 //!
-//! Pure and synchronous, with the time passed in; the simulation drives it as it is, the reconciler with a real engine:
+//! [`Replicas`] is pure and synchronous, with time passed in. The simulation drives it directly, and the reconciler
+//! drives it with a real engine.
 //!
 //! ```text
 //! orders ──► order    ┐            ┌──► steps ──► engine ──► ended
@@ -8,7 +9,7 @@
 //! probes ──► answered ┘            └──► addresses ──► gateway
 //! ```
 //!
-//! Nothing is written to disk: an agent that starts again looks at its engine and asks the leader.
+//! Nothing is written to disk. A restarted agent lists the engine's replicas and asks the leader.
 
 mod admission;
 pub(crate) mod callers;
@@ -84,7 +85,7 @@ struct Known {
 }
 
 impl Replicas {
-    /// Starts without orders and without a listing, on a node that has so much `memory` in all.
+    /// Creates a state without orders or a listing, for a node with this much total `memory`.
     pub fn new(memory: Memory) -> Self {
         Self {
             room: memory_for_replicas(memory),
@@ -92,10 +93,10 @@ impl Replicas {
         }
     }
 
-    /// Takes over new orders.
+    /// Accepts new orders.
     ///
     /// # Errors
-    /// [`OlderGeneration`] where they are older than those that this agent has, or than what it runs.
+    /// Fails if they are older than the current orders, or than a replica that exists on this node.
     pub fn order(
         &mut self,
         generation: Generation,
@@ -127,7 +128,7 @@ impl Replicas {
         self.wanted.as_ref()?.replicas.get(&replica)
     }
 
-    /// Takes over the engine's complete listing.
+    /// Records the engine's complete listing.
     pub fn observe(&mut self, mut seen: BTreeMap<ReplicaId, Seen>, now: Now) {
         let adopting = !self.looked;
         self.looked = true;
@@ -152,7 +153,7 @@ impl Replicas {
         self.mark_unwanted(now);
     }
 
-    /// The engine cannot be reached: the listing is no longer valid, and no replica is to blame for what happens to it.
+    /// Records that the engine is unreachable. This invalidates the listing, and replicas are not blamed for failures.
     pub fn lost_sight(&mut self) {
         if std::mem::take(&mut self.looked) {
             for Known { actual, history } in self.known.values_mut() {
@@ -194,15 +195,15 @@ impl Replicas {
         });
     }
 
-    /// Takes over the invocations in flight of each replica; a replica that is not named has none.
+    /// Records each replica's calls in flight. Replicas that are not listed have none.
     pub fn in_flight(&mut self, counts: &BTreeMap<ReplicaId, u32>) {
         for (replica, known) in &mut self.known {
             known.actual.in_flight = counts.get(replica).copied().unwrap_or(0);
         }
     }
 
-    /// Takes over which replicas sleep: those that are frozen while their calls are held back (`is_held`), and those that are
-    /// stopped while there are none (`is_called`).
+    /// Records which replicas are asleep: frozen ones whose calls are held (`is_held`), and unloaded ones without calls
+    /// (`is_called`).
     pub fn asleep(&mut self, is_held: impl Fn(ReplicaId) -> bool, is_called: impl Fn(ReplicaId) -> bool) {
         for (replica, known) in &mut self.known {
             known.actual.is_asleep = match known.is_stopped() {
@@ -212,7 +213,7 @@ impl Replicas {
         }
     }
 
-    /// Takes over that a frozen replica was resumed, before the engine's next listing shows it.
+    /// Records that a frozen replica was resumed, before the next listing shows it.
     pub fn resumed(&mut self, replica: ReplicaId) {
         let known = self.known.get_mut(&replica);
         if let Some(seen) = known.and_then(|known| known.actual.seen.as_mut())
@@ -222,7 +223,7 @@ impl Replicas {
         }
     }
 
-    /// The replicas that may be frozen or stopped while nobody calls them: they serve, and their function allows it.
+    /// Returns the ready replicas whose functions allow them to sleep when idle.
     pub fn may_sleep(&self) -> BTreeSet<ReplicaId> {
         let known = self.known.iter().filter(|(replica, known)| {
             allows_sleep(&self.wanted, **replica) && known.history.is_ready() && !known.is_stopped()
@@ -230,8 +231,7 @@ impl Replicas {
         known.map(|(replica, _)| *replica).collect()
     }
 
-    /// Takes over the replica's answer to a probe: `Err` describes the failure. An answer of an earlier `run` is
-    /// ignored, and so is a failure while the engine is away.
+    /// Records a probe result. Ignores results from an earlier `run`, and failures while the engine is unreachable.
     pub fn answered(
         &mut self,
         replica: ReplicaId,
@@ -261,8 +261,8 @@ impl Replicas {
         })
     }
 
-    /// The steps that are due, which from now on count as begun: each has to come back in [`Self::ended`]. None before
-    /// the engine was listed and the leader heard: a node that is cut off keeps its replicas running.
+    /// Returns the steps that are due and marks them as started. Each must be reported to [`Self::ended`]. There are no
+    /// steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
     pub fn steps(&mut self, now: Now) -> Vec<Step> {
         let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
             return Vec::new();
@@ -288,7 +288,7 @@ impl Replicas {
         steps
     }
 
-    /// Takes over the progress of a start, in words such as `fetching image: 45 %`.
+    /// Records the progress of a start, such as `fetching image: 45 %`.
     pub fn progress(&mut self, replica: ReplicaId, text: String) {
         if let Some(known) = self.known.get_mut(&replica)
             && matches!(known.actual.busy, Some(Busy::Starting(_)))
@@ -297,7 +297,7 @@ impl Replicas {
         }
     }
 
-    /// Takes over the end of a step, successful or not.
+    /// Records the result of a step.
     pub fn ended(&mut self, step: &Step, result: Result<(), String>, now: Now) {
         let Some(known) = self.known.get_mut(&step.replica()) else {
             return;
@@ -385,7 +385,7 @@ impl Replicas {
             let function = match (&known.actual.seen, desired) {
                 (Some(seen), _) => seen.function.clone(),
                 (None, Some(desired)) => desired.spec.name.clone(),
-                // Begun, given up and absent: nothing to report.
+                // The start was cancelled and left nothing to report.
                 (None, None) => continue,
             };
             let wanted = desired.is_some() || self.wanted.is_none();
@@ -408,7 +408,7 @@ impl Replicas {
                 },
             );
         }
-        // Ordered, and not begun: another step of the same pass comes first.
+        // Replicas that are ordered but not started yet, because another step comes first.
         for (replica, desired) in self.wanted.iter().flat_map(|w| &w.replicas) {
             report.entry(*replica).or_insert_with(|| ReplicaReport {
                 function: desired.spec.name.clone(),
@@ -433,8 +433,8 @@ impl Replicas {
         Some(report)
     }
 
-    /// The address at which each present replica takes HTTP, for this node's gateway; `None` for one that is stopped until
-    /// somebody calls it, and answers again. Without those that are told to end.
+    /// Returns each replica's HTTP address for the gateway, omitting replicas that are stopping. The address is `None`
+    /// for an unloaded replica until it has been restarted and responds.
     pub fn addresses(&self) -> BTreeMap<ReplicaId, Option<SocketAddr>> {
         let known = self.known.iter().filter(|(_, known)| !known.is_ending());
         known
@@ -443,13 +443,12 @@ impl Replicas {
             .collect()
     }
 
-    /// Whether this replica is stopped because nobody called it, or started again and does not answer yet; also where it is
-    /// gone.
+    /// Returns whether the replica is unloaded, is still waking up, or no longer exists.
     pub fn is_away(&self, replica: ReplicaId) -> bool {
         self.known.get(&replica).is_none_or(Known::is_away)
     }
 
-    /// The running replicas, with their address and run: those to be probed. One that sleeps could not answer.
+    /// Returns the address and run of each replica that should be probed. Sleeping replicas cannot respond.
     pub fn running(&self) -> BTreeMap<ReplicaId, (SocketAddr, String)> {
         self.known
             .iter()
@@ -467,23 +466,23 @@ impl Replicas {
 }
 
 impl Known {
-    /// Whether it is told to end, because it is not ordered any more.
+    /// Returns whether it is being stopped because it is no longer ordered.
     fn is_ending(&self) -> bool {
         self.actual.unwanted_since.is_some() && self.actual.busy.is_some()
     }
 
-    /// Whether it was stopped because nobody called it.
+    /// Returns whether it was unloaded for being idle.
     fn is_stopped(&self) -> bool {
         let seen = self.actual.seen.as_ref();
         seen.is_some_and(|seen| seen.state == State::Unloaded)
     }
 
-    /// Whether it is stopped, or started again for a call and does not answer yet.
+    /// Returns whether it is unloaded or still waking up.
     fn is_away(&self) -> bool {
         self.is_stopped() || self.history.wakes()
     }
 
-    /// The address at which it takes HTTP; `None` until it answers there, if it is started again for a call.
+    /// Returns its HTTP address. A replica that is waking up has none until it responds.
     fn address(&self) -> Option<SocketAddr> {
         match self.actual.seen.as_ref()?.state {
             State::Running { address } | State::Frozen { address } => {
@@ -494,7 +493,7 @@ impl Known {
     }
 }
 
-/// Whether this replica may sleep, as far as its function is concerned.
+/// Returns whether the replica's function allows it to sleep.
 fn allows_sleep(wanted: &Option<DesiredSet>, replica: ReplicaId) -> bool {
     let desired = wanted.as_ref().and_then(|wanted| wanted.replicas.get(&replica));
     desired.is_some_and(|desired| desired.spec.idle_limit(None).is_some())

@@ -1,8 +1,7 @@
-//! Plans the steps from the present replicas to the ordered ones.
+//! Plans the steps that turn the existing replicas into the desired ones.
 //!
-//! Pure and synchronous: compares the complete sets, with the time passed in. Stops come first, since they free memory.
-//!
-//! Not here: carrying the steps out ([`crate::engine`]), remembering past events ([`crate::replicas`]).
+//! Planning is pure: it compares the complete sets, with time passed in. Stops come first, because they free memory.
+//! [`crate::engine`] executes the steps, and [`crate::replicas`] remembers their results.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,14 +10,14 @@ use api::{Generation, ReplicaId, sync::DesiredReplica};
 pub use crate::engine::Step;
 use crate::engine::{Seen, State};
 
-/// Time since the agent began. Monotonic, since a Pi's clock jumps when it is set.
+/// The time since the agent started. It is monotonic, because a Pi's clock jumps when it is set.
 pub type Now = Duration;
 
-/// How long an unwanted replica keeps serving before it is told to end: until every gateway has certainly heard that it
-/// is not to be used any more (a sync request hangs for a second at the most).
+/// The time for which an unwanted replica keeps serving, so that every gateway has removed it from its routes. A sync
+/// request stays open for at most a second.
 pub const ROUTES_SETTLE: Duration = Duration::from_millis(1500);
 
-/// How long a replica may take to end that is stopped because it does not answer: it has no invocation to finish.
+/// The time that an unresponsive replica gets to exit. It has no calls to finish.
 pub const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(10);
 
 /// The replicas that this node was ordered to run.
@@ -35,7 +34,7 @@ pub struct DesiredSet {
 pub struct Actual {
     /// Its entry in the engine's listing; `None` where it is absent.
     pub seen: Option<Seen>,
-    /// A step under way, or one that ended after the last listing.
+    /// A step that is in progress, or that finished after the last listing.
     pub busy: Option<Busy>,
     /// No step is tried before this time.
     pub retry_at: Now,
@@ -45,7 +44,7 @@ pub struct Actual {
     pub routable: bool,
     /// Invocations under way.
     pub in_flight: u32,
-    /// Whether it was frozen or stopped because nobody calls it, and is to stay so.
+    /// Whether it was frozen or unloaded for being idle, and should stay that way.
     pub is_asleep: bool,
     /// Whether it must be restarted, because it stopped answering.
     pub must_restart: bool,
@@ -58,7 +57,7 @@ pub enum Busy {
     Starting(String),
     /// It is being stopped, paused or resumed.
     Changing,
-    /// A step ended, and the engine has not been listed since.
+    /// A step has finished, and the engine has not been listed since.
     Settling,
 }
 
@@ -78,7 +77,7 @@ pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, Actual>, now: Now)
 fn stop(replica: ReplicaId, desired: Option<&DesiredReplica>, actual: &Actual, now: Now) -> Option<Step> {
     let at = |grace| Some(Step::Stop { replica, grace });
     match (&actual.busy, &actual.seen) {
-        // A start that is no longer wanted is given up, however long its image would still take.
+        // Cancels a start that is no longer wanted, even while its image is being pulled.
         (Some(Busy::Starting(_)), _) if desired.is_none() => return at(Duration::ZERO),
         (Some(_), _) => return None,
         (None, _) if now < actual.retry_at => return None,
@@ -97,7 +96,7 @@ fn stop(replica: ReplicaId, desired: Option<&DesiredReplica>, actual: &Actual, n
     }
 }
 
-/// When an unwanted replica that runs may be told to end.
+/// Returns the time at which a running but unwanted replica may be stopped.
 pub(crate) fn drained_at(actual: &Actual, grace: Duration, now: Now) -> Now {
     let since = actual.unwanted_since.unwrap_or(now);
     if !actual.routable {
@@ -144,7 +143,7 @@ fn start(
             state: State::Frozen { .. },
             ..
         }) => (!actual.is_asleep).then_some(Step::Thaw { replica }),
-        // One that is being stopped is `Made` for a moment: it has no address any more.
+        // A replica that is being unloaded briefly appears as `Made`, because it has lost its address.
         Some(Seen {
             state: State::Made | State::Unloaded,
             ..

@@ -1,7 +1,7 @@
-//! Probes whether a replica is ready, or healthy.
+//! Probes a replica for readiness or liveness.
 //!
-//! A plain HTTP GET on a new connection that is closed afterwards: a server that takes one connection at a time must
-//! not find it taken by us, and the probe is to test whether a new connection works. Judging the answer is pure.
+//! A probe is an HTTP GET on a new connection, which is closed afterwards. This tests that new connections work, and
+//! does not block servers that accept one connection at a time. Evaluating the response involves no I/O.
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -12,13 +12,13 @@ use tokio::{
     time::timeout,
 };
 
-/// The path where no annotation names one: watchdogs answer it.
+/// The default probe path, which watchdogs serve.
 const DEFAULT_PATH: &str = "/_/health";
 
 /// Watchdogs do not log requests with this user agent.
 const USER_AGENT: &str = "kube-probe/bramble";
 
-/// Most of an answer that is read; more is cut off.
+/// The maximum number of response bytes that are read.
 const ANSWER_BYTES: usize = 64 * 1024;
 
 /// The first pause between probes of a replica that has not answered yet, and the factor by which it grows.
@@ -27,9 +27,9 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// An HTTP answer with this status.
+    /// A response with this status.
     Status(u16),
-    /// No answer; the text gives the reason.
+    /// No response, for the given reason.
     Silence(String),
 }
 
@@ -64,7 +64,7 @@ async fn get(address: SocketAddr, path: &str) -> io::Result<u16> {
         .filter(|head| head.starts_with("HTTP/1."))
         .and_then(|head| head.get(9..12)?.parse().ok())
         .ok_or_else(|| io::Error::other("its answer is not HTTP"))?;
-    // Read to the end, so that the function does not see its answer aborted.
+    // Reads to the end, so that the function does not see an aborted response.
     let mut rest = [0; 1024];
     let mut read = 0;
     while read < ANSWER_BYTES {
@@ -76,13 +76,13 @@ async fn get(address: SocketAddr, path: &str) -> io::Result<u16> {
     Ok(status)
 }
 
-/// Whether the answer is good enough; `has_lock_file` is called only where it matters.
+/// Decides whether a probe succeeded. `has_lock_file` is awaited only if needed.
 ///
-/// Without a path of the user's own, a server that does not know `/_/health` counts as ready once it answers at all,
-/// and an older watchdog once it has written its lock file.
+/// Unless the user set a path, a server without `/_/health` is ready once it responds at all, and an older watchdog is
+/// ready once it has written its lock file.
 ///
 /// # Errors
-/// The failure, in words.
+/// Returns a description of the failure.
 pub async fn judge(
     answer: Answer,
     probe: &Probe,

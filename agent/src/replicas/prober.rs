@@ -14,8 +14,8 @@ use crate::{
     },
 };
 
-/// Probes until it is aborted. Reports every failure, and as many successes after one as make a replica ready: a healthy one costs a
-/// small request per period and nothing else.
+/// Probes until the task is aborted. Reports every failure, but only as many successes as readiness requires, so a
+/// healthy replica costs only one small request per period.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
     events: mpsc::Sender<TaskEvent>,

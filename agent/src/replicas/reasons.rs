@@ -1,4 +1,4 @@
-//! Explains why a replica does not run, in plain sentences with the cure.
+//! Explains to users why a replica is not running, and how to fix it.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use api::words::duration;
 
 use crate::engine::Ending;
 
-/// A run shorter than this ended "right after its start".
+/// A run shorter than this is described as ending right after its start.
 const SHORT_LIFE: Duration = Duration::from_secs(10);
 
-/// Why a replica ended that ran for `life`, when it has ended `deaths` times in a row.
+/// Explains why a replica exited after running for `life`. `deaths` is its number of consecutive exits.
 pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> String {
     let times = if deaths > 1 {
         format!(" ({deaths} times)")

@@ -1,8 +1,7 @@
-//! Carries out the plan of [`crate::replicas`] on a real engine.
+//! Executes the plan of [`crate::replicas`] on a real engine.
 //!
-//! One task owns all of it: it lists the replicas, plans, starts steps and probes in tasks of their own, and takes
-//! their results back. It is woken by orders, by the engine's events, by results and by a timer, and does the same each
-//! time.
+//! One task lists the replicas, plans, spawns steps and probes, and collects their results. It runs the same pass
+//! whenever it is woken by orders, engine events, results or a timer.
 
 use std::{
     collections::BTreeMap,
@@ -41,10 +40,10 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 /// Time between checks of how many invocations a draining replica still has.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Longest that a listing may take before the engine counts as lost.
+/// The time limit for a listing, after which the engine is considered unreachable.
 const LOOK_LIMIT: Duration = Duration::from_secs(30);
 
-/// Pause before reconnecting to an engine that does not answer; starts here and doubles.
+/// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
 const REOPEN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// Reported by a node whose replicas reach more than their namespaces allow.
@@ -62,7 +61,7 @@ pub(crate) enum TaskEvent {
         replica: ReplicaId,
         text: String,
     },
-    /// A step ended.
+    /// A step has finished.
     Ended {
         task: u64,
         step: Step,
@@ -97,7 +96,7 @@ pub(crate) struct Reconciler<E> {
     secrets: Secrets,
     source_code: SourceCode,
     engine_facts: Option<EngineFacts>,
-    /// The last logged error of an engine that does not answer: logged once, since logs are written to the card.
+    /// The last logged engine error. Repeats are not logged, to limit writes to the SD card.
     logged_error: Option<String>,
     pause: Duration,
     event_sender: mpsc::Sender<TaskEvent>,
@@ -108,7 +107,7 @@ pub(crate) struct Reconciler<E> {
     addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
     /// Whether to list the images: some may have been added or removed.
     look_at_images: bool,
-    /// Requests that the next list of images answers.
+    /// Requests that are waiting for the next list of images.
     pending_lists: Vec<ListRequest>,
 }
 
@@ -145,7 +144,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Runs until `stop`. Replicas keep running.
+    /// Runs until `stop` is cancelled. Replicas keep running afterwards.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut look = true;
         let mut looked_at = Instant::now();
@@ -278,7 +277,7 @@ impl<E: Engine> Reconciler<E> {
         let handle = tokio::spawn(async move {
             let progress: Progress = {
                 let events = events.clone();
-                // A progress report that finds the queue full is no loss: more will come, or the end.
+                // Progress may be dropped if the queue is full, because more progress or the result will follow.
                 Arc::new(move |text| _ = events.try_send(TaskEvent::Progress { task, replica, text }))
             };
             let result = async {
@@ -289,10 +288,10 @@ impl<E: Engine> Reconciler<E> {
                 engine.run(&step, &progress).await
             };
             let result = result.await;
-            // The receiver is gone once the agent ends.
+            // The receiver is gone if the agent has stopped.
             _ = events.send(TaskEvent::Ended { task, step, result }).await;
         });
-        // A start that is given up ends here, whatever it is doing.
+        // Cancels an earlier start that is no longer wanted.
         if let Some((_, earlier)) = self.tasks.insert(replica, (task, handle.abort_handle())) {
             earlier.abort();
         }
@@ -360,7 +359,7 @@ impl<E: Engine> Reconciler<E> {
                 question,
                 answer,
             } => {
-                // One that was frozen meanwhile could not answer.
+                // A replica that was frozen during the probe could not respond.
                 if answer.is_ok() || !self.gateway.is_held(replica) {
                     replicas.answered(replica, &run, question, answer, now);
                 }
@@ -376,7 +375,7 @@ impl<E: Engine> Reconciler<E> {
         if self.engine_facts.is_none() || !self.look_at_images {
             return;
         }
-        // Where this fails, the next look reports the reason.
+        // If this fails, the next listing reports the reason.
         if let Ok(held) = self.engine.images().await {
             self.look_at_images = false;
             let images = Arc::new(ImageList::new(held));
@@ -403,7 +402,7 @@ impl<E: Engine> Reconciler<E> {
         if let Some(facts) = engine_facts.as_mut().filter(|facts| facts.is_open && are_closed) {
             facts.warnings.insert(OPEN.to_owned());
         }
-        // An engine that does not answer for a while may still run everything.
+        // The replicas may still be running while the engine is unreachable.
         if knows && addresses != self.addresses {
             self.gateway.set_local(&addresses);
             self.addresses = addresses;

@@ -1,4 +1,4 @@
-//! Has replicas sleep that nobody calls, where their function allows it.
+//! Puts idle replicas to sleep, if their function allows it.
 //!
 //! ```text
 //! awake ── nobody calls ──► frozen ── memory is short ──► stopped
@@ -7,11 +7,11 @@
 //!   └── started again for a call (crate::replicas) ──────────┘
 //! ```
 //!
-//! A frozen one keeps its memory, uses no processor, and answers again within milliseconds. A stopped one keeps its container
-//! only.
+//! A frozen replica retains its memory, uses no CPU, and resumes within milliseconds. A stopped replica retains only
+//! its container.
 //!
-//! The leader takes no part: for it, a replica that sleeps is ready. After a longer while it takes the replicas of such a
-//! function away (`cluster::placement::sleep`).
+//! The leader is not involved, and considers a sleeping replica ready. It removes the function's replicas only after a
+//! longer idle time (`cluster::placement::sleep`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +37,7 @@ use crate::{
     },
 };
 
-/// How long nobody has to have called a replica until it is frozen, and may be stopped.
+/// The idle time after which a replica is frozen, and may be stopped.
 const IDLE: Duration = Duration::from_secs(30);
 
 /// How long until it is frozen where memory is short.
@@ -60,7 +60,7 @@ const NOTICED: Duration = Duration::from_secs(40);
 struct Uses(BTreeMap<ReplicaId, (u64, Instant)>);
 
 impl Uses {
-    /// Takes in how many calls each of `replicas` has had until `now`.
+    /// Records each replica's total number of calls at `now`.
     fn note(&mut self, replicas: &BTreeSet<ReplicaId>, calls: impl Fn(ReplicaId) -> u64, now: Instant) {
         self.0.retain(|replica, _| replicas.contains(replica));
         for replica in replicas {
@@ -72,7 +72,7 @@ impl Uses {
         }
     }
 
-    /// The replicas that nobody has called for `limit`, the longest idle first.
+    /// Returns the replicas that have been idle for `limit`, longest first.
     fn idle(&self, limit: Duration, now: Instant) -> Vec<ReplicaId> {
         let all = self.0.iter().map(|(replica, (_, since))| (*since, *replica));
         let mut idle: Vec<_> = all
@@ -83,8 +83,8 @@ impl Uses {
     }
 }
 
-/// Runs until `end`, and resumes the replicas that are frozen then: without an agent, they would neither answer nor end when the
-/// machine is switched off. After a crash, the next agent resumes them. Stopped ones stay so.
+/// Runs until `end` is cancelled, then resumes the frozen replicas. Without an agent, they could neither respond nor
+/// exit at shutdown. After a crash, the next agent resumes them. Stopped replicas stay stopped.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
     shared: SharedReplicas,
@@ -99,13 +99,13 @@ pub(crate) async fn run<E: Engine>(
         let replicas = shared.lock().may_sleep();
         frozen.0.retain(|replica, one| {
             if !replicas.contains(replica) {
-                // It is to end, or its function may sleep no more.
+                // The replica is about to stop, or its function no longer allows sleep.
                 gateway.wake(*replica);
             }
             !one.task.is_finished()
         });
         let now = Instant::now();
-        // The end of a call counts as its beginning does: after a long one, the replica was not idle before.
+        // Both the start and the end of a call are activity, so a long call is not mistaken for idle time.
         let used = |replica| {
             let under_way = u64::from(gateway.local_in_flight(replica));
             (2 * gateway.local_calls(replica)).saturating_sub(under_way)
@@ -138,7 +138,7 @@ pub(crate) async fn run<E: Engine>(
             }
         }
         if is_short {
-            // One at each look: perhaps the others can keep their memory.
+            // Stops one replica per round, because that may already free enough memory.
             let mut idle = uses.idle(IDLE, now).into_iter();
             if let Some(stop) = idle.find_map(|replica| frozen.0.get_mut(&replica)?.stop.take()) {
                 stop.notify_one();
@@ -210,7 +210,7 @@ async fn freeze_until_called(
         _ = timeout(pause, report.changed()).await;
         pause = (pause * 2).min(AGAIN.1);
     }
-    // Else the reconciler would have the engine resume it once more, and list everything, beside the call that it was resumed for.
+    // Otherwise the reconciler would resume it again and list all replicas, which would slow down the waiting call.
     shared.lock().resumed(replica);
     worked.is_ok()
 }
@@ -226,8 +226,8 @@ async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
     thawed.is_ok()
 }
 
-/// Waits until the agent has noticed that a replica is stopped, and has told the gateway. Until then, calls would go to its old
-/// address, which another one may have by now.
+/// Waits until the reconciler has reported the stopped replica to the gateway. Until then, calls would go to its old
+/// address, which may already belong to another replica.
 async fn until_noticed(shared: &SharedReplicas, mut report: watch::Receiver<Report>, replica: ReplicaId) {
     let is_noticed = |report: &Report| {
         let replicas = report.replicas.as_ref();

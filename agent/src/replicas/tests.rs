@@ -516,7 +516,7 @@ fn a_replica_that_was_resumed_for_a_call_is_probed_at_once_and_not_resumed_again
     assert!(world.replicas.running().contains_key(&R1));
 }
 
-/// A world in which R1 was ready, and stopped because nobody called it.
+/// Creates a world in which R1 was ready and was then unloaded for being idle.
 fn with_r1_stopped() -> World {
     let mut world = World::new();
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);

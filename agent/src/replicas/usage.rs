@@ -1,6 +1,6 @@
-//! Measures what this node's replicas use of its processor and memory.
+//! Measures the CPU and memory usage of this node's replicas.
 //!
-//! Engines tell sums. The average is made here, where the time between two of them is known exactly.
+//! Engines report totals. The average is computed here, where the time between measurements is known exactly.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -79,7 +79,7 @@ impl Meter {
         self.take(&measured, is_ready, Instant::now())
     }
 
-    /// Takes over what was measured at `now`, and returns the report on it.
+    /// Records the measurements taken at `now`, and returns each replica's usage.
     fn take(
         &mut self,
         measured: &BTreeMap<ReplicaId, Measured>,
@@ -91,7 +91,7 @@ impl Meter {
         let usage = |(replica, measured): (&ReplicaId, &Measured)| {
             let cpu = match is_ready(*replica) {
                 true => average(self.0.entry(*replica).or_default(), measured.cpu_time, now),
-                // Programs are busy while they start, which is no load that another replica could take over.
+                // CPU time during startup is not load that another replica could share.
                 false => Cpu::ZERO,
             };
             let usage = ReplicaUsage {
@@ -147,7 +147,7 @@ mod tests {
             }
         }
 
-        /// The reported use after so many looks, between which it used so much.
+        /// Returns the reported usage after this many measurements, with this much CPU time between them.
         fn after(&mut self, looks: u32, used_ms: u64, is_ready: bool) -> u32 {
             let mut cpu = Cpu::ZERO;
             for _ in 0..looks {

@@ -1,4 +1,4 @@
-//! Reads update files, and checks what was unpacked from them. An update file is a tar archive, packed by gzip:
+//! Reads update files, and verifies the programs unpacked from them. An update file is a gzipped tar archive:
 //!
 //! ```text
 //! manifest                  the version, and the SHA-256 of each program (`api::updates::Manifest`)
@@ -28,7 +28,7 @@ use ring::{
 use rustls_pki_types::{SubjectPublicKeyInfoDer, pem::PemObject as _};
 use tar::{Archive, Entries};
 
-/// What each kind of machine needs.
+/// The programs that an update contains for each architecture.
 const PROGRAMS: [&str; 3] = ["bramble", "builtin/fwatchdog", "builtin/functions"];
 
 const MANIFEST: &str = "manifest";
@@ -40,15 +40,15 @@ const MAX_MANIFEST_BYTES: u64 = 64 << 10;
 /// Longest program.
 const MAX_PROGRAM_BYTES: u64 = 128 << 20;
 
-/// What precedes the 32 bytes of an Ed25519 key in a file for public keys (RFC 8410).
+/// The prefix before the 32 bytes of an Ed25519 key in a public key file (RFC 8410).
 const KEY_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
 
-/// Why an update is refused: cause and remedy for whoever brought it.
+/// The reason why an update was rejected, including the fix.
 #[derive(Debug, thiserror::Error)]
 pub enum UpdateError {
-    /// There is no key to check it with.
+    /// There is no key to verify the update with.
     #[error("this Pi has no key for updates ({0}): install the new version as a package, or flash its card")]
     NoKey(String),
     /// Something else was sent.
@@ -68,7 +68,7 @@ pub enum UpdateError {
     /// There is nothing in it for this node.
     #[error("the update has no programs for this kind of machine, {0}: make it by `make dist` without ARCH")]
     OtherMachine(&'static str),
-    /// Its program does not even say its version.
+    /// The new program fails to report its version.
     #[error("its program does not run here: {0}")]
     Unusable(String),
     /// It is longer than any update.
@@ -123,7 +123,7 @@ impl UpdateKey {
     }
 }
 
-/// What `make dist` calls this kind of machine.
+/// Returns the name that `make dist` uses for this architecture.
 fn machine() -> &'static str {
     match env::consts::ARCH {
         "aarch64" => "arm64",
@@ -160,7 +160,7 @@ fn read_head(
 /// The manifest of an update file. The programs in the file are not checked.
 pub(super) fn read_manifest(path: &Path, key: &UpdateKey) -> Result<Manifest, UpdateError> {
     let mut archive = open(path)?;
-    // Raw, here and below: else the names of files that nobody has signed are taken into memory, however long they are.
+    // Reads raw entries, here and below. Otherwise, unsigned file names of any length would be loaded into memory.
     let mut entries = archive.entries()?.raw(true);
     let (manifest, _) = read_head(&mut entries, key)?;
     Ok(manifest)
@@ -265,7 +265,7 @@ mod tests {
         UpdateKey::read(&path)
     }
 
-    /// What comes of the update in `bytes`, for a Pi with the usual key.
+    /// Returns the error for the update in `bytes`, on a Pi with the standard key.
     fn refused(bytes: &[u8]) -> String {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("update");

@@ -1,4 +1,4 @@
-//! The versions of this program that updates brought to a node, and which one it starts.
+//! Stores the versions that updates installed on this node, and selects the one to start.
 //!
 //! ```text
 //! DIR/program/bramble-0.6.0.update     the newest update, as it came: other nodes get it from here
@@ -6,9 +6,9 @@
 //! DIR/program/0.6.0/trial              how it fares here
 //! ```
 //!
-//! A new version is on trial until it has proved itself. Each of its starts is counted before, so that one that ends or hangs
-//! is left after some, and the version before runs again. What is written is complete before it gets its name: a power
-//! cut leaves no half version.
+//! A new version is on trial until it has proved itself. Each start is counted beforehand, so a version that crashes or
+//! hangs is abandoned after a few attempts in favour of the previous one. Files are renamed into place only when
+//! complete, so a power cut never leaves a partial version.
 
 #[cfg(test)]
 mod tests;
@@ -36,10 +36,10 @@ use super::{
     file::{UpdateError, UpdateKey, read, read_manifest, verify},
 };
 
-/// Where programs are until they have their version's name.
+/// The directory for programs that are still being unpacked.
 const NEW: &str = ".new";
 
-/// Where an update file is until it is checked.
+/// The name of an update file that is not verified yet.
 const RECEIVED: &str = ".received";
 
 /// How often a version on trial is started.
@@ -56,7 +56,7 @@ struct Trial {
     /// Whether it has proved itself.
     #[serde(default)]
     is_good: bool,
-    /// Why it is not started any more: what follows its name in a sentence.
+    /// The reason why the version was abandoned, phrased to follow its name in a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
 }
@@ -85,7 +85,7 @@ pub struct KeptVersions {
 }
 
 impl KeptVersions {
-    /// Those of the node with the directory `state`, checked with `key`.
+    /// Opens the versions in the node directory `state`, which are verified with `key`.
     pub fn new(state: &Path, key: UpdateKey) -> Self {
         Self {
             folder: state.join("program"),
@@ -107,8 +107,8 @@ impl KeptVersions {
             }
             if let Err(problem) = self.begin(version, &trial) {
                 _ = self.give_up(version, problem);
-                // A good one lost bits: it comes anew from its update file, since older versions may not know the bramble's data; else
-                // from another node, once nothing is left of it.
+                // A proven version is corrupt. Older versions may not understand the bramble's data, so it is restored
+                // from its update file, or else removed and fetched from another node.
                 if trial.is_good {
                     _ = fs::remove_dir_all(self.of(version));
                     if std::mem::take(&mut may_mend)
@@ -147,10 +147,10 @@ impl KeptVersions {
         save(&self.of(version), &counted).map_err(|error| format!("cannot be tried: {error}"))
     }
 
-    /// Starts a version no more, because it did so: what follows its name in a sentence.
+    /// Abandons a version. The problem is phrased to follow the version's name in a sentence.
     ///
     /// # Errors
-    /// Where that cannot be saved.
+    /// Fails if the decision cannot be saved.
     pub fn give_up(&self, version: Version, problem: String) -> io::Result<()> {
         warn!("version {version} is left, because it {problem}");
         let trial = self.trials().remove(&version).unwrap_or_default();
@@ -158,7 +158,7 @@ impl KeptVersions {
         save(&self.of(version), &Trial { problem, ..trial })
     }
 
-    /// Keeps a version that has proved itself, and none before it.
+    /// Marks a version as proven, and removes earlier ones.
     pub(super) fn prove(&self, version: Version) -> io::Result<()> {
         let trials = self.trials();
         let trial = trials.get(&version).cloned().unwrap_or_default();
@@ -203,7 +203,7 @@ impl KeptVersions {
         Ok(self.folder.join(RECEIVED))
     }
 
-    /// Checks a received update file, and keeps it in place of all others.
+    /// Verifies a received update file, and stores it in place of all others.
     pub(super) fn keep(&self, received: &Path) -> Result<Version, UpdateError> {
         let version = read(received, &self.key, None)?.version;
         fs::rename(received, self.file(version))?;
@@ -229,7 +229,7 @@ impl KeptVersions {
         installed
     }
 
-    /// The same, with the programs in the folder `new` until they are complete.
+    /// Installs a version, using the directory `new` until its programs are complete.
     fn install_by(&self, new: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
         remove(new)?;
         fs::create_dir_all(new.join("builtin"))?;
@@ -263,7 +263,7 @@ impl KeptVersions {
         let trial = |entry: fs::DirEntry| {
             let version = entry.file_name().to_str()?.parse().ok()?;
             let text = fs::read(entry.path().join("trial")).ok()?;
-            // Of a damaged one the trial begins anew: the programs are signed.
+            // A damaged trial record restarts the trial, which is safe because the programs are signed.
             Some((version, decode(&text).unwrap_or_default()))
         };
         entries.filter_map(trial).collect()
@@ -328,8 +328,8 @@ fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// The newest update file in a folder, such as a USB stick's, with its version; `None` if there is none that `key` signed. The programs in
-/// it are checked when it is kept: that takes a while.
+/// Returns the newest update file in a folder that is signed by `key`, with its version. Verifying the programs inside
+/// is slow, so that happens only when the file is stored.
 pub(crate) fn newest_in(folder: &Path, key: &UpdateKey) -> Option<(Version, PathBuf)> {
     let files = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path());
     let files = files.filter(|path| path.extension().is_some_and(|end| end == "update"));

@@ -1,16 +1,15 @@
-//! Updates of this program on one node.
+//! Updates Bramble on this node.
 //!
 //! ```text
-//!   a user's file ──► a controller ──► port ──► kept ◄── port of a node that has it, or a USB stick
-//!   the leader's order ──► unpacked, tried ──► the node ends, and `kept` chooses what starts next
-//!                                                    ▲               │
-//!                                                    └── went back ◄─┴─► followed a leader: proved
+//! controller, another node or USB stick ──► store the file
+//! leader's order ──► unpack and test ──► restart ──► on trial ─┬─► followed a leader: proven
+//!                                                              └─► failed: roll back
 //! ```
 //!
-//! `file` reads and checks update files, and `kept` is what is on the card. A version on trial reports the version before it,
-//! so that nobody relies on it yet.
+//! `file` reads and verifies update files, and `kept` manages the versions on the SD card. A version on trial reports
+//! the previous version, so that other nodes do not rely on it yet.
 //!
-//! Not here: whose turn it is (`cluster::updates`), starting another program (the `bramble` program).
+//! `cluster::updates` decides which node updates next, and the `bramble` program launches the selected version.
 
 mod file;
 mod kept;
@@ -65,7 +64,7 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Pause before trying again what did not work.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// How long a node may take to begin with its file.
+/// The time limit for another node to start sending its file.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
 /// The program that runs a node.
@@ -107,9 +106,9 @@ pub struct Updates(Arc<Inner>);
 struct Inner {
     program: Program,
     kept: KeptVersions,
-    /// Ends the node.
+    /// Stops the node.
     end: CancellationToken,
-    /// Whether it ends so that another version can start.
+    /// Whether the node is stopping so that another version can start.
     is_due: AtomicBool,
     has_proved: AtomicBool,
     /// Held while a file is received.
@@ -119,7 +118,7 @@ struct Inner {
 }
 
 impl Updates {
-    /// Those of the node with the directory `state`, which `program` runs and `end` ends.
+    /// Creates the updater for the node with the directory `state`. Cancelling `end` must stop the node.
     pub fn new(state: &Path, program: Program, end: CancellationToken) -> Self {
         Self(Arc::new(Inner {
             kept: KeptVersions::new(state, program.key.clone()),
@@ -132,7 +131,7 @@ impl Updates {
         }))
     }
 
-    /// Whether the node ended so that another version can start.
+    /// Returns whether the node stopped so that another version can start.
     pub fn is_due(&self) -> bool {
         self.0.is_due.load(SeqCst)
     }
@@ -163,7 +162,7 @@ impl Updates {
             .unwrap_or_else(|error| Err(UpdateError::Card(error.into())))
     }
 
-    /// Ends a version on trial that does not prove itself in time.
+    /// Rolls back a version on trial that does not prove itself in time.
     pub async fn watch_trial(self) {
         sleep(PATIENCE).await;
         if self.0.has_proved.load(SeqCst) {
@@ -179,7 +178,8 @@ impl Updates {
         self.start_another();
     }
 
-    /// What is reported at first: the version before only until this one has proved itself, maybe in another bramble.
+    /// Returns the initial status. It includes the previous version only until this one has proved itself, which may
+    /// have happened in another bramble.
     pub(crate) fn status(&self) -> UpdateStatus {
         let before = self.0.program.before.filter(|_| !self.0.has_proved.load(SeqCst));
         UpdateStatus {
@@ -203,7 +203,7 @@ impl Updates {
         }
     }
 
-    /// Carries out one order after another; a new one ends the work on the one before. Never returns.
+    /// Executes update orders. A new order cancels the previous one. Never returns.
     async fn follow_orders(&self, channels: &Channels, bulk: &Client, gateway: &Gateway) {
         let mut orders = channels.order.clone();
         loop {
@@ -221,7 +221,7 @@ impl Updates {
         }
     }
 
-    /// Waits until a version on trial has proved itself, and keeps it then. Never returns.
+    /// Waits until a version on trial has proved itself, and makes it permanent. Never returns.
     async fn prove(&self, channels: &Channels) {
         let mut warning = channels.controller_warning.clone();
         tokio::select! {
@@ -236,7 +236,7 @@ impl Updates {
         let mut heard = channels.notice.clone();
         heard.mark_unchanged();
         while !self.0.has_proved.load(SeqCst) {
-            // Each answer of the leader is news.
+            // Every response from the leader changes the notice.
             _ = heard.changed().await;
             sleep(STEADY).await;
             heard.mark_unchanged();
@@ -257,7 +257,7 @@ impl Updates {
         }
     }
 
-    /// Carries out an order: ends the node, or tells why not.
+    /// Executes an order: stops the node for a restart, or reports why it cannot.
     async fn update(&self, order: &UpdateOrder, channels: &Channels, bulk: &Client, gateway: &Gateway) {
         let (version, number) = (Version::of(&order.version), order.number);
         let own = self.0.program.version;
@@ -287,7 +287,7 @@ impl Updates {
                 true => install().await,
                 false => Err(UpdateError::Damaged),
             };
-            // One that lost bits comes anew, too.
+            // A corrupt file is also fetched again.
             if matches!(outcome, Err(UpdateError::Damaged)) {
                 let holders = channels
                     .order

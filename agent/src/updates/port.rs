@@ -1,4 +1,4 @@
-//! Takes update files from controllers, and gives them to other nodes.
+//! Receives update files from controllers, and serves them to other nodes.
 
 use std::{io, path::Path, time::Duration};
 
@@ -25,7 +25,7 @@ use crate::images::{Bytestream, data_of};
 const STALL: Duration = Duration::from_secs(60);
 
 impl Updates {
-    /// Answers a request of another node at [`UPDATE_PATH`]. Only controllers may bring files.
+    /// Handles another node's request at [`UPDATE_PATH`]. Only controllers may upload files.
     pub async fn answer<B>(&self, request: Request<B>, from_controller: bool) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,
@@ -49,7 +49,7 @@ impl Updates {
         }
     }
 
-    /// Keeps a copy of the update file at `path`.
+    /// Stores a copy of the update file at `path`.
     pub(crate) async fn copy(&self, path: &Path) -> Result<Version, UpdateError> {
         let unreadable = |error: io::Error| UpdateError::Broken(error.to_string());
         let file = File::open(path).await.map_err(unreadable)?;
@@ -58,7 +58,8 @@ impl Updates {
         self.take(Some(length), Box::pin(pieces)).await
     }
 
-    /// Keeps an update file of `length` bytes, if that is known, while it arrives; returns its version once it is checked.
+    /// Stores an update file as it arrives, and returns its version once it is verified. `length` is its size, if
+    /// known.
     pub(super) async fn take(&self, length: Option<u64>, file: Bytestream) -> Result<Version, UpdateError> {
         let _turn = self.0.receiving.lock().await;
         let path = self.write(move |kept| kept.unfinished(length)).await?;
@@ -97,7 +98,7 @@ async fn receive(mut file: Bytestream, path: &Path) -> Result<(), UpdateError> {
     Ok(stored.sync_all().await?)
 }
 
-/// The answer with a whole file.
+/// Responds with the contents of a file.
 async fn give(file: File) -> Response<Body> {
     let length = file.metadata().await.map(|file| file.len());
     let data = ReaderStream::new(file).map_ok(Frame::data);
@@ -108,7 +109,7 @@ async fn give(file: File) -> Response<Body> {
     answer
 }
 
-/// Answers a controller that had an update file kept.
+/// Builds the response to a controller's request to store an update file.
 pub(crate) fn told(kept: Result<Version, UpdateError>) -> Response<Body> {
     match kept {
         Ok(version) => text_response(StatusCode::OK, version.to_string()),

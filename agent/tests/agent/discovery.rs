@@ -1,7 +1,7 @@
-//! Tests nodes that discover each other by real multicast: each in a network namespace of its own, all on one bridge.
+//! Tests discovery over real multicast, with each node in a separate network namespace on one bridge.
 //!
-//! Needs root and the `ip` program; where they are missing, it says so and tests nothing. A node is this very test
-//! program, started in its namespace with orders on standard input and its events on standard output.
+//! The tests need root and the `ip` program, and print a notice and test nothing without them. Each node is this test
+//! program, started in its namespace, which reads commands from standard input and prints events.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +37,7 @@ const PORT: u16 = 7443;
 /// Set for the processes that play a node: the node's number.
 const PLAYS: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
 
-/// Set for one that makes a network: its interface there.
+/// The interface of the network that the node hosts, if any.
 const MAKES: &str = "BRAMBLE_TEST_DISCOVERY_MAKES";
 
 fn leader(term: u64) -> Standing {
@@ -212,7 +212,7 @@ impl Lan {
         ip_does(&format!("-n {} link set port{node} {state}", self.name(0)));
     }
 
-    /// A cable from `node` to a machine of its own, which is in no other network.
+    /// Connects `node` to a machine that is on no other network.
     fn make_network(&mut self, node: u8, tablet: u8) {
         let (maker, name) = (self.name(node), self.name(tablet));
         ip_does(&format!("netns add {name}"));
@@ -293,7 +293,7 @@ impl Node {
         writeln!(self.orders, "{order}").unwrap();
     }
 
-    /// Waits for a line that has all of `words`; returns it and how long it took.
+    /// Waits for a line that contains all `words`. Returns the line and the time waited.
     fn says(&mut self, words: &[&str], within: Duration) -> (String, Duration) {
         let began = Instant::now();
         while let Ok(line) = self.seen.recv_timeout(within.saturating_sub(began.elapsed())) {
@@ -372,7 +372,7 @@ fn nodes_in_namespaces_find_each_other_lose_each_other_and_agree_on_one_name() {
     let (_, took) = three.says(&["sees 0001"], Duration::from_secs(30));
     println!("seen {took:?} after the cable was plugged in");
 
-    // Only the leader answers for the bramble's name, and announces since when it leads.
+    // Only the leader publishes the bramble's name, and it announces its term.
     three.order("resolve bramble.local");
     three.says(&["bramble.local is {}"], SOON);
     two.order("lead 3");
@@ -400,7 +400,7 @@ fn nodes_in_namespaces_find_each_other_lose_each_other_and_agree_on_one_name() {
     three.order("resolve window.local");
     three.says(&["window.local is {\"10.77.0.2\"}"], SOON);
 
-    // A node that ends says goodbye.
+    // A stopping node sends a goodbye packet.
     two.order("end");
     let (_, took) = one.says(&["lost 0002"], SOON);
     println!("lost {took:?} after it said goodbye");

@@ -45,15 +45,14 @@ use transport::{Authority, Client, Identity, PeerId, PeerStatus};
 
 const R1: ReplicaId = ReplicaId(1);
 
-/// A controller that the test plays: gives the answers that it is told to, as the protocol requires, and remembers the
-/// requests.
+/// A scripted controller that follows the protocol and records its requests.
 #[derive(Clone)]
 struct Leader {
     id: NodeId,
     address: SocketAddr,
     answer: watch::Sender<SyncAnswer>,
     heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
-    /// Whether it answers every node that it was removed.
+    /// Whether it responds to every node that it was removed.
     removes: Arc<AtomicBool>,
     _stop: Arc<DropGuard>,
 }
@@ -81,7 +80,7 @@ impl Leader {
                 let request: SyncRequest = versioned::decode(&body).unwrap();
                 assert_ne!(peer.0, NodeId::default());
                 heard.lock().unwrap().push((Instant::now(), request.clone()));
-                // Hangs until there is news for this node.
+                // Holds the request open until something changes for this node.
                 let is_news = |answer: &SyncAnswer| match answer {
                     SyncAnswer::Orders(orders) => request.generation != Some(orders.generation),
                     _ => true,
@@ -107,7 +106,7 @@ impl Leader {
         leader
     }
 
-    /// From now on, answers that it does not lead, and does not know the leader.
+    /// Makes it respond that it is not the leader and knows no leader.
     fn steps_down(&self) {
         self.answer.send_replace(SyncAnswer::NotLeader { leader: None });
     }
@@ -180,7 +179,7 @@ impl Leader {
         }
     }
 
-    /// Waits for a request for which `is_it` holds, among those after the first `known`: the next one may say less.
+    /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
     async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
         let began = Instant::now();
         let is_heard = || {
@@ -215,7 +214,7 @@ struct World {
     beats: Arc<AtomicUsize>,
     stop: CancellationToken,
     counts: Option<Counts>,
-    /// For a node that leaves alone: the handle, and a future that ends when nothing runs any more.
+    /// The handle for leaving, and a future that completes when no replicas are left.
     leave: Option<(LeaveHandle, BoxFuture<'static, ()>)>,
 }
 
@@ -225,7 +224,7 @@ impl Drop for World {
     }
 }
 
-/// Answers every request with 200, in place of the fake engine's replicas.
+/// Responds to every request with 200, on behalf of the fake engine's replicas.
 async fn healthy() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -324,7 +323,7 @@ impl World {
         world
     }
 
-    /// The same, where the agent knows of another controller.
+    /// Creates a world with R1 in which the agent knows a second controller.
     async fn with_r1_and_another_controller() -> (Self, Leader) {
         let mut world = Self::without_agent().await;
         let other = Leader::start(&world.authority).await;

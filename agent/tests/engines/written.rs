@@ -16,7 +16,7 @@ def handle(event, context):
     return {"statusCode": 200, "body": json.dumps([two, authorities > 0])}
 "#;
 
-/// Uses what the built-in shell does not have. Its answer is what was sent.
+/// Uses features that the built-in shell lacks, and echoes the request.
 const SHELL: &str = r#"
 while read -r line; do
   echo "$line"
@@ -43,7 +43,7 @@ pub(crate) fn write(sources: &Path, function: &str) {
     }
 }
 
-/// Its answer in Python: it finds certificates where this machine has them.
+/// Returns the expected response from Python, which finds certificates if this machine has them.
 pub(crate) fn python_answer() -> Vec<u8> {
     let certificates = Path::new("/etc/ssl/certs/ca-certificates.crt");
     format!("[2, {}]", certificates.exists()).into_bytes()

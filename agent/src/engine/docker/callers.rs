@@ -1,7 +1,7 @@
-//! Recognises containers by the address from which they send requests.
+//! Identifies containers by the source address of their requests.
 //!
-//! Docker gives the address of a container that has ended to the next one, and lists both for a moment. The control group
-//! of a container ends before its address is free; so the address counts only as long as there is one.
+//! Docker reuses the address of a stopped container, and briefly lists both containers with it. A container's control
+//! group disappears before its address is released, so an address is valid only while the control group exists.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -31,7 +31,7 @@ struct Known {
 }
 
 impl Callers {
-    /// Nobody is known yet. `cgroups` is the folder of the control groups.
+    /// Creates an empty table. `cgroups` is the root of the control groups.
     pub(super) fn new(cgroups: &Path) -> Self {
         Self {
             cgroups: cgroups.to_owned(),
@@ -39,7 +39,7 @@ impl Callers {
         }
     }
 
-    /// Takes over a new list.
+    /// Replaces the table with a new listing.
     pub(super) fn renew(&self, list: &BTreeMap<ReplicaId, Seen>) {
         let containers = list.values().filter_map(|seen| match &seen.state {
             State::Running { address } | State::Frozen { address } => {

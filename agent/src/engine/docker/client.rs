@@ -1,4 +1,4 @@
-//! The connection to Docker, and its errors in plain words.
+//! Connects to Docker, and translates its errors into messages for users.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use bollard::{API_DEFAULT_VERSION, Docker, errors::Error};
 
 use crate::engine::EngineError;
 
-/// Longest that Docker may take to begin an answer: on a Pi with a worn card, creating a container takes seconds.
+/// The time limit for Docker to start responding. Creating a container takes seconds on a worn SD card.
 const ANSWER_LIMIT: Duration = Duration::from_secs(120);
 
-/// Longest that Docker may take to answer the first request.
+/// The time limit for the first request.
 const GREETING_LIMIT: Duration = Duration::from_secs(10);
 
 /// Docker's address where none is configured.
@@ -23,11 +23,11 @@ pub(super) fn place(told: Option<&str>) -> String {
         .unwrap_or_else(|| USUAL_SOCKET.to_owned())
 }
 
-/// Connects to the Docker at `place` (`/path`, `unix:///path` or `tcp://host:port`; `None` means `DOCKER_HOST`, else
-/// the usual socket), and agrees on a version of its API: 20.10 speaks 1.41.
+/// Connects to Docker and negotiates an API version (Docker 20.10 supports 1.41). `place` is `/path`, `unix:///path` or
+/// `tcp://host:port`. It defaults to `DOCKER_HOST`, and then to the standard socket.
 ///
 /// # Errors
-/// [`EngineError::Unreachable`] where no Docker answers there.
+/// Returns [`EngineError::Unreachable`] if Docker does not respond.
 pub async fn connect(place: Option<&str>) -> Result<Docker, EngineError> {
     let place = self::place(place);
     let seconds = ANSWER_LIMIT.as_secs();
@@ -146,7 +146,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
     EngineError::Refused(text)
 }
 
-/// Why a container could not be made or started.
+/// Explains why a container could not be created or started.
 pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineError {
     let known = said(&error).and_then(|said| {
         let lower = said.to_lowercase();
@@ -185,7 +185,7 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
     )
 }
 
-/// Docker's reports of failed starts begin with every program that took part; the cause is at the end.
+/// Extracts the cause from a start failure, which Docker prefixes with every program involved.
 fn last_part(said: &str) -> &str {
     let said = said.trim_end_matches([':', ' ']).trim_end_matches(": unknown");
     said.rfind("exec: ")

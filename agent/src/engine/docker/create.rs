@@ -1,4 +1,4 @@
-//! Builds the settings of a replica's container. Pure.
+//! Builds the configuration of a replica's container, without I/O.
 
 use std::{collections::HashMap, net::IpAddr, path::Path};
 
@@ -86,8 +86,8 @@ pub(super) fn mount_secrets(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/var/openfaas/secrets");
 }
 
-/// Mounts `directory` as the source code of the replica's function. This may open only so many files at a time, and writes them to
-/// memory, of which they get a half: a loop that writes to the card would soon leave no room there for anybody else.
+/// Mounts `directory` as the function's source code. Also limits the number of open files, and redirects writes to
+/// memory, of which they may use half. Otherwise, a loop that writes files could fill the SD card.
 pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/home/app/function");
     let host = body.host_config.get_or_insert_default();
@@ -135,7 +135,8 @@ fn env(spec: &FunctionSpec) -> Vec<String> {
     ];
     let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let watchdog = spec.watchdog_env();
-    // Docker takes the last of several: a user's variable wins, except for the command, which has a field of its own.
+    // Docker uses the last duplicate, so the user's variables win. The command is an exception, because it has a
+    // separate field.
     let users = spec
         .env
         .iter()
@@ -155,10 +156,10 @@ fn host_config(
     spec: &FunctionSpec,
     can: &Capabilities,
 ) -> HostConfig {
-    // One replica alone must not take the node down, whatever its function says.
+    // A single replica must never exhaust the node's memory, whatever its function requests.
     let memory = spec.memory_limit().into_iter().chain(can.memory).min();
-    // No additional swap for one with a limit: it would wear the card, and hide that the limit is too small. Without a limit,
-    // one of the usual size may be swapped out as a whole while nobody calls it.
+    // A replica with a limit gets no extra swap, which would wear the card and hide that the limit is too low. A
+    // typical replica without a limit may be swapped out entirely while it is idle.
     let swap = match spec.memory_limit() {
         Some(_) => Memory::ZERO,
         None => DEFAULT_MEMORY_REQUEST,
@@ -216,7 +217,7 @@ mod tests {
         made_with(extra, None)
     }
 
-    /// On a node with so much `memory` for replicas.
+    /// Builds a container for a node with this much `memory` for replicas.
     fn made_with(extra: &str, memory: Option<Memory>) -> ContainerCreateBody {
         made_from(&desired(extra), memory)
     }

@@ -1,8 +1,8 @@
-//! Devices of this node for a container: their files, and the groups that let an ordinary user open them.
+//! Gives a container access to this node's devices: the device files, and the groups needed to open them.
 //!
-//! A container sees a device under the name that it has on the node, may read and write it, and may create no other.
-//! The device keeps its owner, group and mode in there, and a replica's user is an ordinary one: so the replica joins
-//! the groups of its devices. Never root's group: a device that is reserved for root is so for a reason.
+//! A container sees a device under its host name, may read and write it, and cannot create other devices. The device
+//! retains its owner, group and mode, and replicas run unprivileged, so a replica joins the groups of its devices. It
+//! never joins root's group, because such devices are restricted deliberately.
 
 use std::{
     collections::BTreeSet,

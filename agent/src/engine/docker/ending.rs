@@ -1,4 +1,4 @@
-//! Finds out why a container ended. Asked once per container, since it does not change any more.
+//! Determines why a container exited. The result never changes, so Docker is asked once per container.
 
 use std::{collections::HashMap, sync::Mutex};
 
@@ -32,7 +32,7 @@ impl Endings {
             .retain(|id, _| ended(id));
     }
 
-    /// How the container ended.
+    /// Returns how the container exited.
     pub(super) async fn of(&self, docker: &Docker, id: &str) -> Result<Ending, Error> {
         if let Some(known) = self.0.lock().expect("no panic while held").get(id) {
             return Ok(known.clone());
@@ -62,8 +62,9 @@ impl Endings {
     }
 }
 
-/// Whether the watchdog's last message is that its function was killed. Only the kernel does that to a replica that
-/// should run, and Docker can tell it from a crash only if the kernel's report comes before the container's end.
+/// Returns whether the watchdog last reported that its function was killed. Only the kernel does that to a replica that
+/// should be running. Docker can distinguish it from a crash only if the kernel's report arrives before the container
+/// exits.
 fn function_was_killed(last_words: &str) -> bool {
     last_words.ends_with("Forked function has terminated: signal: killed")
 }

@@ -1,4 +1,4 @@
-//! Docker's events, as a wake-up only: the agent then looks for the changes itself.
+//! Listens to Docker's events. They only wake the agent, which then finds the changes by listing.
 
 use std::{
     collections::HashMap,
@@ -20,7 +20,7 @@ use super::{client::status, labels};
 /// running, so there is another look this long after the last event, and one more.
 const AFTERTHOUGHTS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
 
-/// Listens until it is dropped, or until Docker ends.
+/// Listens until it is dropped or Docker stops.
 #[derive(Debug)]
 pub(super) struct Listener {
     tasks: [JoinHandle<()>; 2],
@@ -28,8 +28,8 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// Wakes `changed` when something happens to a container of `node`, and once when Docker ends; wakes
-    /// `images_changed` when images come, go or change their names.
+    /// Notifies `changed` of events on the containers of `node`, and once when Docker stops. Notifies `images_changed`
+    /// when images are added, removed or renamed.
     pub(super) fn new(
         docker: Docker,
         node: NodeId,
@@ -80,14 +80,14 @@ impl Listener {
         Self { tasks, has_ended }
     }
 
-    /// Whether the Docker that it listened to has ended. That may be the only sign of a restart: systemd keeps Docker's socket
-    /// open, and requests wait for the next Docker instead of failing.
+    /// Returns whether the Docker daemon has stopped. This may be the only sign of a restart, because systemd holds the
+    /// socket open and requests wait for the next daemon instead of failing.
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
 }
 
-/// Wakes `changed` at each event, after the [`AFTERTHOUGHTS`] of the last one, and at the end of `events`.
+/// Notifies `changed` on each event, after the [`AFTERTHOUGHTS`] of the last one, and when `events` closes.
 async fn wake(mut events: impl Stream + Unpin, changed: &Notify) {
     let mut later = [].iter();
     loop {
@@ -140,7 +140,7 @@ mod tests {
         assert_eq!(woken, [0, 300, 2300, 60_000, 60_300, 62_300]);
     }
 
-    /// Whether Docker counts as ended after it has answered the request for events with `status` and no event.
+    /// Returns whether Docker is considered stopped after responding with `status` and no events.
     async fn has_ended_after(status: &'static str) -> bool {
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
         let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

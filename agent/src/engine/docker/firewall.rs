@@ -1,5 +1,5 @@
-//! Keeps the rules of closed networks in this machine's firewall, in a chain of this node's own, by the programs that Docker
-//! uses itself. What the rules are is decided in [`super::rules`].
+//! Installs the rules for closed networks in a firewall chain that belongs to this node, using the same programs as
+//! Docker. [`super::rules`] generates the rules.
 
 use std::{fs, io, net::IpAddr, process::Stdio, time::Duration};
 
@@ -13,10 +13,10 @@ use crate::engine::last_output;
 /// Longest that a program may take: `iptables-restore` waits for others that change the firewall.
 const LIMIT: Duration = Duration::from_secs(8);
 
-/// Says whether packets between containers on one bridge pass the firewall.
+/// The kernel setting that sends packets between containers on one bridge through the firewall.
 const BRIDGES_ARE_FILTERED: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
-/// Removes the rules of a node that is gone. Where they cannot be removed there were none.
+/// Removes a node's rules. Failures are ignored, because the rules could not have been installed either.
 pub(super) async fn forget_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
 }
@@ -37,10 +37,10 @@ impl Firewall {
         }
     }
 
-    /// Makes sure that the chain has exactly these rules, and is used. Changes nothing if it has and is.
+    /// Ensures that the chain contains exactly these rules and is in use. Idempotent.
     ///
     /// # Errors
-    /// Why that failed, and what would help.
+    /// Returns the cause of the failure and its fix.
     pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), String> {
         let listed = list().await?;
         let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
@@ -123,7 +123,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, S
             .kill_on_drop(true)
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
-            // One that ends before it has read everything says why.
+            // If the program exits before reading everything, its output gives the reason.
             _ = stdin.write_all(input.as_bytes()).await;
         }
         child.wait_with_output().await
@@ -133,7 +133,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, S
         .unwrap_or(Err(io::ErrorKind::TimedOut.into()));
     match output {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        // Who is not root is told so.
+        // This includes the error for not being root.
         Ok(output) => Err(last_output::of(&output.stderr)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Err(format!("there is no program {program}; install iptables"))

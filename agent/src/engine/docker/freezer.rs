@@ -1,7 +1,7 @@
-//! Freezes containers by their control groups.
+//! Freezes containers through their control groups.
 //!
-//! `docker pause` and `docker unpause` write the same files, but start a program for it, and a call would have to wait for that.
-//! Docker goes on calling a container running that is frozen here.
+//! `docker pause` and `docker unpause` write the same files, but start a process to do so, which would delay calls.
+//! Docker still reports a container that is frozen this way as running.
 
 use std::{
     fs, io,
@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 
 use super::usage::groups;
 
-/// What such a file says of a container that is awake, and of a frozen one.
+/// The file's contents for a running container and for a frozen one.
 type Words = [&'static str; 2];
 
 /// Freezes the containers whose control groups are below this folder.
@@ -61,7 +61,7 @@ mod tests {
     const V2: &str = "system.slice/docker-c0ffee.scope/cgroup.freeze";
     const V1: &str = "freezer/docker/c0ffee/freezer.state";
 
-    /// A folder of control groups in which one file says this.
+    /// Creates a control group directory in which one file has this content.
     fn cgroups(file: &str, says: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join(file);

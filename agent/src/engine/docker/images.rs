@@ -1,4 +1,4 @@
-//! Finds images that are here, fetches others, makes the built-in ones, and builds those of users.
+//! Provides the images that replicas need: finds local ones, pulls others, and creates the built-in ones.
 
 pub(super) mod build;
 pub(super) mod image_index;
@@ -54,14 +54,14 @@ const PIECE: usize = 64 << 10;
 /// How often they are loaded again when another node on this Docker interfered.
 const LOAD_AGAIN: u32 = 8;
 
-/// Finds, fetches and makes images.
+/// Finds, pulls and creates images.
 #[derive(Debug)]
 pub(super) struct Images {
     builtin_dir: PathBuf,
     builtins: OnceCell<Arc<Builtins>>,
     programs: Programs,
-    /// One at a time: all built-in images are made in one go, but for those with a program of this machine, which many nodes never
-    /// need.
+    /// Serialises the creation of built-in images. All are created together, except those that contain a host program,
+    /// which many nodes never need.
     making: Mutex<()>,
     image_store: DockerImageStore,
     sources: Sources,
@@ -82,7 +82,7 @@ impl Images {
         }
     }
 
-    /// Makes sure that the image of `desired` is on this node; returns the name or id by which Docker runs it.
+    /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.
     pub(super) async fn ensure(
         &self,
         docker: &Docker,
@@ -120,7 +120,7 @@ impl Images {
     ) -> Result<(), EngineError> {
         let builtins = match self.builtins().await {
             Ok(builtins) => builtins,
-            // Somebody put it here by hand, and it is better than none.
+            // An image that was loaded manually is better than none.
             Err(_) if inspect(docker, image).await?.is_some() => return Ok(()),
             Err(error) => return Err(error),
         };
@@ -193,7 +193,7 @@ impl Images {
 
 async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
     let (reader, writer) = io::pipe()?;
-    // If it fails, the archive ends too early, and Docker refuses it.
+    // If writing fails, the archive is truncated and Docker rejects it.
     tokio::task::spawn_blocking(move || archive.write(BufWriter::with_capacity(PIECE, writer)));
     let archive = ReaderStream::with_capacity(Receiver::from_owned_fd(reader.into())?, PIECE);
     let mut loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
@@ -203,8 +203,7 @@ async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes built-in images of an earlier version of this program, which lost their names to the new ones; those that
-/// a container still uses stay.
+/// Removes the built-in images of earlier versions, which have lost their names, unless a container still uses them.
 async fn remove_replaced(docker: &Docker) {
     let filters = HashMap::from([("dangling", vec!["true"]), ("label", vec![builtin::LABEL])]);
     let options = PruneImagesOptionsBuilder::default().filters(&filters).build();
@@ -212,7 +211,7 @@ async fn remove_replaced(docker: &Docker) {
     _ = docker.prune_images(Some(options)).await;
 }
 
-/// Runs work that blocks for some milliseconds on a thread of its own.
+/// Runs briefly blocking work on a separate thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work)
         .await

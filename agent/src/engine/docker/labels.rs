@@ -1,4 +1,4 @@
-//! The labels of a container. They replace the agent's own records: containers are its memory
+//! Reads and writes container labels, which the agent uses instead of storing its own records
 //! (docs/internals/decisions/0008-docker-is-the-agents-memory.md).
 
 use std::{collections::HashMap, str::FromStr, time::Duration};
@@ -26,7 +26,7 @@ pub const GENERATION: &str = "bramble.generation";
 pub const GRACE: &str = "bramble.grace";
 /// The memory that it requests, in bytes; absent before version 0.6.
 pub const MEMORY: &str = "bramble.memory";
-/// What it reaches besides the gateway; absent if that is everything. Closed networks have it too.
+/// The destinations allowed besides the gateway; absent if there is no restriction. Also set on closed networks.
 pub const EGRESS: &str = "bramble.egress";
 
 /// The content of one container's labels.
@@ -74,7 +74,7 @@ impl Labels {
             .collect()
     }
 
-    /// `None` where this program did not make the container in this bramble.
+    /// Returns `None` unless Bramble created the container for this bramble.
     pub(super) fn read(labels: &HashMap<String, String>, bramble: &str) -> Option<Self> {
         fn get<T: FromStr>(labels: &HashMap<String, String>, key: &str) -> Option<T> {
             labels.get(key)?.parse().ok()

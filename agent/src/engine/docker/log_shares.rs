@@ -1,7 +1,8 @@
-//! Keeps the logs of each namespace within its share of this node's card, whatever image writes them.
+//! Limits each namespace's logs to its share of this node's SD card, for any image.
 //!
-//! Docker has no rate limit for logs. But it passes output on only as fast as attached clients read it, so the agent attaches to the
-//! containers of limited namespaces, and stops reading while their share is spent. The function's writes then block, and no line is lost.
+//! Docker has no rate limit for logs, but it forwards output only as fast as attached clients read it. The agent
+//! therefore attaches to the containers of limited namespaces, and stops reading while their share is used up. The
+//! function's writes then block, and no lines are lost.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -30,13 +31,13 @@ use crate::engine::Written;
 const BURST: u64 = 4 << 20;
 const POOL_BURST: u64 = 8 * BURST;
 
-/// What Docker stores for a line in addition to its text.
+/// Docker's storage overhead per line, in bytes.
 const PER_LINE: u64 = 32;
 
 /// How long after its last pause a namespace's logs carry a notice.
 const NOTICE_FOR: Duration = Duration::from_secs(60);
 
-/// What has been written lately, as the time at which it will have been paid off.
+/// Recent output, expressed as the time at which the rate limit will have covered it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Debt(Option<Instant>);
 
@@ -104,7 +105,7 @@ fn share_of(container: &ContainerSummary) -> Option<(String, u64)> {
 }
 
 impl LogShares {
-    /// Attaches to the running `containers` that are not watched yet, and forgets those that have ended.
+    /// Attaches to the running `containers` that are not watched yet, and forgets those that have exited.
     pub(super) fn watch(&self, docker: &Docker, containers: &[ContainerSummary]) {
         let alive = containers
             .iter()

@@ -1,4 +1,4 @@
-//! The output of a container, as Docker keeps it.
+//! Reads a container's output from Docker.
 
 use bollard::{Docker, container::LogOutput, query_parameters::LogsOptionsBuilder};
 use futures_util::{StreamExt, stream::BoxStream};
@@ -21,7 +21,7 @@ pub(super) fn of(docker: &Docker, id: &str, wanted: LogsWanted) -> BoxStream<'st
         )
         .build();
     let lines = docker.logs(id, Some(options));
-    // An error ends the lines: the container is gone, or Docker is. A follower looks again.
+    // An error means that the container or Docker is gone, and ends the stream. A follower lists the replicas again.
     let lines = lines.take_while(|line| std::future::ready(line.is_ok()));
     lines
         .filter_map(|line| std::future::ready(line.ok().map(|line| read(&line))))

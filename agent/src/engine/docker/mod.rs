@@ -1,18 +1,18 @@
-//! Replicas as containers of Docker Engine, 20.10 to 29.
+//! Runs replicas as containers on Docker Engine 20.10 to 29.
 //!
-//! ```text
-//!   mod      the engine: list, start, stop     client   connection, errors in words
-//!   labels   the labels of a container         create   the settings of a container (pure)
-//!   images   here, fetched, made or built      network  this node's own: one open, others closed
-//!   events   wakes the agent                   ending   why a container ended
-//!   logs     a container's output              devices  the node's devices that it may use
-//!   usage    a container's processor and memory
-//!   sleep    containers that nobody calls      callers  who sends a request
-//!   freezer  the same without Docker           rules    of closed networks (pure)
-//!   firewall where they are kept               log_shares  how fast a namespace may log
-//! ```
+//! The engine touches only objects with this node's label, and holds no state that it cannot read again from Docker or
+//! the kernel.
 //!
-//! Touches only objects with this node's label. Keeps nothing that it could not read from Docker or the kernel again.
+//! | Modules | Purpose |
+//! | --- | --- |
+//! | `client`, `events` | connection, error messages and change notifications |
+//! | `create`, `labels`, `devices` | container configuration |
+//! | `images` | finding, pulling, copying and building images |
+//! | `network`, `rules`, `firewall` | open and closed networks |
+//! | `sleep`, `freezer` | idle containers |
+//! | `logs`, `log_shares` | container output and its rate limit |
+//! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
+//! | `host` | cleanup after a node has stopped |
 
 mod callers;
 mod client;
@@ -135,7 +135,7 @@ struct Open {
     platform: Arc<str>,
     /// The platforms that this node runs, the best first.
     platforms: Arc<[Platform]>,
-    /// Ends with the last clone.
+    /// Stops when the last clone is dropped.
     events: Arc<events::Listener>,
 }
 
@@ -248,7 +248,7 @@ impl DockerEngine {
             let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
-                    // One that cannot be started again is made anew.
+                    // A container that cannot be restarted is recreated.
                     State::Unloaded => self.load(open, &container, &seen.egress).await.is_ok(),
                     _ => false,
                 },
@@ -268,7 +268,7 @@ impl DockerEngine {
         progress(String::new());
         let _turn = self.starting.acquire().await.expect("never closed");
         let labels = Labels::new(replica, desired, generation);
-        // Created again if somebody removed it.
+        // Recreates the network if it was removed.
         let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
         let network = network::name(self.config.node, &labels.egress);
         let mut body = create::body(
@@ -326,8 +326,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Refuses, with an explanation, a program that this node's kernel would not load; where that is unknown, it is
-    /// tried.
+    /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.
     async fn check_pages(
         &self,
         open: &Open,
@@ -361,7 +360,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Ends the program of a container that runs or is frozen.
+    /// Stops a running or frozen container.
     async fn end(
         &self,
         open: &Open,

@@ -1,9 +1,9 @@
-//! This node's own Docker networks: replicas are reached on them by their addresses, and reach the gateway at its address on
-//! the first.
+//! Manages this node's Docker networks. The node reaches replicas by their addresses on these networks, and replicas
+//! reach the gateway at its address on the open network.
 //!
-//! Replicas that reach everything share the first. The others are on *closed* networks, one for each [`Egress`]. So a container
-//! has its rules by where it is, from its first moment on, and whoever had its address before does not matter
-//! (docs/internals/decisions/0027-closed-networks.md).
+//! Unrestricted replicas share the open network. The others are on *closed* networks, one per [`Egress`]. Rules depend
+//! only on the network, so they apply from the moment a container starts, regardless of which container had its address
+//! before (docs/internals/decisions/0027-closed-networks.md).
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -48,8 +48,8 @@ pub(super) fn name(node: NodeId, egress: &Egress) -> String {
 }
 
 impl DockerEngine {
-    /// Makes sure that the network for a replica that reaches this exists, and that its rules hold; returns the address at which
-    /// the replica reaches the gateway.
+    /// Ensures that the network for this egress exists and that its rules are installed. Returns the address at which
+    /// replicas reach the gateway.
     pub(super) async fn ensure_network(
         &self,
         docker: &Docker,
@@ -72,7 +72,7 @@ impl DockerEngine {
 
     /// Removes networks that no replica is on any more, and looks after the rules of the others.
     pub(super) async fn tend_networks(&self, docker: &Docker, list: &BTreeMap<ReplicaId, Seen>) {
-        // Whoever has them may take longer than a look.
+        // The lock may be held for longer than a listing should take.
         let Ok(mut networks) = self.networks.try_lock() else {
             return;
         };
@@ -108,7 +108,7 @@ impl ClosedInterfaces {
 pub(super) struct Networks {
     node: NodeId,
     bramble: String,
-    /// Addresses that the first one had last: somebody may have pruned it, and the node listens there for functions.
+    /// The open network's last addresses. They are reused if the network is pruned, because the node listens there.
     addresses: Option<Ipam>,
     /// The closed ones, by the interface through which their packets come.
     closed: BTreeMap<String, Egress>,
@@ -140,7 +140,7 @@ impl Networks {
         Ok(self.gateway())
     }
 
-    /// Finds the closed networks that an earlier agent made, and sets their rules anew.
+    /// Adopts the closed networks that an earlier agent created, and reinstalls their rules.
     pub(super) async fn adopt(&mut self, docker: &Docker) -> Result<(), Error> {
         let own = [
             format!("{}={}", labels::NODE, self.node),
@@ -151,7 +151,7 @@ impl Networks {
         let found = docker.list_networks(Some(options)).await?;
         let closed = found.iter().filter_map(|network| {
             let egress = network.labels.as_ref()?.get(labels::EGRESS)?;
-            // What only a later version understands is closed.
+            // An egress that only a later version understands is treated as closed.
             Some((interface(network)?, egress.parse().unwrap_or_default()))
         });
         self.closed = closed.collect();
@@ -169,10 +169,10 @@ impl Networks {
         Ok(())
     }
 
-    /// Makes sure that the rules of the closed networks hold.
+    /// Ensures that the rules of the closed networks are installed.
     ///
     /// # Errors
-    /// Why that is impossible here, and what would help.
+    /// Returns the cause of the failure and its fix.
     pub(super) async fn enforce(&mut self) -> Result<(), String> {
         self.checked_at = Instant::now();
         *self.published.0.lock().expect("no panic while held") = Some(self.closed.keys().cloned().collect());
@@ -183,7 +183,7 @@ impl Networks {
         self.firewall.set(rules(&self.closed, &surroundings)).await
     }
 
-    /// Removes the closed networks that nobody uses, with their rules, and looks after the others' now and then.
+    /// Removes unused closed networks with their rules, and periodically checks the rules of the others.
     pub(super) async fn tend(&mut self, docker: &Docker, is_used: impl Fn(&Egress) -> bool) {
         let known = self.closed.len();
         let unused = self
@@ -192,7 +192,7 @@ impl Networks {
             .into_iter()
             .filter(|(_, egress)| !is_used(egress));
         for (interface, egress) in unused {
-            // Docker keeps a network that a container uses.
+            // Docker refuses to remove a network that is in use.
             let removed = docker.remove_network(&name(self.node, &egress)).await;
             if ignore_statuses(removed, &[404]).is_ok() {
                 self.closed.remove(&interface);
@@ -204,7 +204,7 @@ impl Networks {
         }
     }
 
-    /// Makes sure that the rules hold while nobody waits for it.
+    /// Enforces the rules when no caller is waiting for the result.
     async fn check(&mut self) {
         let problem = self.enforce().await.err().filter(|_| !self.closed.is_empty());
         if let Some(problem) = &problem
@@ -247,7 +247,7 @@ impl Networks {
         let mut kept = None;
         for network in found {
             let id = network.id.as_deref().unwrap_or_default();
-            // Docker keeps a network that a container uses.
+            // Docker refuses to remove a network that is in use.
             if surplus > 0 && self.is_own(&network) && docker.remove_network(id).await.is_ok() {
                 surplus -= 1;
             } else {

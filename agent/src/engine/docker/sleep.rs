@@ -1,4 +1,4 @@
-//! Containers of replicas that nobody calls: frozen, or stopped and started again.
+//! Freezes, stops and resumes the containers of idle replicas.
 
 use api::{ReplicaId, namespaces::Egress};
 use bollard::{
@@ -9,11 +9,11 @@ use bollard::{
 use super::{DockerEngine, Open, client::ignore_statuses};
 use crate::engine::{EngineError, UNLOAD_GRACE};
 
-/// The end of a container's name while its replica is unloaded: an agent that starts anew has no other way to tell it from one
-/// that has crashed.
+/// The suffix of an unloaded container's name. It is the only way for a restarted agent to distinguish the container
+/// from one that crashed.
 const ASLEEP: &str = "-asleep";
 
-/// Whether this container, which does not run, was stopped because nobody called its replica.
+/// Returns whether this stopped container was unloaded for being idle.
 pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
     name(container).ends_with(ASLEEP)
 }
@@ -65,7 +65,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Resumes the program of a container, whoever froze it.
+    /// Resumes a container, however it was frozen.
     pub(super) async fn resume(&self, open: &Open, container: &ContainerSummary) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
         let doing = "resume the container";
@@ -84,12 +84,12 @@ impl DockerEngine {
         }
     }
 
-    /// Ends a replica's program and keeps its container.
+    /// Stops a replica's container without removing it.
     pub(super) async fn unload(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
         self.frozen.lock().expect("no panic while held").remove(&replica);
         for container in self.containers(&open.docker, Some(replica)).await? {
             if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
-                // Before its end, which would be taken for a crash.
+                // Renames first, so that the exit is not mistaken for a crash.
                 self.rename(open, &container, true).await?;
                 self.end(open, &container, UNLOAD_GRACE).await?;
             }

@@ -1,6 +1,6 @@
-//! What a container uses, read from its control group, which has the container's id in its name.
+//! Reads a container's resource usage from the control group that is named after its id.
 //!
-//! Containers whose groups Docker was told to put elsewhere (`cgroup-parent`, a Docker without root) are not measured.
+//! Containers with control groups in other locations (`cgroup-parent`, rootless Docker) are not measured.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -22,7 +22,7 @@ pub(super) fn has_group(cgroups: &Path, id: &str) -> bool {
     groups.any(|group| group.exists())
 }
 
-/// What the container `id` has used; `None` where its control group is not found below `cgroups`.
+/// Returns the usage of container `id`, or `None` if its control group is not found under `cgroups`.
 pub(super) fn of(cgroups: &Path, id: &str) -> Option<Measured> {
     groups(id)
         .iter()
@@ -72,7 +72,7 @@ fn entry(file: &Path, key: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// What is measured of the container `c0ffee` where the kernel has these files.
+    /// Measures the container `c0ffee`, given these kernel files.
     fn measured(files: &[(&str, &str)]) -> Option<(u64, u64)> {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {

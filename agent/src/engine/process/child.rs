@@ -1,4 +1,4 @@
-//! One replica as a child process: starts it, reads its output, ends it.
+//! Runs one replica as a child process: starts it, reads its output and stops it.
 
 use std::{
     io,
@@ -21,18 +21,18 @@ use tokio::{
 
 use super::output::Output;
 
-/// How long a child may take to end its own processes, once its grace is over.
+/// The time that a child gets to stop its own processes after its grace period.
 const LAST_MOMENTS: Duration = Duration::from_secs(1);
 
-/// Starts children from one thread that lives as long as the engine: a child that is set to end with its parent ends
-/// with the *thread* that started it.
+/// Spawns children from one thread that lives as long as the engine, because a child's parent-death signal fires when
+/// the spawning *thread* exits.
 #[derive(Debug)]
 pub(super) struct Spawner(mpsc::Sender<Order>);
 
 #[derive(Debug)]
 struct Order {
     command: Command,
-    /// Learns of the child's end.
+    /// The runtime that waits for the child to exit.
     runtime: Handle,
     answer: oneshot::Sender<io::Result<Child>>,
 }
@@ -44,7 +44,7 @@ impl Spawner {
             for order in receiver {
                 let _context = order.runtime.enter();
                 let child = tokio::process::Command::from(order.command).spawn();
-                // The receiver is gone where the start was given up: the child ends with its dropped input.
+                // If the start was cancelled, the child's input is dropped, which makes it exit.
                 _ = order.answer.send(child);
             }
         });
@@ -70,12 +70,12 @@ pub(super) struct Running {
     group: Pid,
     ended: watch::Receiver<Option<ExitStatus>>,
     output: Output,
-    /// The watchdog ends when this is closed, and the end of this node closes it.
+    /// The watchdog exits when this is closed, which happens when the node exits.
     _input: Option<ChildStdin>,
 }
 
 impl Running {
-    /// Starts `command` in a group of its own; `changed` is notified when it ends.
+    /// Starts `command` in a new process group. Notifies `changed` when it exits.
     pub(super) async fn start(
         spawner: &Spawner,
         mut command: Command,
@@ -120,7 +120,7 @@ impl Running {
         self.group.as_raw_nonzero().get()
     }
 
-    /// Exit code as shells count it, once it has ended.
+    /// Returns the exit code in the shell's convention, if the child has exited.
     pub(super) fn code(&self) -> Option<i32> {
         let status = (*self.ended.borrow())?;
         status
@@ -135,12 +135,12 @@ impl Running {
 
     pub(super) fn signal(&self, signal: Signal) {
         if self.ended.borrow().is_none() {
-            // It ended in the meantime: then it needs no signal.
+            // The child may already have exited.
             _ = kill_process_group(self.group, signal);
         }
     }
 
-    /// A handle to wait for its end, independent of this one.
+    /// Returns an independent handle for stopping the child.
     pub(super) fn end(&self) -> End {
         End {
             group: self.group,
@@ -149,7 +149,7 @@ impl Running {
     }
 }
 
-/// The end of a child, to wait for or to bring about.
+/// Waits for a child to exit, or stops it.
 #[derive(Debug)]
 pub(super) struct End {
     group: Pid,
@@ -157,7 +157,7 @@ pub(super) struct End {
 }
 
 impl End {
-    /// Asks the child to end, waits for `grace`, then kills it.
+    /// Asks the child to exit, waits for `grace`, then kills it.
     pub(super) async fn bring_about(mut self, grace: Duration) {
         let signal = |signal| _ = kill_process_group(self.group, signal);
         if self.ended.borrow().is_some() {
@@ -166,7 +166,7 @@ impl End {
         signal(Signal::TERM);
         // A stopped process receives no other signal.
         signal(Signal::CONT);
-        // A watchdog that is asked again ends at once, with the processes that it has started: those have groups of their own.
+        // On a second signal, a watchdog exits immediately and kills its processes, which are in separate groups.
         for (patience, next) in [(grace, Signal::INT), (LAST_MOMENTS, Signal::KILL)] {
             let ended = timeout(patience, self.ended.wait_for(Option::is_some)).await;
             if ended.is_ok() {

@@ -1,7 +1,7 @@
-//! The directories that replicas run in, below the node's own.
+//! Creates the directories that replicas run in, under the node's directory.
 //!
 //! ```text
-//! run/root/   every replica's /: the two built-in files, the second under the names of the tools, places for what is mounted
+//! run/root/   the / of every replica: both built-in binaries, the tools' names, and mount points
 //! run/r7/     the /tmp of replica r7
 //! ```
 
@@ -40,7 +40,7 @@ impl Files {
         self.run.join(replica.to_string())
     }
 
-    /// Creates the common root anew.
+    /// Recreates the shared root directory.
     pub(super) fn lay_out(&self, builtins: &Builtins, gateway: IpAddr) -> io::Result<()> {
         match fs::remove_dir_all(&self.run) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -148,7 +148,7 @@ fn open_to_all(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     let mode = found.permissions().mode();
-    // What its owner may run or enter, everybody may.
+    // Extends the owner's execute permission to all users.
     let open = mode | 0o444 | (mode & 0o100) >> 3 | (mode & 0o100) >> 6;
     if open != mode {
         fs::set_permissions(path, fs::Permissions::from_mode(open))?;

@@ -1,11 +1,11 @@
-//! Replicas as child processes, for machines without Docker: built-in functions only.
+//! Runs replicas as child processes, on machines without Docker. Only built-in functions are supported.
 //!
-//! Each replica has a process group, a `/tmp`, an environment and resource limits of its own; where the kernel allows
-//! it, also its own view of files, host name and inter-process communication, and on a machine where the node is root a
-//! user without any rights. [`Engine::open`] warns of what is missing compared with containers.
+//! Each replica has its own process group, `/tmp`, environment and resource limits. If the kernel allows it, the
+//! replica also gets separate mount, UTS and IPC namespaces. If the node runs as root, the replica runs as an
+//! unprivileged user. [`Engine::open`] warns about the isolation that is missing compared with containers.
 //!
-//! Children end when their node ends, however it ends: the watchdog ends when its input is closed, and replicas without
-//! a watchdog are killed by the kernel.
+//! Children always exit with their node: the watchdog exits when its input closes, and the kernel kills replicas
+//! without a watchdog.
 
 mod child;
 mod files;
@@ -126,7 +126,7 @@ impl ProcessEngine {
         command
     }
 
-    /// Whether replicas can have a root of their own here: tried out, since kernels and their settings differ.
+    /// Tests whether replicas can have a separate root directory, which depends on the kernel and its settings.
     fn try_isolation(&self, user: Option<u32>) -> Result<(), String> {
         let settings = Settings {
             root: Some(self.files.root()),
@@ -194,7 +194,7 @@ impl ProcessEngine {
             memory: spec.memory_limit().map(Memory::bytes),
             files: source.is_some().then_some(SOURCE_FILES),
             user,
-            // The watchdog ends with its input, and ends its own children too; the kernel ends replicas without a
+            // The watchdog exits with its children when its input closes. The kernel kills replicas without a
             // watchdog.
             die_with: program
                 .first()
@@ -243,8 +243,8 @@ impl ProcessEngine {
                 .env("TMPDIR", &tmp)
                 .env("HOME", &tmp)
                 .current_dir(&tmp);
-            // Without a root of its own it gets the path of its secrets in the variable that OpenFaaS' libraries know, and that of
-            // its source code in one that our runtimes know.
+            // Without a separate root, paths are passed in variables: the secrets in the one that OpenFaaS libraries
+            // read, and the source code in one that our runtimes read.
             if let Some(secrets) = &secrets {
                 command.env("secret_mount_path", secrets);
             }
@@ -319,7 +319,7 @@ impl ProcessEngine {
         }
     }
 
-    /// Ends a replica's process and keeps its entry; the next start replaces both.
+    /// Stops a replica's process but retains its entry. The next start replaces both.
     async fn unload(&self, replica: ReplicaId) {
         let end = {
             let mut replicas = self.replicas.lock().expect("no panic while held");
@@ -371,8 +371,8 @@ fn new_token() -> io::Result<String> {
     Ok(hex(&bytes))
 }
 
-/// An address that is free now. Another process may take it before the replica does: then the replica ends, and its
-/// next start finds another one.
+/// Returns an address that is currently free. If another process takes it first, the replica exits and its next start
+/// picks a new address.
 async fn free_address() -> io::Result<SocketAddr> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?.local_addr()
 }
@@ -435,7 +435,7 @@ impl Engine for ProcessEngine {
         *self.open.lock().expect("no panic while held") = Some(Open {
             builtins,
             isolates: isolation.is_ok(),
-            // Without a root of its own another user could not reach the program.
+            // Without a separate root, another user could not access the program.
             user: user.filter(|_| isolation.is_ok()),
         });
         Ok(EngineFacts {
@@ -514,7 +514,7 @@ impl Engine for ProcessEngine {
         let mut replicas = self.replicas.lock().expect("no panic while held");
         for (replica, measured) in &mut measured {
             if let Some(entry) = replicas.get_mut(replica) {
-                // A process that nobody waited for takes its time along.
+                // The CPU time of a process that was never reaped disappears from the total.
                 entry.cpu_time = entry.cpu_time.max(measured.cpu_time);
                 measured.cpu_time = entry.cpu_time;
             }

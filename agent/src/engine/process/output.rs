@@ -1,4 +1,4 @@
-//! The output of one child: its last lines, kept in memory, and their readers.
+//! Buffers a child's most recent output in memory, and streams it to readers.
 
 use std::{
     collections::VecDeque,
@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::engine::{LogsWanted, Written};
 
-/// How much of a replica's output is kept, in bytes.
+/// The size of the buffer, in bytes.
 const KEPT: usize = 64 << 10;
 
 /// The cost of a line in addition to its text.
@@ -25,7 +25,7 @@ pub(super) struct Output(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     lines: Mutex<Lines>,
-    /// How many lines were ever written; `u64::MAX` once the output has ended.
+    /// The total number of lines written, or `u64::MAX` once the output is closed.
     written: watch::Sender<u64>,
 }
 
@@ -53,12 +53,12 @@ impl Lines {
         }
     }
 
-    /// Number of the first line that is kept.
+    /// Returns the number of the oldest buffered line.
     fn first(&self) -> u64 {
         self.next - u64::try_from(self.kept.len()).unwrap_or(0)
     }
 
-    /// The kept lines from number `from` on.
+    /// Returns the buffered lines, starting at number `from`.
     fn from(&self, from: u64) -> Vec<Written> {
         let skip = usize::try_from(from.saturating_sub(self.first())).unwrap_or(usize::MAX);
         let lines = self.kept.iter().skip(skip);
@@ -103,7 +103,7 @@ impl Output {
         self.0.written.send_replace(u64::MAX);
     }
 
-    /// The end of the output, as it was written.
+    /// Returns the most recent output, unmodified.
     pub(super) fn tail(&self) -> Vec<u8> {
         let lines = self.0.lines.lock().expect("no panic while held");
         let last = lines.kept.iter().rev().take(8).rev();

@@ -1,7 +1,7 @@
 //! Confines a process before it becomes a replica: `bramble sandbox --memory … -- program …`.
 //!
-//! Runs in the child, after the engine started it and before the replica's program takes its place, because a
-//! process can only confine itself. One thread, no runtime.
+//! A process can only confine itself, so this code runs in the child, just before it executes the replica's program. It
+//! uses one thread and no runtime.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -40,7 +40,7 @@ pub(super) const SECRETS: &str = "var/openfaas/secrets";
 /// Path of the source code of a replica's function, below its root.
 pub(super) const SOURCE: &str = "home/app/function";
 
-/// Most processes that all replicas of a machine may have together, where they have a user of their own.
+/// The maximum number of processes for all replicas on a machine, if they run as a dedicated user.
 const PROCESSES: u64 = 4096;
 
 /// The settings of the sandbox.
@@ -50,7 +50,7 @@ pub(super) struct Settings {
     pub(super) memory: Option<u64>,
     /// Most files that each process may have open.
     pub(super) files: Option<u64>,
-    /// Directory that becomes the root of its files, with namespaces of its own.
+    /// The directory that becomes its root, in new namespaces.
     pub(super) root: Option<PathBuf>,
     /// Directory that is mounted as its `/tmp`.
     pub(super) tmp: Option<PathBuf>,
@@ -64,7 +64,7 @@ pub(super) struct Settings {
     pub(super) hostname: Option<String>,
     /// User that it runs as.
     pub(super) user: Option<u32>,
-    /// Process whose end also ends it.
+    /// The process whose exit also kills this one.
     pub(super) die_with: Option<u32>,
     /// The program to run, with its arguments.
     pub(super) program: Vec<OsString>,
@@ -147,7 +147,8 @@ pub fn exec(arguments: impl IntoIterator<Item = OsString>) -> io::Error {
 fn confine(settings: &Settings) -> io::Result<()> {
     let during =
         |doing: &'static str| move |error| io::Error::other(format!("sandbox: failed to {doing}: {error}"));
-    // It has inherited the number of the node, which is to outlive it. Where this is forbidden, all else still holds.
+    // Replaces the score inherited from the node, which must outlive it. The other limits still apply if this is
+    // denied.
     _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE.to_string());
     if let Some(root) = &settings.root {
         isolate(root, settings).map_err(during("separate the replica from this machine"))?;

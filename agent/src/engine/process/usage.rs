@@ -1,4 +1,4 @@
-//! What replicas use, added up over their processes: one look at `/proc` for all of them.
+//! Sums the resource usage of each replica's processes, in a single scan of `/proc`.
 
 use std::{collections::BTreeMap, fs, iter, path::Path, time::Duration};
 
@@ -6,7 +6,7 @@ use api::{Memory, ReplicaId};
 
 use crate::engine::Measured;
 
-/// More generations of processes than a replica has; a process id that is used again could make them a circle.
+/// The maximum depth of a process tree. It prevents an endless loop if a reused process id forms a cycle.
 const GENERATIONS: usize = 64;
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ struct Process {
     measured: Measured,
 }
 
-/// What replicas have used, by the id of their first process. Memory that processes share counts for each of them.
+/// Returns the usage of replicas, given the ids of their first processes. Shared memory is counted once per process.
 pub(super) fn of(proc: &Path, leaders: &BTreeMap<u32, ReplicaId>) -> BTreeMap<ReplicaId, Measured> {
     let entries = fs::read_dir(proc).into_iter().flatten().flatten();
     let processes: BTreeMap<u32, Process> = entries
@@ -42,7 +42,7 @@ fn read(stat: &str) -> Option<Process> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
     let number = |index: usize| fields.get(index)?.parse::<u64>().ok();
-    // Its own time as a program and in the kernel, then that of its children that have ended.
+    // User and system time of the process, then of its reaped children.
     let ticks = number(11)? + number(12)? + number(13)? + number(14)?;
     let pages = number(21)?;
     Some(Process {
@@ -62,7 +62,7 @@ mod tests {
     fn a_replica_has_used_what_its_processes_have_and_those_that_ended() {
         let proc = tempfile::tempdir().unwrap();
         let second = rustix::param::clock_ticks_per_second();
-        // (id, name, parent, its seconds, those of its ended children, pages)
+        // (id, name, parent, own seconds, seconds of reaped children, pages)
         for (id, name, parent, own, ended, pages) in [
             (1, "init", 0, 900, 900, 900),
             (10, "fwatchdog", 1, 1, 5, 3),

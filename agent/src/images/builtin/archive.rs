@@ -1,7 +1,8 @@
-//! Packs the built-in functions as images, in the form that every `docker load` reads (`docker save`, version 1).
+//! Packs the built-in functions as images, in the format that every `docker load` accepts (`docker save`, version 1).
 //!
-//! One layer with both files serves all images, so an engine keeps it once; the images differ in their settings only, and those that
-//! need a program of this machine have it in a second layer. The same files give the same bytes: no names of this machine.
+//! All images share one layer with both binaries, so the engine stores it once. They differ only in their
+//! configuration, and in a second layer for those that need a host program. The output is reproducible and contains no
+//! names from this machine.
 
 use std::{
     collections::BTreeMap,
@@ -57,7 +58,7 @@ struct ImageConfig<'a> {
 struct ContainerConfig {
     user: &'static str,
     env: Vec<String>,
-    /// As in OpenFaaS' images, and no entry point: that would take the `CMD` of an image made from this one for arguments.
+    /// Set as in OpenFaaS images. There is no entry point, because it would treat a derived image's `CMD` as arguments.
     cmd: Vec<String>,
     working_dir: &'static str,
     labels: BTreeMap<&'static str, String>,

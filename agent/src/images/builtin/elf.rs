@@ -1,4 +1,4 @@
-//! Checks whether a file is a program that runs in an empty image.
+//! Checks whether a file is a program that can run in an empty image.
 
 use api::Platform;
 
@@ -11,7 +11,7 @@ pub enum ElfError {
     /// It asks for a dynamic loader.
     #[error("it needs the loader {0}, which an empty image does not have")]
     Dynamic(String),
-    /// Made for a processor that no node has.
+    /// The program is built for an unsupported architecture.
     #[error("it is made for an unknown processor ({0})")]
     Machine(u16),
 }
@@ -19,10 +19,10 @@ pub enum ElfError {
 const PT_LOAD: u64 = 1;
 const PT_INTERP: u64 = 3;
 
-/// The platform that the static program `bytes` runs on.
+/// Returns the platform of the static program in `bytes`.
 ///
 /// # Errors
-/// [`ElfError`] where it is no program, or not static.
+/// Fails if the file is not a program or is not statically linked.
 pub(super) fn check_static(bytes: &[u8]) -> Result<Platform, ElfError> {
     let elf = Elf::open(bytes).ok_or(ElfError::NotElf)?;
     if let Some(loader) = elf.loader().ok_or(ElfError::NotElf)? {
@@ -39,7 +39,7 @@ pub(super) fn check_static(bytes: &[u8]) -> Result<Platform, ElfError> {
     }
 }
 
-/// Largest memory pages that the program whose beginning is `bytes` can be loaded with, where that can be told.
+/// Returns the largest page size that a program supports, if its first `bytes` reveal it.
 pub(crate) fn page_bytes(bytes: &[u8]) -> Option<u32> {
     Elf::open(bytes)?.page_bytes()
 }

@@ -1,7 +1,7 @@
-//! The layers of built-in images: our two files for all of them, and a program of this machine for those that need one.
+//! Writes the layers of built-in images: one with our two binaries, and one with a host program if needed.
 //!
-//! A layer is written twice, the first time only to measure it: so it is never in memory as a whole. The same files give the same
-//! bytes: no owners, and no times but those of a program's files, which Python compares with those in its compiled ones.
+//! Each layer is written twice, first only to measure it, so it is never fully in memory. The output is reproducible:
+//! it has no owners, and no times except those of a program's files, which Python compares with its compiled files.
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +21,7 @@ use super::{Builtins, Program, python};
 const PASSWD: &str = "root:x:0:0:root:/root:/sbin/nologin\napp:x:12000:12000:app:/home/app:/sbin/nologin\n";
 const GROUP: &str = "root:x:0:\napp:x:12000:\n";
 
-/// What is in a layer.
+/// The contents of a layer.
 #[derive(Clone, Debug)]
 pub(super) enum Content {
     /// The watchdog, the functions, and what they expect around them.
@@ -157,7 +157,7 @@ impl Copies<'_, '_> {
         Ok(())
     }
 
-    /// Makes the folders above `path`: an engine gives missing ones rights of its own.
+    /// Adds the parent directories of `path`, because an engine would create missing ones with other permissions.
     fn way_to(&mut self, path: &Path) -> io::Result<()> {
         let above: Vec<&Path> = path.ancestors().skip(1).collect();
         // The root is there.

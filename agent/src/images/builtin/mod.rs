@@ -1,10 +1,10 @@
-//! The built-in functions: the files that ship beside the program, and the images made of them.
+//! Loads the built-in functions that ship with Bramble, and creates images from them.
 //!
-//! Two static files, `fwatchdog` and `functions`, are all that a built-in function needs, but for a [`Program`] of this machine that
-//! some runtimes need; `functions list --json` lists the functions. [`Archive`] packs them as images for Docker; the process engine
-//! runs them as they are.
+//! A built-in function needs only two static binaries, `fwatchdog` and `functions`, plus a host [`Program`] for some
+//! runtimes. `functions list --json` lists the functions. [`Archive`] packs the files as Docker images, and the process
+//! engine runs them directly.
 //!
-//! Not here: the functions themselves (the `functions` and `watchdog` crates).
+//! The functions themselves are in the `functions` and `watchdog` crates.
 
 mod archive;
 pub(crate) mod elf;
@@ -34,7 +34,7 @@ pub use program::{Need, Program, Programs};
 pub use python::NoPython;
 pub use table::{Function, Mode, Table};
 
-/// Label of a built-in image: identifies the files that it was made of.
+/// The label that identifies the files from which a built-in image was created.
 pub const LABEL: &str = "bramble.builtin";
 
 /// Label of a built-in image with a program of its machine: the version of that.
@@ -55,7 +55,7 @@ pub enum BuiltinError {
         #[source]
         source: io::Error,
     },
-    /// A file that images cannot be made of.
+    /// A file cannot be used in an image.
     #[error("{} cannot go into an image: build it static (`make builtin` does)", path.display())]
     NotStatic {
         /// The file.
@@ -95,10 +95,10 @@ pub fn name_of(image: &str) -> Option<&str> {
 }
 
 impl Builtins {
-    /// Reads and checks the files in `directory`, and asks `functions` what it has. Blocks for some milliseconds.
+    /// Reads and checks the files in `directory`, and lists the functions. Blocks for a few milliseconds.
     ///
     /// # Errors
-    /// [`BuiltinError`], each with the cure.
+    /// Returns a [`BuiltinError`] that includes the fix.
     pub fn load(directory: &Path) -> Result<Self, BuiltinError> {
         let mut hash = Sha256::new_with_prefix([FORMAT]);
         let mut platform = None;

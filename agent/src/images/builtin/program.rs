@@ -1,4 +1,4 @@
-//! Programs of this machine that runtimes need, with all files that these need in turn.
+//! Finds the host programs that runtimes need, together with their dependencies.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +28,7 @@ pub enum Need {
 /// A program of this machine: the files that it needs, at the paths that they have here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// What it is needed as.
+    /// The requirement that it satisfies.
     pub need: Need,
     /// Identifies its version.
     pub version: String,
@@ -82,11 +82,10 @@ fn note_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
 pub struct Programs(Mutex<BTreeMap<Need, Arc<Program>>>);
 
 impl Programs {
-    /// The program that is needed, if one is. It is looked for at first, and again after a failure, or when the system was
-    /// upgraded and has other files.
+    /// Returns the required program, if any. The result is cached, and refreshed after a failure or a system upgrade.
     ///
     /// # Errors
-    /// [`NoPython`], with the cure.
+    /// Returns [`NoPython`], which includes the fix.
     pub async fn get(&self, need: Option<Need>) -> Result<Option<Arc<Program>>, NoPython> {
         let Some(need) = need else { return Ok(None) };
         let mut known = self.0.lock().await;
@@ -141,7 +140,7 @@ mod tests {
         ];
         assert_eq!(shell.links, links.into());
 
-        // What is in a folder that is needed as a whole is there already.
+        // Files inside a directory that is included entirely are not added again.
         let mut shell = program();
         shell.add(&root.join("usr/lib")).unwrap();
         shell.add(&root.join("lib/arm/libz.so.1.3")).unwrap();

@@ -1,7 +1,7 @@
-//! The CPython of this machine, for functions that are written in Python, and which files it needs.
+//! Finds the host's CPython and the files that it needs, for functions written in Python.
 //!
-//! Python itself is asked (`python.py`): it knows where its standard library is, and the loader tells it the shared libraries that
-//! this loads, by the names under which it looks for them.
+//! Python reports them itself (`python.py`): it knows where its standard library is, and gets the names of the required
+//! shared libraries from the loader.
 
 use std::{
     fs, io,
@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use super::program::{Need, Program};
 
-/// Where replicas find it, and where Debian has its own, which is preferred to others in the PATH.
+/// The path inside replicas. It is also the path of Debian's Python, which is preferred to others in `PATH`.
 const PROGRAM: &str = "/usr/bin/python3";
 
 /// Certificates for TLS, as Debian has them.
@@ -44,14 +44,14 @@ pub(super) fn is_left_out(name: &str) -> bool {
     LEFT_OUT.iter().any(|beginning| name.starts_with(beginning))
 }
 
-/// There is no CPython here that functions can use.
+/// The host has no usable CPython.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "functions in Python need Python 3.9 or later with its standard library, which this Pi lacks ({0}); install python3 on this Pi"
 )]
 pub struct NoPython(String);
 
-/// What `python.py` prints.
+/// The output of `python.py`.
 #[derive(Debug, Deserialize)]
 struct Needs {
     version: String,
@@ -61,10 +61,10 @@ struct Needs {
     certificates: PathBuf,
 }
 
-/// Finds it, and asks it what it needs. Blocks for a tenth of a second on a PC.
+/// Finds Python and queries its dependencies. Blocks for about 100 ms on a PC.
 ///
 /// # Errors
-/// [`NoPython`], with the cure.
+/// Returns [`NoPython`], which includes the fix.
 pub(super) fn find() -> Result<Program, NoPython> {
     let of = |program| ask(program).and_then(|needs| with_files(&needs));
     of(PROGRAM)
@@ -81,7 +81,7 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     for library in needs.libraries.iter().filter(|library| library.is_absolute()) {
         python.add(library)?;
     }
-    // Where else the loader looks for libraries, and the times of the world's regions.
+    // The loader's library cache and the time zone data.
     for path in ["/etc/ld.so.cache", "/usr/share/zoneinfo", CERTIFICATES].map(Path::new) {
         if path.exists() {
             python.add(path)?;
@@ -97,7 +97,7 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     if program != Path::new(PROGRAM) {
         python.links.insert(PROGRAM.into(), program);
     }
-    // An update of the system may mend a library, and leave Python as it is.
+    // A system update may fix a library without changing Python itself.
     let mut version = Sha256::new_with_prefix(&needs.version);
     for file in python.files.iter().filter(|file| file.is_file()) {
         let found = fs::metadata(file)?;

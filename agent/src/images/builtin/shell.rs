@@ -1,5 +1,5 @@
-//! The POSIX shell of this machine, for functions that are shell scripts, and which files it needs: on Debian `dash`, the C library
-//! and the loader, 2 MB in all.
+//! Finds the host's POSIX shell and the files that it needs, for shell functions. On Debian these are `dash`, the C
+//! library and the loader, 2 MB in total.
 
 use std::{fs, io, path::Path, process::Command};
 
@@ -11,7 +11,7 @@ use super::{
     program::{Need, Program},
 };
 
-/// Where machines have it. There replicas find it, too, in place of the built-in one.
+/// The shell's path on the host and inside replicas, where it replaces the built-in shell.
 const SHELL: &str = "/bin/sh";
 
 /// Finds it, and asks the loader what it needs. Blocks for some milliseconds.

@@ -1,4 +1,4 @@
-//! The table of built-in functions, as `functions list --json` prints it.
+//! Parses the table of built-in functions that `functions list --json` prints.
 
 use std::collections::BTreeMap;
 
@@ -26,9 +26,9 @@ pub struct Function {
     pub name: String,
     /// Its display name.
     pub title: String,
-    /// What it does, in a sentence.
+    /// A one-sentence description.
     pub sentence: String,
-    /// The command that the watchdog runs; absent where the function answers HTTP itself.
+    /// The command that the watchdog runs; absent if the function serves HTTP itself.
     #[serde(default)]
     pub fprocess: Option<String>,
     /// How requests reach it.
@@ -42,7 +42,7 @@ pub struct Function {
     /// The variable that chooses its port.
     #[serde(default = "port")]
     pub port_env: String,
-    /// Whether it is no function for people to deploy, but runs theirs: it is not in the store.
+    /// Whether this is a runtime for users' code, which is not listed in the store.
     #[serde(default)]
     pub hidden: bool,
     /// The program of its machine that it needs.
@@ -62,12 +62,12 @@ pub enum Mode {
     Serializing,
     /// The watchdog hands requests to a server that it runs.
     Http,
-    /// The function answers HTTP itself.
+    /// The function serves HTTP itself.
     Direct,
 }
 
 impl Mode {
-    /// The watchdog's word for it; `None` where there is no watchdog.
+    /// Returns the watchdog's name for this mode, or `None` if there is no watchdog.
     pub fn of_watchdog(self) -> Option<&'static str> {
         match self {
             Self::Serializing => Some("serializing"),

@@ -95,7 +95,7 @@ fn a_board_without_a_sensor_for_it_does_not_say_that_its_power_supply_is_strong_
     ];
     let on = |revision| [chip[0], chip[1], ("proc/cpuinfo", revision)];
     assert_eq!(under_voltage(&on("Revision : a020d3\n")), Some(false));
-    // A Zero 2 W: its firmware answers, but has no sensor.
+    // The firmware of a Zero 2 W responds, but the board has no sensor.
     assert_eq!(under_voltage(&on("Revision : 902120\n")), None);
     assert_eq!(under_voltage(&[("proc/cpuinfo", "Revision : a020d3\n")]), None);
 }

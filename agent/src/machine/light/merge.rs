@@ -1,4 +1,4 @@
-//! Merges the leader's light signal with the state that only this node knows. Pure.
+//! Combines the leader's light signal with this node's local state, without I/O.
 
 use std::time::Duration;
 
@@ -40,8 +40,8 @@ pub enum Stage {
     Leaving,
 }
 
-/// What to show at `now`, the time since this node started. A node that is cut off shows the brightness and the replicas
-/// of which it heard last.
+/// Returns the signal to show at `now`, the time since this node started. A disconnected node shows the last brightness
+/// and replicas that it received.
 pub fn merge(own: &LocalStatus, now: Duration) -> Light {
     let told = own.told.as_ref();
     let says = match (own.stage, told) {

@@ -1,7 +1,7 @@
-//! This node's light: the leader's signal, merged with the state that only this node knows (`merge`, pure), on the
-//! node's lamp (`hardware`).
+//! Drives this node's status light, which combines the leader's signal with the node's local state.
 //!
-//! The agent drives it: a program that hangs or was killed confirms nothing, and its light stops within two seconds.
+//! The agent must confirm the signal continuously, so the light turns off within two seconds if the process hangs or is
+//! killed.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ pub use merge::{LocalStatus, Stage, merge};
 /// Time between two confirmations of the signal; a player forgets one that was confirmed more than 1.5 s ago.
 const CONFIRM: Duration = Duration::from_millis(500);
 
-/// How long a light may take to go dark when its node ends.
+/// The time limit for turning the light off when the node stops.
 const GO_DARK: Duration = Duration::from_secs(1);
 
 /// Controls this node's light. Clones control the same one.
@@ -50,7 +50,7 @@ impl NodeLight {
         });
     }
 
-    /// While this node waits to be admitted, identifies its board for so long from now.
+    /// Blinks the identification signal for this duration, while the node waits to be admitted.
     pub fn identify(&self, long: Duration) {
         let until = self.began.elapsed().saturating_add(long);
         self.own.send_modify(|own| own.identify_until = Some(until));
@@ -61,7 +61,7 @@ impl NodeLight {
         self.own.send_modify(|own| own.keep_plugged = keep);
     }
 
-    /// Takes over the signal from a leader's answer.
+    /// Records the signal from the leader's response.
     pub(crate) fn told(&self, light: Light) {
         let now = self.began.elapsed();
         self.own.send_modify(|own| {
@@ -72,8 +72,8 @@ impl NodeLight {
         });
     }
 
-    /// Shows the signals on the light that `config` names, on the machine whose files are below `root`, until `dark`. A
-    /// light that does not work is logged once and never makes a node unhealthy.
+    /// Drives the light that `config` names until `dark` is cancelled. `root` is the root of the machine's files. A
+    /// broken light is logged once, and never makes the node unhealthy.
     pub async fn drive(self, config: LightConfig, root: PathBuf, dark: CancellationToken) {
         let complain = |error| {
             warn!(
@@ -100,7 +100,7 @@ impl NodeLight {
                 () = sleep(CONFIRM) => {}
             }
         }
-        // Its thread may be waiting for a slow bus, or stuck for ever: a light never keeps a node from ending.
+        // The player's thread may be slow or stuck, and must not prevent the node from stopping.
         let (ended, end) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             drop(player);
@@ -149,7 +149,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_light_that_is_stuck_keeps_no_node_from_ending() {
-        /// Never answers again.
+        /// A lamp that blocks forever.
         struct Stuck;
         impl hardware::light::Lamp for Stuck {
             fn show(&mut self, _: &Frame) -> Result<(), hardware::light::LightError> {

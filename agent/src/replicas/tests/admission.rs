@@ -1,9 +1,9 @@
-//! New replicas, and the memory of those that are to end.
+//! Tests that new replicas wait for the memory of stopping ones.
 
 use super::*;
 use crate::replicas::admission::WAITS;
 
-/// Orders for replicas that request so many MiB each, by their numbers.
+/// Orders replicas, given their numbers and memory requests in MiB.
 fn order(world: &mut World, requests: &[(u64, u32)]) {
     let replica = |(number, mib): &(u64, u32)| {
         let desired = function(&format!(r#","requests":{{"memory":"{mib}Mi"}}"#));

@@ -1,4 +1,4 @@
-//! The engine goes away and comes back, which is not the function's fault.
+//! Tests that functions are not blamed for an engine outage.
 
 use super::*;
 
@@ -11,7 +11,7 @@ impl World {
         }
     }
 
-    /// Begins the step that is due.
+    /// Starts the step that is due.
     fn begin(&mut self) -> Step {
         self.replicas.steps(self.now).remove(0)
     }

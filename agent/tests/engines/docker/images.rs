@@ -40,7 +40,7 @@ pub(crate) fn add(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32, bytes: 
     archive.append_data(&mut header, name, bytes).unwrap();
 }
 
-/// An image that answers with its environment, as an archive; `mark` makes it differ from all others.
+/// Returns the archive of an image that responds with its environment. `mark` makes it unique.
 fn archive(name: Option<&str>, platform: &str, mark: &str) -> Vec<u8> {
     let config = json!({
         "Env": ["PATH=/usr/bin", "fprocess=functions env", "mode=serializing"],

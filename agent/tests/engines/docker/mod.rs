@@ -1,7 +1,7 @@
-//! The Docker engine on a real Docker.
+//! Tests the Docker engine against a real Docker daemon.
 //!
-//! The socket is that of `DOCKER_HOST`, else the usual one. Where no Docker answers the tests fail and say so, unless
-//! `BRAMBLE_TEST_WITHOUT_DOCKER=1` declares that this is expected.
+//! The tests use `DOCKER_HOST` or the standard socket. They fail if Docker does not respond, unless
+//! `BRAMBLE_TEST_WITHOUT_DOCKER=1` is set.
 
 mod images;
 mod log_shares;
@@ -23,7 +23,7 @@ use world::{R1, R2, desired, start, stop, with_docker};
 
 use crate::written;
 
-/// Sends `body` to a function and returns status and answer.
+/// Sends `body` to a function, and returns the response's status and body.
 pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, Vec<u8>) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let head = format!(
@@ -206,7 +206,7 @@ fn only_this_nodes_containers_are_seen_and_only_its_strangers_removed() {
 #[test]
 fn a_program_that_ends_is_told_with_its_last_words() {
     with_docker(async |world| {
-        // The watchdog refuses to start without a valid mode, and says so.
+        // The watchdog refuses to start without a valid mode, and logs the reason.
         let broken = desired(
             "env",
             "bramble/env:latest",
@@ -232,7 +232,7 @@ fn a_program_that_ends_is_told_with_its_last_words() {
 #[test]
 fn a_replica_that_takes_too_much_memory_is_told_from_one_that_crashed() {
     with_docker(async |world| {
-        // `tac` has to keep its whole input, and /dev/zero never ends.
+        // `tac` buffers its entire input, and /dev/zero is endless.
         let mut greedy = sh(
             "cat",
             r#","envVars":{"mode":"http","upstream_url":"http://127.0.0.1:3000"},"limits":{"memory":"16Mi"}"#,
@@ -260,7 +260,7 @@ fn a_stopped_replica_finishes_what_it_has() {
         assert_eq!(invocation.await.unwrap(), 200);
         assert!(began.elapsed() < grace, "it was killed after its grace");
         assert!(world.list().await.is_empty());
-        // Stopping an absent replica is no error.
+        // Stopping an absent replica is not an error.
         world.run(stop(R1)).await;
     });
 }

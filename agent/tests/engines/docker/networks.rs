@@ -51,7 +51,7 @@ fn a_second_network_of_the_same_name_is_in_nobodys_way() {
             labels: first.labels,
             ..NetworkCreateRequest::default()
         };
-        // Docker 25 and later make none.
+        // Docker 25 and later refuse to create it.
         _ = world.docker.create_network(second).await;
         start_several(world).await;
         assert_eq!(networks(world).await.len(), 1);
@@ -63,7 +63,7 @@ fn the_node_keeps_its_address_for_functions_when_its_network_is_made_again() {
     with_docker(async |world| {
         let first = networks(world).await.remove(0);
         prune(world).await;
-        // From a range that Docker does not assign by itself.
+        // Uses a range that Docker does not assign automatically.
         let number = world
             .config
             .node

@@ -1,4 +1,4 @@
-//! Replicas that nobody calls: frozen, or stopped and started again.
+//! Tests freezing, stopping and resuming idle replicas.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +25,7 @@ fn a_frozen_replica_answers_again_when_it_is_thawed() {
         }
         assert_eq!(world.state(R1).await, State::Frozen { address });
         let call = tokio::spawn(invoke(address, b""));
-        // Takes longer than an answer of one that is awake.
+        // This takes longer than a running replica needs to respond.
         world.inspect(R1).await;
         assert!(!call.is_finished(), "it was not frozen");
         for _ in 0..2 {

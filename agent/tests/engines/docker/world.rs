@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    /// The replica's address, once it answers.
+    /// Returns the replica's address once it responds.
     pub(crate) async fn ready(&self, replica: ReplicaId) -> std::net::SocketAddr {
         let began = Instant::now();
         loop {
@@ -183,7 +183,7 @@ impl World {
         }
     }
 
-    /// The replica's ending, once it has ended.
+    /// Waits for the replica to exit, and returns how it did.
     pub(crate) async fn ending(&self, replica: ReplicaId) -> agent::engine::Ending {
         let began = Instant::now();
         loop {

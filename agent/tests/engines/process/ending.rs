@@ -1,4 +1,4 @@
-//! How replicas end, and what they take along.
+//! Tests how replicas exit, and that their processes exit with them.
 
 use std::{
     io::BufRead,
@@ -15,7 +15,7 @@ use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 
 use super::{R1, World, builtin_dir, example, invoke, is_ready};
 
-/// Whether a process exists and has not ended.
+/// Returns whether a process exists and has not exited.
 fn is_alive(pid: &str) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }
@@ -43,7 +43,7 @@ async fn children_end_when_their_node_is_killed() {
             sleep(Duration::from_millis(10)).await;
         }
     }
-    // One is busy: the process of its invocation has to end, too.
+    // One replica is busy, so the process of its call must exit too.
     let (_invocation, grandchildren) = keep_busy(replicas[0].1, &replicas[0].0).await;
 
     drop(node);

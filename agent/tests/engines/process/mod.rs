@@ -51,7 +51,7 @@ fn example() -> PathBuf {
     example
 }
 
-/// An engine with a directory of its own.
+/// An engine with a temporary directory.
 struct World {
     engine: ProcessEngine,
     directory: TempDir,
@@ -114,7 +114,7 @@ impl World {
             .map_err(|error| error.in_words())
     }
 
-    /// Starts a replica and waits until it answers.
+    /// Starts a replica and waits until it responds.
     async fn start(&self, replica: ReplicaId, image: &str, extra: &str) -> SocketAddr {
         self.try_start(replica, image, extra).await.unwrap();
         let began = Instant::now();
@@ -138,7 +138,7 @@ impl World {
         assert_eq!(invoke(shell, b"a\nb\n").await, (200, b"a\nb\n".to_vec()));
     }
 
-    /// Whether replicas have files of their own.
+    /// Returns whether replicas have a separate root directory.
     fn isolates(&self) -> bool {
         !self.warnings[0].contains("see this machine's files")
     }

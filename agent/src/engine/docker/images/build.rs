@@ -1,7 +1,7 @@
-//! Builds images with the builder that is part of Docker, also of 20.10: no other program is needed.
+//! Builds images with Docker's classic builder, which is available from 20.10 and needs no other program.
 //!
-//! What it cannot read of newer Dockerfiles was rewritten by the controller. What a build fetches and leaves behind makes
-//! the next one quick, and is removed when the disk runs low.
+//! The controller has already rewritten any Dockerfile syntax that this builder does not support. Base images and
+//! intermediate layers speed up later builds, and are removed when disk space runs low.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -89,7 +89,7 @@ impl DockerImageBuilder {
             built = timeout(LIMIT, images.build(&docker, request, &mut output, &news)) => {
                 built.unwrap_or_else(|_| Err(format!("it took longer than {} hours", LIMIT.as_secs() / 3600)))
             }
-            // Docker ends a build whose connection is closed.
+            // Docker cancels a build when its connection closes.
             () = news.closed() => Err("nobody waits for it any more".to_owned()),
         };
         images.mark_used(&docker, &output).await;
@@ -118,7 +118,7 @@ impl Images {
         let (order, context) = read(request).await?;
         let progress: Progress = {
             let news = news.clone();
-            // One that finds the channel full is no loss.
+            // Progress messages may be dropped if the channel is full.
             Arc::new(move |words| _ = news.try_send(BuildNews::Log(words)))
         };
         for image in &order.built_in {
@@ -140,7 +140,7 @@ impl Images {
                 Err(error) => return Err(output.reason(error)),
             };
             for line in lines {
-                // Nobody there any more: the caller notices.
+                // The caller detects a closed channel.
                 _ = news.send(BuildNews::Log(line)).await;
             }
         }
@@ -152,8 +152,8 @@ impl Images {
         kept.ok_or_else(|| format!("{} was built and is gone again; try again", order.name))
     }
 
-    /// Marks the images that a build used or left as used now, and those that it brought as fetched. After a failure they
-    /// only look older, or stay until somebody removes them.
+    /// Updates the last use of the images that a build used or created, and marks new ones as fetched. If this fails,
+    /// they only appear older, or remain until they are removed manually.
     async fn mark_used(&self, docker: &Docker, output: &Output) {
         let all = self.image_store.image_index.list_all(docker).await;
         for held in all.unwrap_or_default() {
@@ -186,7 +186,7 @@ async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Strin
     Err("the build order is missing or too long".to_owned())
 }
 
-/// How Docker is to build on a node with so much memory.
+/// Returns the build options for a node with this much memory.
 fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
     let memory = memory.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0);
     let memory = memory_for_replicas(Memory::from_bytes(memory)).bytes();
@@ -205,12 +205,12 @@ fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
         .build()
 }
 
-/// What Docker says while it builds.
+/// Parses Docker's build output.
 #[derive(Debug, Default)]
 struct Output {
     /// The images that were there before, by their ids.
     before: BTreeSet<String>,
-    /// The beginnings of the ids of those that the build used or made.
+    /// The abbreviated ids of the images that the build used or created.
     images: BTreeSet<String>,
     /// The node's architecture, as the kernel calls it.
     architecture: String,
@@ -233,7 +233,7 @@ impl Output {
                 Some(_) => Vec::new(),
             };
         }
-        // What programs write to their standard error is coloured red.
+        // Docker colours standard error red.
         let text = message.stream.as_deref().unwrap_or_default();
         self.rest += &text.replace("\u{1b}[91m", "").replace("\u{1b}[0m", "");
         let mut lines = Vec::new();
@@ -250,7 +250,7 @@ impl Output {
             if let Some(step) = line.strip_prefix("Step ") {
                 step.clone_into(&mut self.step);
             }
-            // Behind what a program wrote last, if that has no end of line.
+            // The id may follow a program's output if that does not end in a newline.
             if let Some((_, id)) = line.rsplit_once(" ---> ").filter(|(_, id)| is_id(id)) {
                 self.images.insert(id.to_owned());
             }

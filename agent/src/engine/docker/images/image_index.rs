@@ -1,4 +1,4 @@
-//! The images that Docker holds, with their names and origins.
+//! Lists Docker's images with their names and origins.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -29,7 +29,7 @@ use super::{
 struct Fixed {
     platform: Platform,
     content: String,
-    /// Repositories that it was pulled from or pushed to, where Docker keeps that (Engine API 1.53).
+    /// The repositories that the image was pulled from or pushed to, if Docker records them (Engine API 1.53).
     repositories: Vec<String>,
 }
 
@@ -196,7 +196,7 @@ pub(in super::super) fn content(image: &ImageInspect) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
-/// Repositories that have the image, as far as Docker knows.
+/// Returns the repositories that Docker knows to have the image.
 fn repositories(image: &ImageInspect) -> Vec<String> {
     let pulls = image
         .identity
@@ -276,7 +276,7 @@ mod tests {
         assert_ne!(content(&image("sha256:layer")), content(&other_env));
     }
 
-    /// An entry in the answer to `GET /images/json`.
+    /// Builds an entry of the response to `GET /images/json`.
     fn listed(id: &str, tags: &[&str], digests: &[&str]) -> ImageSummary {
         let list = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
         ImageSummary {

@@ -1,4 +1,4 @@
-//! Transfers Docker's images: gives them to other nodes, takes them from users, and removes them.
+//! Implements [`ImageStore`] for Docker: exports images to other nodes, imports uploads, and removes images.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,7 +66,7 @@ impl DockerImageStore {
 
     /// The image `id` as an archive, without any of its names.
     fn archive(docker: &Docker, id: &str) -> Bytestream {
-        // The stream borrows from the connection, so both go into a task of their own.
+        // The stream borrows from the connection, so both move into a separate task.
         let (docker, id) = (docker.clone(), id.to_owned());
         let (give, take) = mpsc::channel::<Result<Bytes, BoxError>>(PIECES);
         tokio::spawn(async move {
@@ -94,10 +94,7 @@ impl DockerImageStore {
         Ok(lines)
     }
 
-    /// Loads an archive that a user sent, of `length` bytes if the request says so: all images in it, by their names.
-    ///
-    /// # Errors
-    /// [`LoadError`], in words for its sender.
+    /// Loads all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
         let archive = looks_like_an_archive(archive).await?;
         if let (Some(length), Some(disk)) = (length, self.disk().await) {
@@ -275,7 +272,7 @@ impl ImageStore for DockerImageStore {
     }
 }
 
-/// The images that Docker reports as loaded: their names, as people write them, and the ids of unnamed ones.
+/// Parses Docker's load messages into the short names of the named images and the ids of the unnamed ones.
 fn loaded(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
     let mut names = BTreeSet::new();
     let mut ids = Vec::new();

@@ -1,7 +1,7 @@
-//! Marks images that Bramble brought, with the time of their last use: by a tag of its own,
-//! `bramble.local/fetched:ID-SECONDS`. Nothing is stored beside Docker.
+//! Tags the images that Bramble added with their origin and time of last use: `bramble.local/fetched:ID-SECONDS`.
+//! Nothing is stored outside Docker.
 //!
-//! The time is in the tag because containerd's image store does not update the time of a tag that is set again.
+//! The time is part of the tag because containerd's image store does not update a tag's time when it is set again.
 
 use api::images::ImageOrigin;
 use bollard::{
@@ -39,7 +39,7 @@ impl Mark {
         Some(Self { brought, used })
     }
 
-    /// Whether a new mark would say the same.
+    /// Returns whether a new mark would be equivalent.
     fn is_fresh(self, brought: ImageOrigin, now: i64) -> bool {
         self.brought == brought
             && self

@@ -1,7 +1,7 @@
-//! Checks whether the program that an image starts can run with this node's memory pages: a Pi 5 has a kernel with
-//! pages of 16 KiB, and programs that are linked for 4 KiB do not start there.
+//! Checks that an image's program supports this node's page size. The Pi 5 kernel uses 16 KiB pages, and programs
+//! linked for 4 KiB pages do not start on it.
 //!
-//! Only the program that the image names as its entry point is checked, and only where it is a file and no link.
+//! Only the entry point is checked, and only if it is a regular file.
 
 use bollard::{Docker, models::ImageInspect, query_parameters::DownloadFromContainerOptionsBuilder};
 use futures_util::StreamExt;
@@ -21,8 +21,8 @@ const KIND: (usize, [u8; 2]) = (156, [b'0', 0]);
 /// The search path for programs named without a directory, where the image sets none.
 const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Largest memory pages that the program of the image `id` can run with, in bytes, where that can be found out;
-/// `container` was made from it. Checked once.
+/// Returns the largest page size in bytes that the program of image `id` supports, if it can be determined. `container`
+/// must have been created from that image. The result is cached.
 pub(in super::super) async fn largest(
     docker: &Docker,
     image_store: &DockerImageStore,

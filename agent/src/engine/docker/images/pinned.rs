@@ -1,5 +1,5 @@
-//! Provides exactly the image that a function was deployed with: already here, copied from another node, or fetched
-//! from its registry by its digest.
+//! Provides exactly the image that a function was deployed with. The image is found locally, copied from another node,
+//! or pulled by digest.
 
 use std::{sync::Arc, time::Instant};
 
@@ -30,7 +30,7 @@ pub(in super::super) struct RequestedImage<'a> {
 }
 
 impl Images {
-    /// Makes sure that the image is on this node; returns the engine's id of it.
+    /// Ensures that the image is on this node, and returns the engine's id for it.
     pub(in super::super) async fn ensure_pinned(
         &self,
         docker: &Docker,
