@@ -1,4 +1,4 @@
-//! Responses of the gateway itself, in place of a function's.
+//! Builds the responses that the gateway sends when a function's response is unavailable.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(crate) type Answer = Box<http1::Response<Body>>;
 const ALLOW: Name = Name::new("allow");
 const RETRY_AFTER: Name = Name::new("retry-after");
 
-/// Tells OpenFaaS's cron connector that its call is not made.
+/// The message for OpenFaaS's cron connector, whose calls are not forwarded.
 pub const RUNS_BY_ITSELF: &str =
     "not called: a bramble runs functions by their schedules itself, and needs no cron connector\n";
 
@@ -45,7 +45,7 @@ fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> Answer {
     answer
 }
 
-/// The client has left: the status is counted, and nobody reads the answer.
+/// The client has disconnected. The status is counted, but the response is never read.
 pub(crate) fn client_left() -> Answer {
     plain(
         StatusCode::from_u16(CLIENT_LEFT).expect("three digits"),
@@ -58,8 +58,7 @@ pub(crate) fn no_such_path() -> Answer {
     platform_response(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
-/// No function has this name. The first words are those that OpenFaaS' clients know, and as in OpenFaaS the name is
-/// given in full.
+/// No function has this name. OpenFaaS clients recognise the start of the message, and expect the full name.
 pub(crate) fn unknown_function(function: &str) -> Answer {
     let function = function
         .parse()
@@ -155,7 +154,7 @@ pub(crate) fn too_many(function: &str, most: u32) -> Answer {
     ))
 }
 
-/// All replicas were busy for so long.
+/// All replicas stayed busy until the time limit.
 pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     come_back(format!(
@@ -169,7 +168,7 @@ fn come_back(text: String) -> Answer {
     answer
 }
 
-/// No replica could be reached. OpenFaaS' own words.
+/// No replica could be reached. The message matches OpenFaaS.
 pub(crate) fn unreachable(function: &str) -> Answer {
     platform_response(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -191,7 +190,7 @@ pub(crate) fn unsupported_coding() -> Answer {
     )
 }
 
-/// The function did not answer in time.
+/// The function did not respond in time.
 pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     let text = format!(

@@ -1,6 +1,7 @@
-//! Calls to a function that is not in the route table. It may have been deployed a moment ago, with its route still on the way.
+//! Handles calls to a function that is not in the route table, because its route may still be on the way after a
+//! deployment.
 //!
-//! A function counts as unknown only if the leader confirms, after the call has arrived, that this node's routes are current.
+//! A function is unknown only if the leader confirms, after the call has arrived, that this node's routes are current.
 
 use std::{
     pin::pin,
@@ -58,10 +59,10 @@ pub(crate) struct LatestRevision {
 }
 
 impl Inner {
-    /// Waits for a function of this `name` that is `wanted`. Returns `None` if there is none.
+    /// Waits for a function with this `name` that satisfies `wanted`. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// The response for the client, if this node cannot tell.
+    /// Returns the response for the client if this node cannot confirm that its routes are current.
     pub(crate) async fn arrives(
         &self,
         name: &str,
@@ -97,7 +98,7 @@ impl Inner {
         }
     }
 
-    /// Returns a revision that the leader's routes had after this call began. Waits for as long as there is no leader.
+    /// Returns a revision that the leader's routes had after this call started. Waits while there is no leader.
     async fn latest_revision(&self) -> Generation {
         let LatestRevision { requests, last } = &self.latest_revision;
         let earlier = requests.load(SeqCst);

@@ -1,4 +1,4 @@
-//! The body of a response.
+//! The body type of the gateway's responses.
 
 use std::{
     pin::Pin,
@@ -16,8 +16,8 @@ use crate::{
     pool::PooledBody,
 };
 
-/// The body of a response: a few words, or a replica's data as it arrives. While it exists, its invocation is under
-/// way; when it is dropped, the invocation counts as finished, and unread data is cancelled.
+/// A response body: a short message, or a replica's streamed data. The invocation is in flight as long as the body
+/// exists. Dropping it finishes the invocation and discards any unread data.
 #[derive(Debug, Default)]
 pub struct Body {
     kind: Kind,
@@ -73,12 +73,12 @@ impl Body {
         }
     }
 
-    /// Ties the end of `call` to this body.
+    /// Finishes `call` when this body is dropped.
     pub(crate) fn ends_call(&mut self, call: Call) {
         self.call = Some(call);
     }
 
-    /// Ties the end of a call on this node to this body.
+    /// Finishes the call at the local replica when this body is dropped.
     pub(crate) fn ends_here(&mut self, here: LocalCall) {
         self.here = Some(here);
     }

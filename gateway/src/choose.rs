@@ -1,18 +1,17 @@
 //! Chooses the replica for a call: the less busy of two random ones.
 //!
-//! Two are nearly as good as comparing all, and unlike "the least busy of all" they do not send every gateway of the
-//! bramble to the same replica at the same moment. The load is the one known to this gateway: its own calls, and for
-//! replicas on this node those of all gateways. What other gateways do elsewhere would come with the leader's answers, a
-//! second late: most calls are over by then, and all gateways would turn to the same replica. Equal loads go to this
-//! node, which saves a hop, unless its replica is stopped.
+//! This is nearly as good as comparing all replicas, and does not send every gateway to the same replica at once. The
+//! load is what this gateway knows: its own calls, plus all gateways' calls to local replicas. Remote load would arrive
+//! from the leader a second late, when most calls are over, and would steer all gateways to the same replica. On a tie,
+//! a local replica wins unless it is stopped, which saves a hop.
 
 use api::ReplicaId;
 
 use crate::table::{ReplicaLocation, Target};
 
-/// The replica for the next call; `None` if there is none besides `not`. One that refused a connection lately, or has as
-/// many calls as it takes at once, gets one only if there is no other. `now_ms` is milliseconds since the gateway began; `chance` returns random numbers
-/// below its argument.
+/// Returns the replica for the next call, or `None` if there is none other than `not`. A replica that recently refused
+/// a connection or is at its limit is chosen only as a last resort. `now_ms` is the time since the gateway started, and
+/// `chance` returns a random number below its argument.
 pub(crate) fn choose(
     targets: &[Target],
     not: Option<ReplicaId>,

@@ -1,7 +1,7 @@
-//! Counts invocations, by means of guards.
+//! Counts invocations with guards.
 //!
-//! A call is counted by its guard: started when the guard is made, finished when it is dropped, for whatever reason
-//! (answered, failed, the client disconnected). So the sums always fit: `started = finished + in flight + waiting`.
+//! A call starts when its guard is created, and finishes when the guard is dropped for any reason: a response, a
+//! failure or a disconnect. Therefore `started = finished + in flight + waiting` always holds.
 
 use std::{
     collections::BTreeMap,
@@ -27,28 +27,28 @@ use crate::{
     waiting::Problem,
 };
 
-/// The status counted for a call whose client disconnected before there was an answer (as in nginx).
+/// The status recorded when a client disconnects before the response, as in nginx.
 pub(crate) const CLIENT_LEFT: u16 = 499;
 
-/// The counts of one function since this gateway began, and what its calls share while they wait.
+/// One function's counts since the gateway started, and the state that its waiting calls share.
 #[derive(Debug, Default)]
 pub(crate) struct FunctionCounts {
     started: AtomicU64,
     in_flight: AtomicU32,
     waiting: AtomicU32,
-    /// Nearly every call ends with this status.
+    /// The counts for the status that nearly every call has.
     ok: Ended,
     /// Write-locked when a status is seen for the first time, read-locked otherwise.
     others: RwLock<BTreeMap<u16, Ended>>,
-    /// Where calls wait while all replicas have as many as they take at once.
+    /// The queue for calls while all replicas are at their limit.
     pub(crate) line: Arc<Line>,
-    /// What the leader last said of it.
+    /// The leader's last explanation of why the function cannot run.
     pub(crate) problem: Problem,
-    /// What its source code last failed with.
+    /// The last error from the function's source code.
     pub(crate) last_error: LastError,
 }
 
-/// Calls that ended with one status.
+/// The calls that finished with one status.
 #[derive(Debug, Default)]
 struct Ended {
     count: AtomicU64,
@@ -101,7 +101,7 @@ impl FunctionCounts {
             .collect()
     }
 
-    /// How many calls ended with the usual status.
+    /// Returns the number of calls that finished with the usual status.
     pub(crate) fn succeeded(&self) -> u64 {
         self.ok.count()
     }
@@ -137,7 +137,7 @@ impl FunctionCounts {
     }
 }
 
-/// How many calls ended within which time, in the form that is reported.
+/// Returns the histogram of call durations in the reported format.
 fn by_duration<'a>(all: impl Iterator<Item = &'a Ended>) -> Vec<u64> {
     let mut counts = vec![0; BUCKETS.len() + 1];
     for durations in all.map(Ended::durations) {
@@ -161,15 +161,15 @@ pub(crate) struct ReplicaLoad {
     own: AtomicU32,
     /// Calls running on this node, from any gateway; stays 0 for replicas elsewhere.
     here: AtomicU32,
-    /// Calls that have begun on this node.
+    /// The number of calls that have started on this node.
     begun: AtomicU64,
-    /// Where calls wait while it sleeps; open for replicas elsewhere.
+    /// Holds calls while the replica sleeps. Always open for remote replicas.
     pub(crate) gate: Gate,
-    /// Until when it should be avoided, in milliseconds since the gateway began.
+    /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
     /// How many calls it takes at once; 0 without a limit.
     limit: AtomicU32,
-    /// Where calls that run on this node wait while it has so many.
+    /// The queue for calls on this node while the replica is at its limit.
     line: Arc<Line>,
 }
 
@@ -197,7 +197,7 @@ impl ReplicaLoad {
         self.limit().is_some_and(|most| self.own() >= most)
     }
 
-    /// Notes that it refused a connection or was busy at `now_ms` (milliseconds since the gateway began).
+    /// Records that the replica refused a connection or was busy at `now_ms`.
     pub(crate) fn avoid(&self, now_ms: u64) {
         self.avoid_until_ms.store(now_ms + AVOIDED_MS, Relaxed);
     }
@@ -207,7 +207,7 @@ impl ReplicaLoad {
         self.avoid_until_ms.load(Relaxed) > now_ms
     }
 
-    /// Calls under way, as far as this gateway knows.
+    /// Returns the calls in flight that this gateway knows about.
     pub(crate) fn known(&self) -> u32 {
         self.own.load(Relaxed).max(self.here.load(Relaxed))
     }
@@ -222,7 +222,7 @@ impl ReplicaLoad {
         self.here.load(SeqCst)
     }
 
-    /// Calls that have begun on this node.
+    /// Returns the number of calls that have started on this node.
     pub(crate) fn begun(&self) -> u64 {
         self.begun.load(Relaxed)
     }
@@ -326,12 +326,12 @@ impl Call {
         }
     }
 
-    /// What is counted of its function.
+    /// Returns the counts of the called function.
     pub(crate) fn counts(&self) -> &Arc<FunctionCounts> {
         &self.counts
     }
 
-    /// Notes its status; the call ends when the response's last byte is sent.
+    /// Records the status. The call finishes when the last byte of the response is sent.
     pub(crate) fn answered(&mut self, status: StatusCode) {
         self.status = status.as_u16();
     }

@@ -1,4 +1,4 @@
-//! Sends a request to a replica on this node. The same for a client of this node and for another node's gateway.
+//! Sends a request to a replica on this node, whether it came from a client or from another gateway.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,14 +21,14 @@ use crate::{
     table::Target,
 };
 
-/// How long a call waits for its turn at a replica with a limit until it looks for another one: its gateway does not know what
-/// others send there.
+/// The time that a call waits for its turn at a limited replica before it tries another one. Its gateway cannot see
+/// the calls that other gateways send there.
 const TURN_LIMIT: Duration = Duration::from_millis(250);
 
-/// The same for a call that could not be sent a second time.
+/// The time that a call waits for its turn if it cannot be sent again.
 const LONG_TURN_LIMIT: Duration = Duration::from_secs(50);
 
-/// Pause after a watchdog said that its function still works on another call, whose client left.
+/// The delay after a watchdog reports that its function is still processing an abandoned call.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Inner {
@@ -45,7 +45,7 @@ impl Inner {
         let local = match local.filter(|_| !target.load.gate.is_closed()) {
             Some(local) => local,
             None => {
-                // Nothing was sent yet: another replica may answer, if there is time left.
+                // Nothing was sent yet, so another replica can be tried if there is time.
                 let set = self.table.load().routes.gateway.upstream_timeout();
                 let wait = set.unwrap_or(self.config.wait_limit);
                 let patience = if outgoing.source.is_short() {
@@ -107,7 +107,7 @@ impl Inner {
     }
 }
 
-/// A request that may upgrade the connection, on a connection of its own.
+/// Sends an upgrade request on a dedicated connection.
 async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
     let broken = |error: hyper::Error| LocalError::Broken(error.into());
     let request = outgoing.to_replica(path::to_replica(path), &local.host);
@@ -118,7 +118,7 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answe
         .handshake(TokioIo::new(stream))
         .await
         .map_err(broken)?;
-    // Ends with the connection, or once it is handed over.
+    // The task finishes when the connection closes or is upgraded.
     tokio::spawn(connection.with_upgrades());
     let answer = sender.send_request(request).await.map_err(broken)?;
     let mut answer: Answer = Box::new(answer.map(Body::from).into());

@@ -1,8 +1,8 @@
-//! Drains the request body of a client that is still sending when its response is there.
+//! Drains the request body of a client that is still sending when the response is ready.
 //!
-//! A response may come before the client has sent everything: from a function that does not read its input, or as a
-//! rejection of a body that is too long. Closing the connection then would reset it, and the client would lose the
-//! response before reading it. So the rest is read and discarded, within limits.
+//! A response can be ready early if a function ignores its input or a body is too large. Closing the connection at that
+//! point would reset it, and the client would lose the response. The rest of the body is therefore read and discarded,
+//! within limits.
 
 use std::{
     any::Any,
@@ -38,7 +38,7 @@ impl From<Incoming> for DrainedBody {
 }
 
 impl DrainedBody {
-    /// The same; drops `guard` as soon as its end was read, or nobody wants it any more.
+    /// Holds `guard` until the body has been read completely or is dropped.
     pub fn with_guard(mut self, guard: impl Send + Sync + 'static) -> Self {
         self.until_read = Some(Box::new(guard));
         self
@@ -55,7 +55,7 @@ impl Drop for DrainedBody {
     }
 }
 
-/// Reads to the end, or up to the limits.
+/// Discards the rest of the body, within the limits.
 async fn forget(mut rest: Incoming) {
     let mut bytes = 0;
     while let Some(Ok(frame)) = rest.frame().await {

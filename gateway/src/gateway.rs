@@ -40,7 +40,7 @@ pub struct GatewayConfig {
     /// Longest time from the last piece of a request that was sent to the function to the beginning of its response, if the
     /// bramble has no other setting. The response itself has no time limit.
     pub invoke_limit: Duration,
-    /// The same for the time that a request waits for a replica of its function to become ready, or for its turn at one.
+    /// The default time that a request waits for a ready replica, or for its turn at one.
     pub wait_limit: Duration,
     /// Most invocations of one function that clients of this node may have under way or waiting. Each takes some 30 kB and
     /// a connection on both sides, which other functions and the portal need too.
@@ -74,7 +74,7 @@ pub(crate) struct Inner {
     /// Changes with every table: waiting calls check it again.
     pub(crate) changed: watch::Sender<()>,
     pub(crate) latest_revision: LatestRevision,
-    /// Notified when a call began to wait for a replica.
+    /// Notified when a call starts waiting for a replica.
     pub(crate) wake: Notify,
     /// How many replicas of this node were woken from their sleep by a call.
     pub(crate) wakes: Arc<AtomicU64>,
@@ -133,8 +133,7 @@ impl Gateway {
         });
     }
 
-    /// Sets the HTTP addresses of this node's own replicas, `None` for those that are stopped because nobody called them:
-    /// calls to them wait for an address.
+    /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         self.change(|maker| maker.set_local(addresses));
     }
@@ -161,9 +160,9 @@ impl Gateway {
         self.0.changed.subscribe()
     }
 
-    /// The counts since this gateway began, of every function that was called here and still exists. An invocation is
-    /// counted by the gateway that the client called, `started = finished + in_flight + waiting`; one whose client
-    /// disconnected before there was a response is finished with 499.
+    /// Returns the counts since this gateway started, for every existing function that was called here. An invocation
+    /// is counted by the gateway that the client called, with `started = finished + in_flight + waiting`. If the client
+    /// disconnects before the response, the status is 499.
     pub fn counters(&self) -> Vec<FunctionCounters> {
         let table = self.0.table.load_full();
         let maker = self.maker();
@@ -193,8 +192,8 @@ impl Gateway {
         maker.load(replica).cloned()
     }
 
-    /// Returns when an invocation has begun to wait for a replica since the last call: a good moment to ask the
-    /// leader for one.
+    /// Waits until an invocation has started waiting for a replica since the last call, so that the agent can request
+    /// one from the leader.
     pub async fn woken(&self) {
         self.0.wake.notified().await;
     }
@@ -205,12 +204,12 @@ fn header(text: String) -> HeaderValue {
 }
 
 impl Inner {
-    /// Says in the headers of a response that it is from this node.
+    /// Adds this node's name to the headers of a response.
     pub(crate) fn name_node(&self, answer: &mut Headers) {
         answer.insert(NODE, self.node_name.load().as_bytes());
     }
 
-    /// Milliseconds since the gateway began.
+    /// Returns the milliseconds since the gateway started.
     pub(crate) fn now_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }

@@ -1,4 +1,4 @@
-//! Adds and removes headers of requests and responses. Pure.
+//! Adds and removes request and response headers, without I/O.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -36,7 +36,7 @@ const FORWARDED_FOR: Name = Name::new("x-forwarded-for");
 const FORWARDED_HOST: Name = Name::new("x-forwarded-host");
 const FORWARDED_PROTO: Name = Name::new("x-forwarded-proto");
 
-/// What a client says of the request that it got from somebody else.
+/// The headers with which a proxy describes the original request.
 const FORWARDED: [Name; 5] = [
     FORWARDED_FOR,
     FORWARDED_HOST,
@@ -78,7 +78,7 @@ pub(crate) fn put_upgrade(headers: &mut Headers, protocol: &[u8]) {
     headers.insert(UPGRADE, protocol);
 }
 
-/// Whether a watchdog says that its function has as many calls as `max_inflight` permits: it did not process this one.
+/// Returns whether a watchdog rejected the call without processing it, because of `max_inflight`.
 pub(crate) fn is_busy(answer: &Answer) -> bool {
     answer.status == StatusCode::TOO_MANY_REQUESTS && answer.headers.get(INTERNAL) == Some(LIMITER)
 }
@@ -90,7 +90,7 @@ pub(crate) fn give_type(request: &Headers, answer: &mut Headers) {
     }
 }
 
-/// Adds what every response to a client says of its `request`, which was prepared; `served_by` is this program.
+/// Adds the standard response headers for a prepared `request`. `served_by` identifies this program.
 pub(crate) fn sign(request: &Headers, answer: &mut Headers, served_by: &HeaderValue) {
     answer.remove(&[CALL_ID, START_TIME, SERVED_BY]);
     answer.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
@@ -101,7 +101,7 @@ pub(crate) fn sign(request: &Headers, answer: &mut Headers, served_by: &HeaderVa
     answer.append(SERVED_BY, served_by);
 }
 
-/// Removes what a client says of the request that it got from somebody else: only trusted proxies may.
+/// Removes the forwarding headers, which only trusted proxies may set.
 pub fn remove_forwarded(headers: &mut HeaderMap) {
     for name in FORWARDED {
         headers.remove(name.as_str());
@@ -133,8 +133,8 @@ impl Caller {
     }
 }
 
-/// Converts a client's headers to those for the function. `now` is the time since 1970, `call_id` the id for a call that has none.
-/// `is_proxy`: what the client forwards counts.
+/// Converts a client's headers into those for the function. `now` is the Unix time, and `call_id` is used if the call
+/// has no id. Forwarding headers are trusted only if `is_proxy` is set.
 pub(crate) fn prepare(
     headers: &mut Headers,
     caller: &Caller,

@@ -1,5 +1,5 @@
-//! Holds calls to a replica of this node back while it sleeps: at its gate while it is frozen, and until it has an address
-//! again while it is stopped.
+//! Holds calls to a sleeping local replica: at its gate while it is frozen, or until it has an address again if it is
+//! stopped.
 
 use std::{
     pin::pin,
@@ -31,7 +31,7 @@ use crate::{
 /// How long a call waits for a replica that is frozen, or is just being stopped.
 const THAW_LIMIT: Duration = Duration::from_secs(10);
 
-/// Where calls to one replica wait while it sleeps.
+/// Blocks the calls to one replica while it sleeps.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     is_closed: AtomicBool,
@@ -78,7 +78,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Returns once a call waits, or somebody else wakes the replica.
+    /// Waits until a call arrives or the replica is woken explicitly.
     pub async fn called(&self) {
         self.load.gate.called.notified().await;
         if self.load.here() > 0 {
@@ -104,7 +104,7 @@ impl Gateway {
         (hold.load.here() == 0).then_some(hold)
     }
 
-    /// Has whoever holds the calls to this node's `replica` back see one.
+    /// Wakes the local `replica` as if a call had arrived.
     pub fn wake(&self, replica: ReplicaId) {
         if let Some(load) = self.local_load(replica) {
             load.gate.called.notify_one();
@@ -116,12 +116,12 @@ impl Gateway {
         self.local_load(replica).is_some_and(|load| load.gate.is_closed())
     }
 
-    /// How many calls to this node's `replica` have begun.
+    /// Returns the number of calls to the local `replica` that have started.
     pub fn local_calls(&self, replica: ReplicaId) -> u64 {
         self.local_load(replica).map_or(0, |load| load.begun())
     }
 
-    /// Returns when a call has begun to wait for a replica of this node that is stopped.
+    /// Waits until a call needs a local replica that is stopped.
     pub async fn needs_start(&self) {
         self.0.start.notified().await;
     }
@@ -134,7 +134,7 @@ impl Inner {
         let until = Instant::now() + patience;
         let mut changes = self.changed.subscribe();
         loop {
-            // Looked up again: one that is started anew has another address.
+            // Looks the replica up again, because a restart changes its address.
             let found = self.table.load().here(target.replica)?.place.clone();
             if let ReplicaLocation::Here(Some(local)) = found {
                 return Some(local);

@@ -1,7 +1,7 @@
-//! Forwards invocations from gateway to gateway: an invocation takes at most one such hop. This file has both ends.
+//! Implements both sides of a hop between gateways. An invocation takes at most one hop.
 //!
-//! The path is `/v1/invoke/{replica}/{name.namespace}{path and query for the function}`, the headers are those for
-//! the function. The receiving gateway serves it with a replica of its own or refuses it; it never forwards it again.
+//! The path is `/v1/invoke/{replica}/{name.namespace}{path and query for the function}`, and the headers are those for
+//! the function. The receiving gateway uses a local replica or refuses the call, and never forwards it again.
 
 use std::sync::Arc;
 
@@ -130,7 +130,7 @@ impl Inner {
         Ok(answer)
     }
 
-    /// Sends a hop by HTTP/2, or an upgrade on a connection of its own.
+    /// Sends a hop over HTTP/2, or on a dedicated connection if it is an upgrade.
     async fn request(&self, peer: Peer, path: String, outgoing: &Outgoing) -> Result<Answer, AttemptError> {
         let Ok(uri) = Uri::try_from(path) else {
             let mut answer = answers::path_too_long();

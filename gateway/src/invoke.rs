@@ -1,4 +1,4 @@
-//! Invocations by clients: finds the function, chooses a replica, forwards the request and returns the response.
+//! Handles a client's invocation: finds the function, chooses a replica, forwards the request and returns the response.
 
 use std::{
     net::SocketAddr,
@@ -30,19 +30,18 @@ use crate::{
     waiting::RouteChanges,
 };
 
-/// How long a call that every replica refused waits for the leader to notice and to place others: nodes are marked
-/// down after 4.5 s, and a replica starts in a few.
+/// The time that a call waits for new replicas after all refused it. The leader marks a node as down after 4.5 s, and a
+/// replica starts within a few seconds.
 const REFUSED_LIMIT: Duration = Duration::from_secs(10);
 
-/// Pause before a replica that refused is tried again although no new routes came: it may have been restarted in
-/// place before its absence was noticed.
+/// The delay before retrying a replica that refused, even without new routes. It may have restarted before the leader
+/// noticed.
 const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 impl Gateway {
-    /// Forwards a client's request to a replica and returns its response: `/function/{name}[.{namespace}][/path]`.
+    /// Forwards a client's request for `/function/{name}[.{namespace}][/path]` to a replica, and returns the response.
     ///
-    /// Never fails: errors are responses. The response's body stands for the invocation: dropping it early cancels
-    /// the call.
+    /// Errors are returned as responses. Dropping the response body early cancels the call.
     pub async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
         let caller = Caller::new(client, request.extensions().get::<OverHttps>().is_some());
         let authority = request.uri().authority().cloned();
@@ -53,18 +52,18 @@ impl Gateway {
         (*self.0.invoke(outgoing, &caller).await).into()
     }
 
-    /// Whether the function in the path of an invocation is served at the port for public functions.
+    /// Returns whether the function that `path` invokes is served on the public port.
     pub fn is_public(&self, path: &str) -> bool {
         let table = self.0.table.load();
         let called = path::public(path).and_then(|called| table.find(called.function));
         called.is_some_and(|entry| entry.is_public)
     }
 
-    /// Like [`Self::is_public`], but before it says no, it waits for any routes that are on their way. It does so for private and
-    /// unknown functions alike, so that outsiders cannot tell them apart.
+    /// Like [`Self::is_public`], but waits for pending routes before returning `false`. Private and unknown functions
+    /// are treated alike, so that outsiders cannot distinguish them.
     ///
     /// # Errors
-    /// The response for the client, if this node cannot tell whether its routes are current.
+    /// Returns the response for the client if this node cannot confirm that its routes are current.
     pub async fn confirm_public(&self, path: &str) -> Result<bool, Box<Response<Body>>> {
         let Some(called) = path::public(path) else {
             return Ok(false);
@@ -75,8 +74,8 @@ impl Gateway {
         }
     }
 
-    /// Prepares the headers of a request that is to be invoked later, by [`Gateway::invoke_queued`]; returns those for the
-    /// answer that it is queued. What these headers say of other addresses was checked.
+    /// Prepares the headers of a request for [`Gateway::invoke_queued`], and returns the headers for the response that
+    /// confirms the queuing. The forwarding headers must already have been checked.
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
         let (mut request, mut answer) = (Headers::from(&*headers), Headers::default());
         self.0.prepare(&mut request, &Caller::new(client, false), true);
@@ -85,8 +84,8 @@ impl Gateway {
         answer.into()
     }
 
-    /// Forwards a request that was queued to a replica: `/function/{name}[.{namespace}][/path]`. The response has to begin
-    /// within `least`, or the function's own limit if that is longer.
+    /// Forwards a queued request for `/function/{name}[.{namespace}][/path]` to a replica. The response must start
+    /// within `least`, or within the function's own limit if that is longer.
     pub async fn invoke_queued(&self, request: Request<Bytes>, least: Duration) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
@@ -96,10 +95,10 @@ impl Gateway {
 }
 
 impl Inner {
-    /// [`Gateway::invoke`], however the request was read.
+    /// Implements [`Gateway::invoke`] for requests from either HTTP parser.
     pub(crate) async fn invoke(&self, mut outgoing: Outgoing, caller: &Caller) -> Answer {
         let service_worker = sandbox::wants_service_worker(&outgoing.headers);
-        // It sends no body, so that few requests are looked at.
+        // The connector sends no body, so most requests skip the header check.
         let cron_connector = outgoing.method == Method::POST
             && matches!(outgoing.source, Source::Empty)
             && headers::names_cron_connector(&outgoing.headers);
@@ -125,14 +124,14 @@ impl Inner {
         answer
     }
 
-    /// [`headers::prepare`], now.
+    /// Calls [`headers::prepare`] with the current time and a random call id.
     fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let (now, call_id) = (now.unwrap_or_default(), fastrand::u128(..));
         headers::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
     }
 
-    /// `table` is the present one; `least` is how long the response is waited for in any case.
+    /// Routes a call using the current `table`. `least` is the minimum time limit for the response.
     async fn dispatch(&self, table: Guard<Arc<Table>>, outgoing: &mut Outgoing, least: Duration) -> Answer {
         let Some(called) = path::public(outgoing.target.as_str()) else {
             return answers::no_such_path();
@@ -166,7 +165,8 @@ impl Inner {
         answer
     }
 
-    /// How long a call waits for its turn: as long as for a replica, however long the function's calls may take.
+    /// Returns how long a call waits for its turn. This equals the wait for a replica, regardless of the function's own
+    /// time limit.
     fn turn_limit(&self, entry: &Entry, least: Duration) -> Duration {
         entry.wait_limit(self.config.wait_limit).max(least)
     }
@@ -313,7 +313,7 @@ impl Inner {
     }
 }
 
-/// Waits for a response up to the time limit, which begins anew with every piece of the request that is sent.
+/// Waits for a response. The time limit restarts whenever more of the request is sent.
 async fn in_time<F: Future>(
     outgoing: &Outgoing,
     mut answer: Pin<&mut F>,
@@ -328,7 +328,7 @@ async fn in_time<F: Future>(
     }
 }
 
-/// Whether functions support this method.
+/// Returns whether functions support this method.
 fn is_allowed(method: &Method) -> bool {
     matches!(
         *method,
@@ -356,7 +356,7 @@ mod tests {
         fn gateway() -> &'static Gateway {
             unreachable!("only its type is looked at")
         }
-        // Such a value is moved several times per call, and each call under way has one. Rare cases belong in a box.
+        // Each call in flight has one of these futures, and moves it several times. Box the rare cases.
         let sizes = [
             size_of_result(|| gateway().0.invoke(unreachable!(), unreachable!())),
             size_of_result(|| gateway().0.invoke_hop(unreachable!(), unreachable!())),

@@ -1,7 +1,7 @@
-//! What the source code of a function last answered in place of a result, for people who watch many functions at once.
+//! Records the last error from each function's source code, for users who monitor many functions at once.
 //!
-//! The runtimes of source code mark such an answer with a header. The beginning of its text is copied while it passes; other
-//! answers are not looked at.
+//! Runtimes mark error responses with a header. The start of such a response is copied as it streams through, and other
+//! responses are not inspected.
 
 use std::{
     pin::Pin,
@@ -21,7 +21,7 @@ use crate::{Body, answers::Answer, counters::FunctionCounts};
 /// File and line of what failed in the source code of a function.
 const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
-/// Most bytes that are kept of an error: a sentence.
+/// The maximum stored length of an error, in bytes.
 const MOST_BYTES: usize = 300;
 
 /// The last error of one function, with the number of calls that had succeeded before.
@@ -50,7 +50,7 @@ impl LastError {
     }
 }
 
-/// Keeps what `answer` says if it is an error in the source code of the function with these `counts`.
+/// Records the start of `answer` in `counts` if it reports an error in the function's source code.
 pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
     if answer.status.is_server_error() && answer.headers.contains(FUNCTION_ERROR) {
         answer.body = Body::other(CapturedBody {
@@ -60,10 +60,10 @@ pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
     }
 }
 
-/// The body of an answer whose beginning is kept.
+/// A response body that records its first bytes.
 struct CapturedBody {
     body: Body,
-    /// `None` once it is kept.
+    /// `None` once the error has been recorded.
     counts: Option<Arc<FunctionCounts>>,
 }
 

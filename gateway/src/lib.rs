@@ -1,4 +1,4 @@
-//! The data plane, on every node: receives invocations and forwards them to replicas.
+//! The data plane on every node: receives invocations and forwards them to replicas.
 //!
 //! ```text
 //!                  ┌──────────── Gateway of the node that was asked ─────────────┐
@@ -9,15 +9,14 @@
 //!                  replica ◄── its own address ◄── invoke_hop() ◄──────────────────┘
 //! ```
 //!
-//! No Raft and no leader is involved in a call: the route table is in memory, and the agent replaces it when the
-//! leader sends a new one. Bodies stream both ways with back-pressure; nothing is buffered whole, logged or written.
+//! Calls involve neither Raft nor the leader. The route table is in memory, and the agent replaces it when the leader
+//! sends a new one. Bodies stream in both directions with back-pressure, and are never fully buffered, logged or
+//! written to disk.
 //!
-//! Ordinary requests are read here (`ordinary`), all others by hyper; from there on they are the same.
+//! The `ordinary` module parses typical requests and hyper parses the rest; both then take the same path. `choose`
+//! selects a replica, and `retry` decides what happens after a failure.
 //!
-//! May touch: connections that it is given, sockets to replicas, and other nodes through `transport`.
-//!
-//! Not here: listeners (the `node` crate), which replicas exist (the `cluster` crate), starting them (the `agent`
-//! crate).
+//! The `node` crate owns the listeners, `cluster` decides which replicas exist, and `agent` starts them.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

@@ -1,16 +1,16 @@
-//! A line: at most so many calls go on at once, and the others wait for their turn in the order in which they came.
+//! Limits concurrent calls, and queues the others in order of arrival.
 //!
-//! Where `max_inflight` limits the calls of a function, each gateway has a line for its own calls to it, as long as the
-//! limits of all ready replicas together; and each replica has one on its node, for the calls of all gateways.
+//! If a function sets `max_inflight`, each gateway limits its own calls to the sum of the limits of all ready replicas.
+//! Each replica also has a line on its own node, for the calls from all gateways.
 
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 
-/// The longest line: more calls than a gateway ever lets go on.
+/// The highest limit, which exceeds the number of concurrent calls that any gateway allows.
 const LONGEST: usize = 1 << 20;
 
-/// Where calls wait for their turn.
+/// A queue in which calls wait for their turn.
 #[derive(Debug)]
 pub(crate) struct Line {
     turns: Semaphore,
@@ -19,14 +19,14 @@ pub(crate) struct Line {
 
 #[derive(Debug, Default)]
 struct Size {
-    /// How many may go on at once.
+    /// The limit on concurrent calls.
     most: usize,
-    /// How many more go on, since there were more turns before.
+    /// The number of calls above the limit, left over from a higher one.
     excess: usize,
 }
 
 impl Default for Line {
-    /// A line in which nobody has a turn yet.
+    /// Creates a line in which no call has a turn yet.
     fn default() -> Self {
         Self {
             turns: Semaphore::new(0),
@@ -36,7 +36,7 @@ impl Default for Line {
 }
 
 impl Line {
-    /// Sets how many calls may go on at once. Those that do may finish.
+    /// Sets the limit on concurrent calls. Calls in flight may finish.
     pub(crate) fn resize(&self, most: usize) {
         let most = most.min(LONGEST);
         let mut size = self.size.lock().expect("no panic while held");

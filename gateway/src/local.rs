@@ -1,4 +1,4 @@
-//! One replica on this node, and the connections to it.
+//! Manages the connections to one replica on this node.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
     headers: 1024,
 };
 
-/// Why a replica did not answer.
+/// The reason why a replica did not respond.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LocalError {
     /// It refused the connection: the call was not processed.

@@ -1,4 +1,4 @@
-//! The invocations of this gateway as metrics, with OpenFaaS's names (docs/operating/metrics.md).
+//! Exports this gateway's invocation counts as metrics with OpenFaaS's names (docs/operating/metrics.md).
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -7,7 +7,7 @@ use api::text::metrics::Metrics;
 use crate::Gateway;
 
 impl Gateway {
-    /// Adds the invocations that clients of this node have made.
+    /// Adds the metrics for invocations by this node's clients.
     pub fn write_metrics(&self, out: &mut Metrics) {
         let maker = self.maker();
         let all: Vec<_> = maker

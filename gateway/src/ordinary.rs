@@ -1,5 +1,5 @@
-//! Serves connections for as long as they bring ordinary invocations (`http1::server`): those of clients, and the serial ones of
-//! other nodes. hyper sees none of these requests.
+//! Serves client connections and serial connections from other nodes with `http1::server`, bypassing hyper, as long as
+//! they carry only ordinary invocations.
 
 use std::{future::ready, sync::Arc, time::Duration};
 
@@ -25,15 +25,15 @@ pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
 /// A client's connection at the start of a request that hyper has to serve.
 type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
 
-/// What a listener decides about one connection of a client.
+/// A listener's policy for one client connection.
 pub trait Admission: Sync {
-    /// Whether a request for `path`, which begins with `/function/`, goes to the function.
+    /// Returns whether a request for `path`, which starts with `/function/`, goes directly to the function.
     fn takes(&self, path: &str) -> bool;
 
     /// Whether the next response is to be the last one.
     fn is_leaving(&self) -> bool;
 
-    /// Returns when the connection has to end, with the time that an invocation under way has left.
+    /// Waits until the connection must close, and returns the time left for an invocation in flight.
     fn ends(&self) -> BoxFuture<'_, Duration>;
 }
 

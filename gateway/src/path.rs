@@ -1,6 +1,6 @@
-//! Parses paths of invocations: from a client, and from another node. Pure.
+//! Parses the invocation paths that clients and other nodes send.
 //!
-//! The part after the function's name is forwarded unchanged: never decoded, never normalised.
+//! The part after the function's name is forwarded unchanged, without decoding or normalising it.
 
 use api::{FunctionName, ReplicaId};
 use http::uri::PathAndQuery;
@@ -50,7 +50,7 @@ pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str) ->
     .concat()
 }
 
-/// The path for the function itself: always begins with `/`.
+/// Returns the path for the function, which always starts with `/`.
 pub(crate) fn to_replica(rest: &str) -> PathAndQuery {
     let parsed = match rest.as_bytes().first() {
         None => return PathAndQuery::from_static("/"),

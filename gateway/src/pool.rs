@@ -1,4 +1,4 @@
-//! Idle HTTP/1.1 connections to one replica or node.
+//! Pools idle HTTP/1.1 connections to one replica or node.
 
 use std::{
     collections::VecDeque,
@@ -25,11 +25,11 @@ use transport::{BoxError, Stream};
 
 use crate::{answers::Answer, request_body::RequestBody};
 
-/// Idle connections that are always kept; each costs this node some 5 kB, and a replica 12.
+/// The number of idle connections that are always retained. Each costs about 5 kB on this node and 12 kB in a replica.
 const IDLE_FEW: usize = 64;
 
-/// Idle time for which more are kept. Calls that begin together tend to end together: if surplus connections were
-/// closed at once, each wave of calls would have to open them anew.
+/// The idle time for which additional connections are retained. Calls tend to arrive in waves, and each wave would
+/// otherwise have to reopen them.
 const IDLE_MANY: Duration = Duration::from_secs(2);
 
 /// Maximum number of idle connections.
@@ -82,7 +82,7 @@ impl Link {
 }
 
 impl Pool {
-    /// Keeps connections until they have been idle for `limit`.
+    /// Creates a pool that closes connections after they have been idle for `limit`.
     pub(crate) fn new(limit: Duration, head_limit: HeadLimit, trust: Trust) -> Arc<Self> {
         Arc::new(Self {
             limit,
@@ -115,7 +115,7 @@ impl Pool {
             let place = idle
                 .iter()
                 .rposition(|one| one.link.runtime == here || may_move(one));
-            // Those before it have been idle even longer, but may do for another call.
+            // Earlier connections have been idle even longer, but may still suit another call.
             let place = place.filter(|place| now - idle[*place].since <= limit)?;
             let mut link = idle.remove(place)?.link;
             drop(idle);
@@ -142,13 +142,13 @@ impl Pool {
         Ok(Box::new(answer.map(|()| body.into())))
     }
 
-    /// Keeps a connection for the next call.
+    /// Returns a connection to the pool.
     pub(crate) fn put(self: &Arc<Self>, link: Box<Link>) {
         let since = Instant::now();
         let mut idle = self.idle.lock().expect("no panic while held");
         if idle.len() >= IDLE_MOST {
-            // Drops the oldest. Rejecting this one would keep those that are too old to be trusted, and make each
-            // call open a connection of its own.
+            // Drops the oldest. Rejecting the new one would fill the pool with stale connections, and force every call
+            // to open a new one.
             idle.pop_front();
         }
         idle.push_back(Idle { link, since });
@@ -220,7 +220,7 @@ impl Body for PooledBody {
 }
 
 impl Drop for PooledBody {
-    /// Keeps a connection whose response was read to its end, and cuts any other.
+    /// Returns the connection to the pool if its response was read completely, and closes it otherwise.
     fn drop(&mut self) {
         if let Some(mut link) = self.link.take()
             && link.connection.finish()

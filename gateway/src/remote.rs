@@ -1,6 +1,7 @@
-//! Another node, and the serial connections to it (`transport::serial`).
+//! Manages the serial connections to another node (`transport::serial`).
 //!
-//! No call waits for one: while none is idle, calls go by HTTP/2, and when many have done so, one more is opened beside them.
+//! Calls never wait for one. If none is idle, they use HTTP/2, and after enough such calls another serial connection is
+//! opened in the background.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},
@@ -19,7 +20,7 @@ use crate::{
     request::{AttemptError, Outgoing},
 };
 
-/// A handshake costs about as much as a serial connection saves in so many calls. They have to come within [`IDLE_LIMIT`].
+/// The number of calls within [`IDLE_LIMIT`] for which a serial connection saves as much as its handshake costs.
 const WORTH_A_HANDSHAKE: u32 = 32;
 
 /// Most handshakes at once.
@@ -68,7 +69,7 @@ impl Demand {
         is_worth_it
     }
 
-    /// Notes the end of an attempt to open one.
+    /// Records the result of an attempt to open a connection.
     fn tried(&mut self, is_open: bool, now: Instant) {
         self.opening -= 1;
         if !is_open {
@@ -113,7 +114,7 @@ impl Remote {
         }
     }
 
-    /// Begins to open one more connection.
+    /// Opens another connection in the background.
     fn open(self: &Arc<Self>, client: &Client) {
         let (this, client) = (self.clone(), client.clone());
         tokio::spawn(async move {
@@ -135,7 +136,7 @@ impl Remote {
 mod tests {
     use super::*;
 
-    /// How many of 500 calls from `start` on, one in so many milliseconds, begin to open a connection.
+    /// Returns how many of 500 calls, made at the given interval from `start`, open a connection.
     fn opened(demand: &mut Demand, start: Instant, every_ms: u64) -> usize {
         let times = (0..500).map(|call| start + Duration::from_millis(call * every_ms));
         times.filter(|now| demand.missed(*now)).count()

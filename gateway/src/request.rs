@@ -1,4 +1,4 @@
-//! One request under way, from which each attempt to send it is made.
+//! Holds a request in flight, from which each attempt is built.
 
 use http::{HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
 use http1::{Headers, client::RequestHead, name::ESCAPES, server};
@@ -15,7 +15,7 @@ use crate::{
 pub(crate) enum AttemptError {
     /// The request was not processed: another replica may be tried.
     Refused,
-    /// The same: the replica has as many calls as it takes at once.
+    /// The request was not processed, because the replica is at its limit.
     Busy,
     /// The request may have been processed.
     Broken,

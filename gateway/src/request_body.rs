@@ -1,8 +1,8 @@
-//! A client's request body, which can be sent again as long as little of it was sent.
+//! Wraps a client's request body so that it can be resent, as long as only a little of it has been sent.
 //!
-//! A replica that refuses a call, or a controller that rejects a request, may already have been sent the first pieces
-//! of its body. These are kept (as counted references, not copies) until the response begins or they exceed the
-//! limit; until then another receiver can get the same body from its beginning.
+//! A replica or controller that refuses a request may already have received the first chunks. These are retained by
+//! reference until the response starts or they exceed a limit. Until then, another receiver can read the body from the
+//! start.
 
 use std::{
     collections::VecDeque,
@@ -19,8 +19,8 @@ use transport::BoxError;
 
 use crate::drained_body::DrainedBody;
 
-/// Maximum number of bytes kept of one body. Data that a client sends at once fits, and 64 concurrent calls cost 4
-/// MiB at worst.
+/// The maximum number of bytes retained per body. It covers what a client sends at once, and 64 concurrent calls use at
+/// most 4 MiB.
 const REMEMBERED: usize = 64 << 10;
 
 /// A request's body; returns one reader per attempt to send it.
@@ -39,7 +39,7 @@ pub struct State {
     incoming: DrainedBody,
     remembered: VecDeque<Bytes>,
     remembered_bytes: usize,
-    /// Whether pieces are no longer kept: there will be no other attempt.
+    /// Whether there will be no further attempt, so that chunks are no longer retained.
     settled: bool,
     /// The reader that may read: the last one that was returned.
     reader: u32,
@@ -73,8 +73,8 @@ impl Source {
         })))
     }
 
-    /// A reader from the beginning of the body, for one attempt; earlier readers end. `None` if the beginning is no
-    /// longer kept.
+    /// Returns a reader for one attempt, and invalidates earlier readers. Returns `None` if the start of the body is no
+    /// longer available.
     pub fn reader(&self) -> Option<RequestBody> {
         match self {
             Self::Empty => Some(RequestBody(Kind::Empty)),
@@ -94,7 +94,7 @@ impl Source {
         }
     }
 
-    /// Notes that the response began: there will be no other attempt.
+    /// Records that the response has started, so there will be no further attempt.
     pub fn settle(&self) {
         if let Self::Streamed(state) = self {
             state.lock().expect("no panic while held").settled = true;
@@ -110,7 +110,7 @@ impl Source {
         }
     }
 
-    /// Whether all of it can be sent again until the response begins.
+    /// Returns whether the whole body can be resent until the response starts.
     pub(crate) fn is_short(&self) -> bool {
         match self {
             Self::Empty | Self::Whole(_) => true,
@@ -123,8 +123,8 @@ impl Source {
         }
     }
 
-    /// Returns when the client has left, and reads the body until then as far as it is kept: while a part of it is unread, hyper
-    /// does not notice.
+    /// Waits until the client disconnects. Reads the body up to the retention limit, because hyper does not notice a
+    /// disconnect while data is unread.
     pub(crate) async fn client_left(&self) {
         let Self::Streamed(state) = self else {
             return pending().await;
@@ -156,7 +156,7 @@ enum Kind {
 struct Reader {
     state: Arc<Mutex<State>>,
     number: u32,
-    /// Number of kept pieces that this attempt has sent.
+    /// The number of retained chunks that this attempt has sent.
     position: usize,
 }
 
@@ -187,7 +187,7 @@ impl State {
         Poll::Pending
     }
 
-    /// The next piece for a reader that has sent `position` of the kept ones.
+    /// Returns the next chunk for a reader that has sent `position` retained chunks.
     fn next(
         &mut self,
         position: &mut usize,

@@ -1,15 +1,15 @@
-//! Prevents a function's response from acting as the portal, which has the same origin. Pure.
+//! Prevents a function's response from acting as the portal, which has the same origin.
 //!
-//! A function may return anything, and a browser gives all content of an origin the powers of that origin. So every
-//! response carries a Content-Security-Policy with `sandbox`: scripts and forms work, but in an origin of their own,
-//! which has no access to the portal or its cookies. Other clients ignore the header. A policy set by the function is
-//! kept; browsers apply both.
+//! A function can return anything, and browsers give all content the privileges of its origin. Every response therefore
+//! carries a Content-Security-Policy with `sandbox`: scripts and forms work, but in a separate origin without access to
+//! the portal or its cookies. Other clients ignore the header. A policy that the function sets is preserved, and
+//! browsers apply both.
 //!
-//! There are no exceptions by status, type or kind of request. Browsers have their own rules for finding a response's
-//! type, and the headers of a 304 or 206 replace those of a page in their cache.
+//! There are no exceptions by status, content type or kind of request. Browsers have their own rules for detecting a
+//! response's type, and the headers of a 304 or 206 replace those of a cached page.
 //!
-//! Besides, functions may not act for the whole origin: no cookies with the portal's names, no service worker, no
-//! headers that change or clear what the browser stores for the origin.
+//! Functions also cannot affect the whole origin: they may not set the portal's cookies, register a service worker, or
+//! send headers that change or clear the browser's data for the origin.
 
 use http::{HeaderMap, HeaderValue, header};
 use http1::{Headers, Name};
@@ -57,7 +57,7 @@ pub(crate) fn confine(answer: &mut Headers) {
     answer.remove_if(SET_COOKIE, sets_reserved);
 }
 
-/// Sandboxes a response that Bramble makes itself and that may contain a function's data, unless it has its own policy.
+/// Sandboxes a response from Bramble that may contain a function's data, unless it already has a policy.
 pub fn sandbox_data(answer: &mut HeaderMap) {
     let policy = answer.entry(header::CONTENT_SECURITY_POLICY);
     policy.or_insert(HeaderValue::from_static("sandbox allow-downloads"));

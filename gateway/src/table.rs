@@ -1,7 +1,7 @@
-//! The route table: maps functions to their ready replicas. Replaced as a whole.
+//! The route table, which maps functions to their ready replicas and is replaced atomically.
 //!
-//! Built from the leader's routes and this node's own replica addresses, which the agent provides. Counts belong to
-//! functions and replicas, not to a table, and are carried over from one to the next.
+//! It is built from the leader's routes and the local replica addresses, both of which the agent provides. Counts
+//! belong to functions and replicas, and carry over from one table to the next.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -26,17 +26,17 @@ pub(crate) struct Entry {
     pub(crate) function: FunctionName,
     pub(crate) counts: Arc<FunctionCounts>,
     pub(crate) targets: Vec<Target>,
-    /// Whether each of these takes only so many calls at once.
+    /// Whether the replicas limit their concurrent calls.
     pub(crate) is_limited: bool,
     /// Whether it is served at the port for public functions.
     pub(crate) is_public: bool,
-    /// The bramble's setting for the time that calls wait, first for a replica and then for its answer.
+    /// The bramble's time limit, which applies first to waiting for a replica and then to its response.
     timeout: Option<Duration>,
-    /// How much time its answers have in any case, because of the function's own limit.
+    /// The minimum time limit for responses, derived from the function's own limit.
     own_limit: Duration,
 }
 
-/// How much longer than the function's own time limit its answer is waited for: its watchdog may say what happened.
+/// The extra time after a function's own limit, during which its watchdog can report what happened.
 const LAST_WORDS: Duration = Duration::from_secs(5);
 
 impl Entry {
@@ -45,7 +45,7 @@ impl Entry {
         self.timeout.unwrap_or(usual)
     }
 
-    /// How long a call waits for the beginning of its answer; `usual` if the bramble has no setting.
+    /// Returns the time limit for the start of a response, or `usual` if the bramble has no setting.
     pub(crate) fn invoke_limit(&self, usual: Duration) -> Duration {
         self.timeout.unwrap_or(usual).max(self.own_limit)
     }
@@ -62,7 +62,7 @@ pub(crate) struct Target {
 /// The location of a replica.
 #[derive(Clone, Debug)]
 pub(crate) enum ReplicaLocation {
-    /// On this node; `None` while it is stopped because nobody called it.
+    /// On this node; `None` while the replica is unloaded.
     Here(Option<Arc<Local>>),
     /// On another node.
     There(Arc<Remote>),
@@ -94,7 +94,7 @@ impl Table {
     }
 }
 
-/// Builds tables, and keeps the data that outlives them.
+/// Builds tables, and holds the state that outlives them.
 #[derive(Debug, Default)]
 pub(crate) struct Maker {
     routes: Arc<Routes>,
@@ -117,8 +117,8 @@ impl Maker {
         newer
     }
 
-    /// Sets the addresses of this node's own replicas, `None` for those that are stopped. Those whose address is unchanged
-    /// keep their connections.
+    /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are
+    /// retained.
     pub(crate) fn set_local(&mut self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         let kept = |id: &ReplicaId, address: SocketAddr| {
             let known = self.here.get(id)?.as_ref();
@@ -224,8 +224,8 @@ impl Maker {
     }
 }
 
-/// Tells replicas and `line` how many calls go on at once, besides those that `leaving` replicas still have; returns whether
-/// that is limited. A line whose replicas are gone stays as it is, until there are others.
+/// Sets the concurrency limits of the replicas and of `line`, allowing for the calls that `leaving` replicas still
+/// have. Returns whether there is a limit. A line without replicas stays unchanged until it has new ones.
 fn limit(targets: &[Target], limits: &BTreeMap<ReplicaId, u32>, line: &Line, leaving: usize) -> bool {
     let mut together = Some(0_usize);
     for target in targets {

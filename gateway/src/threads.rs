@@ -1,7 +1,7 @@
-//! The threads for ordinary invocations.
+//! Provides the threads for ordinary invocations.
 //!
-//! An invocation only waits and copies. Each of these threads has a runtime of its own, and a connection stays on one, so that a
-//! request wakes no other thread, and neither holds up Raft nor waits for a page of the portal.
+//! An invocation only waits and copies. Each thread has its own runtime and a connection stays on one thread, so a
+//! request wakes no other thread, and neither delays Raft nor waits for a portal page.
 
 use std::{future::pending, io, sync::Arc, thread};
 
@@ -18,10 +18,10 @@ const COUNT: usize = 2;
 pub struct Threads(Arc<[Arc<Handle>]>);
 
 impl Threads {
-    /// Starts threads that run until the program ends.
+    /// Starts threads that run until the process exits.
     ///
     /// # Errors
-    /// If the system has no threads or file descriptors to spare.
+    /// Fails if the system is out of threads or file descriptors.
     pub fn start() -> io::Result<Self> {
         let start = |_| {
             let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -33,12 +33,12 @@ impl Threads {
         (0..COUNT).map(start).collect::<io::Result<_>>().map(Self)
     }
 
-    /// None of their own: the present runtime serves invocations, too.
+    /// Uses the current runtime for invocations, instead of dedicated threads.
     pub fn current() -> Self {
         Self([Arc::new(Handle::current())].into())
     }
 
-    /// Where listeners belong: it gets a connection unless another one has fewer.
+    /// Returns the runtime for listeners. It also serves a new connection unless another runtime has fewer.
     pub fn first(&self) -> &Handle {
         &self.0[0]
     }

@@ -1,4 +1,4 @@
-//! Forwards upgraded connections (WebSocket): bytes, both ways, until one side ends.
+//! Copies bytes in both directions on an upgraded connection, such as a WebSocket, until one side closes.
 
 use http::{StatusCode, Version, request::Parts};
 use http1::Headers;
@@ -33,7 +33,7 @@ pub(crate) fn open<G: Send + 'static>(
     tokio::spawn(async move {
         // The replica has already confirmed; the client's side is ready once it has received the response.
         if let (Ok(client), Ok(replica)) = (client.await, replica.await) {
-            // Either way the connection is over, and there is no one left to inform.
+            // The connection is over either way, so an error cannot be reported.
             _ = copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(replica)).await;
         }
         drop((call, body));

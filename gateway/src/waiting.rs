@@ -1,4 +1,4 @@
-//! Calls that wait for a replica to become ready. The leader is asked whether there is anything to wait for.
+//! Makes calls wait for a ready replica, and asks the leader whether the function can run at all.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use transport::Peer;
 
 use crate::{answers, gateway::Inner, table::Entry};
 
-/// Pause until the leader is asked again whether a function can run; it doubles each time, up to the second one. The first
-/// answer may come before the leader has tried to place a replica.
+/// The initial and maximum delay before asking the leader again. The first response may arrive before the leader has
+/// tried to place a replica.
 const ASK_AGAIN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
-/// How long the leader may take to answer.
+/// The time limit for the leader's response.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
-/// Longest text that says why a function cannot run.
+/// The maximum length of the explanation of why a function cannot run.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
 
 /// Why a function cannot run, if so, and when the leader was asked. Only one of the calls that wait asks at a time.
@@ -88,7 +88,7 @@ impl Inner {
         answer
     }
 
-    /// Returns why the function cannot run, once the leader says so.
+    /// Waits until the leader reports why the function cannot run.
     async fn problem(&self, entry: &Entry, question: &mut Question) -> Bytes {
         loop {
             sleep_until(question.at).await;
@@ -107,13 +107,13 @@ impl Inner {
         }
     }
 
-    /// The leader's answer to GET `path`, if its status is 200.
+    /// Sends `GET path` to the leader, and returns the body if the status is 200.
     async fn ask_leader(&self, path: &str, max_bytes: usize) -> Option<Bytes> {
         let leader = self.table.load().routes.leader?;
         self.ask_node(leader, path, max_bytes).await
     }
 
-    /// The same for any node.
+    /// Sends `GET path` to a node, and returns the body if the status is 200.
     pub(crate) async fn ask_node(&self, id: NodeId, path: &str, max_bytes: usize) -> Option<Bytes> {
         let address = *self.table.load().routes.nodes.get(&id)?;
         let peer = Peer { id, address };

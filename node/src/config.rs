@@ -1,4 +1,4 @@
-//! What a node is given.
+//! Defines the configuration of a node.
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
@@ -24,19 +24,19 @@ pub struct NodeConfig {
     pub settings: Settings,
     /// The addresses for HTTP; port 8080 of all addresses where there are none.
     pub http: Vec<SocketAddr>,
-    /// The address for Prometheus; port 8082 of all addresses where there is none, unless `http` names addresses.
+    /// The address for Prometheus. Defaults to port 8082 on all addresses, unless `http` lists addresses.
     pub metrics: Option<SocketAddr>,
-    /// The address for other nodes; port 7443 of all addresses where there is none.
+    /// The address for other nodes. Defaults to port 7443 on all addresses.
     pub node_port: Option<SocketAddr>,
     /// Places at which other nodes may be, beside those of the settings.
     pub peers: Vec<Peer>,
-    /// What reaches the other members.
+    /// The network that connects the members.
     pub network: Network,
     /// The threads for ordinary invocations; the node's own runtime where there are none.
     pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
-    /// The interface of a network that this node makes, where it always answers for the bramble's name.
+    /// The interface of a network that this node hosts, on which it always publishes the bramble's name.
     pub own_network: Option<String>,
     /// Whether all nodes start at once on one machine, so that founding does not wait for others.
     pub fast_start: bool,

@@ -1,21 +1,30 @@
-//! One node: a process (or a part of one, in tests) that composes agent, gateway and, where the bramble wants one,
-//! controller and portal.
+//! A node combines an agent, a gateway and, if the bramble chooses it, a controller with the portal.
 //!
 //! ```text
-//! people ──► http     ──┬─ /function/… ──► gateway
-//!                       ├─ /kv/… ────────► the leading controller, for functions on this node (kv)
-//!                       └─ the rest ─────► controller's router, here or passed on (pass_on)
-//! nodes  ──► node port ─┬─ /v1/invoke/… ─► gateway
-//!                       ├─ /v1/http/… ───► controller's router
-//!                       ├─ /v1/images/… ─► agent, else controller
-//!                       ├─ /v1/update ───► agent
-//!                       └─ /v1/sync, /v1/raft/… ─► controller
+//! users ──► http ──────┬─ /function/… ─────────► gateway
+//!                      ├─ /kv/… ───────────────► leader, on behalf of local functions
+//!                      └─ everything else ─────► controller, local or remote
+//! nodes ──► node port ─┬─ /v1/invoke/… ────────► gateway
+//!                      ├─ /v1/http/… ──────────► controller's router
+//!                      ├─ /v1/images/… ────────► agent, or else controller
+//!                      ├─ /v1/update ──────────► agent
+//!                      └─ /v1/sync, /v1/raft/… ► controller
 //! ```
 //!
-//! A node is given its network, engine and directory ([`NodeConfig`]), and has tokio's clock: whole brambles run in one
-//! process on a clock of their own (`tests/src/in_process.rs`).
+//! | Module | Purpose |
+//! | --- | --- |
+//! | `lifecycle` | assembles and runs the node; start reading here |
+//! | `membership` | finds, joins and leaves brambles |
+//! | `control` | starts and stops the local controller |
+//! | `http` | listeners, limits, routing and HTTPS |
+//! | [`card`] | settings and state on the SD card |
+//! | `machine` | status lights, shutdown and systemd |
+//! | [`traces`] | cleanup outside the node's directory |
 //!
-//! Crash-only: killing it never stops a container, and starting again is the one way to recover.
+//! A node receives its network, engine and directory through [`NodeConfig`] and uses Tokio's clock, so tests can run
+//! whole brambles in one process with simulated time.
+//!
+//! The design is crash-only: killing a node never stops a container, and restarting is the only recovery procedure.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

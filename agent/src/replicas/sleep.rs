@@ -1,7 +1,7 @@
 //! Puts idle replicas to sleep, if their function allows it.
 //!
 //! ```text
-//! awake ── nobody calls ──► frozen ── memory is short ──► stopped
+//! awake ──── no calls ────► frozen ── memory is short ──► stopped
 //!   ▲                         │                              │
 //!   └── resumed for a call ───┘                              │
 //!   └── started again for a call (crate::replicas) ──────────┘

@@ -77,7 +77,7 @@ fn rows(pi: &Pi, programs: &Path) -> Result<()> {
 
     let log = folder("log");
     let counted = |program| pi.command(programs, program, Some(&log));
-    // QEMU has no 64-bit CPU without AES. But one end without it is enough for ChaCha20.
+    // QEMU has no 64-bit CPU without AES, but ChaCha20 is chosen if either side lacks it.
     let other_end = || PI_2.command(programs, "proxy", None);
     let gateway = |mut command: Command, home: &str, replica: String| {
         Process::announced(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))

@@ -8,11 +8,13 @@
 //! wrk ──► nginx ══ TLS ══► nginx ──► upstream     the same with nginx
 //! ```
 //!
-//! Every box is a process of its own, all on this machine, so only the ratios within one run mean anything. CPU per
-//! request is that of the proxying processes alone (user and system, from `/proc`). Needs `wrk`, `curl` and `nginx`
-//! (`apt-get install wrk curl nginx-light`). `BENCH_ROUNDS` (9) and `BENCH_SECONDS` (1) are the rounds and the
-//! length of each; figures are medians over the rounds, which take turns. The parts are `small`, `bodies` and `crowd`.
-//! `instructions FOLDER` is run by `scripts/bench-arm`.
+//! Each box is a separate process on this machine, so only the ratios within one run are meaningful. CPU per request
+//! covers only the proxy processes (user and system time, from `/proc`). Requires `wrk`, `curl` and `nginx` (`apt-get
+//! install wrk curl nginx-light`).
+//!
+//! `BENCH_ROUNDS` (default 9) sets the number of rounds, and `BENCH_SECONDS` (default 1) their length. The
+//! configurations alternate, and the results are medians. The parts are `small`, `bodies` and `crowd`.
+//! `scripts/bench-arm` runs `instructions FOLDER`.
 
 #![expect(clippy::print_stdout, reason = "figures are what it is for")]
 
@@ -52,7 +54,7 @@ fn main() -> Result<()> {
         _ => PARTS
             .iter()
             .filter(|(name, _)| args.len() == 1 || args.contains(name))
-            // Each with processes of its own, which have seen no load yet.
+            // Each part gets fresh processes.
             .try_for_each(|(_, part)| part(&Ways::start()?)),
     }
 }

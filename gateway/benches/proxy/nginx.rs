@@ -24,7 +24,7 @@ pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Res
     start_with(Command::new("nginx"), directory, upstream, tls)
 }
 
-/// The same with another `command` than this machine's nginx.
+/// Starts nginx with a custom `command`.
 pub(crate) fn start_with(
     mut command: Command,
     directory: &Path,

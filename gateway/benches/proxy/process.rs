@@ -18,7 +18,7 @@ pub(crate) struct Process(pub(crate) Child);
 impl Drop for Process {
     fn drop(&mut self) {
         if let Ok(None) = self.0.try_wait() {
-            // SIGTERM, so that nginx ends its workers. An error means that it has just ended.
+            // SIGTERM makes nginx stop its workers. An error means that it has already exited.
             _ = Command::new("kill").arg(self.0.id().to_string()).status();
         }
         _ = self.0.wait();
@@ -49,7 +49,7 @@ impl Process {
         Ok((process, addresses.context("it did not say where it listens")?))
     }
 
-    /// Waits until it listens there, which takes an emulated program long, or has ended.
+    /// Waits until the process listens at `address` or exits. This is slow under emulation.
     pub(crate) fn listens(&mut self, address: SocketAddr) -> Result<bool> {
         while self.0.try_wait()?.is_none() {
             if TcpStream::connect(address).is_ok() {
@@ -61,7 +61,7 @@ impl Process {
     }
 }
 
-/// For a program that has to be told where to listen.
+/// Returns a free address, for a program that cannot choose one itself.
 pub(crate) fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }

@@ -1,4 +1,4 @@
-//! What this program is in the benchmark's other processes: a function, or a node's gateway.
+//! The roles that this program plays in the benchmark's child processes: a function or a gateway.
 
 use std::{
     collections::BTreeMap, convert::Infallible, io::Write as _, net::SocketAddr, path::Path, sync::Arc,
@@ -46,7 +46,7 @@ fn listen() -> Result<TcpListener> {
     Ok(socket.listen(1024)?)
 }
 
-/// The function: reads what it is sent, and answers with a greeting; at `/big` with many bytes.
+/// Runs the function, which reads the request and responds with a greeting, or with a large body at `/big`.
 pub(crate) async fn upstream() -> Result<()> {
     let listener = listen()?;
     announce(&[listener.local_addr()?])?;
@@ -70,7 +70,8 @@ pub(crate) async fn upstream() -> Result<()> {
     }
 }
 
-/// Routes to one replica of `hello` on the node `at`, and to three of each of so many `others` on other nodes.
+/// Returns routes to one replica of `hello` on the node `at`, plus `others` functions with three replicas each on other
+/// nodes.
 fn routes(at: NodeId, others: u32) -> Result<Routes> {
     let mut routes = Routes {
         revision: Generation { epoch: 1, number: 1 },
@@ -154,7 +155,7 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
     first.spawn(serve).await?
 }
 
-/// Tells the parent process the listening addresses.
+/// Reports the listening addresses to the parent process.
 fn announce(addresses: &[SocketAddr]) -> Result<()> {
     let line: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     println!("{}", line.join(" "));

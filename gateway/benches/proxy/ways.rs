@@ -55,7 +55,7 @@ pub(crate) struct Ways {
     pub(crate) nginx: Way,
     pub(crate) nginx_tls: Way,
     pub(crate) local: Way,
-    /// The same in a bramble of 96 nodes with 1000 functions.
+    /// The gateway in a bramble with 96 nodes and 1000 functions.
     pub(crate) large: Way,
     pub(crate) hop: Way,
     _processes: Vec<Process>,

@@ -1,4 +1,4 @@
-//! A listener for clients that is made as a node's is, without its limits. The benchmark has it, too.
+//! A client listener that works like a node's, but without its limits. The benchmark uses it too.
 
 use std::{convert::Infallible, future::pending, net::SocketAddr, time::Duration};
 
@@ -12,7 +12,7 @@ use tokio::{
 };
 use transport::Stream as _;
 
-/// Takes every invocation, and never ends a connection.
+/// Accepts every invocation, and never closes a connection.
 struct Open;
 
 impl Admission for Open {

@@ -149,14 +149,14 @@ impl Bramble {
         bramble
     }
 
-    /// Makes the last node the leader, which tells the version of the latest routes.
+    /// Makes the last node the leader, which reports the latest revision of the routes.
     pub(crate) fn elect(&mut self) {
         self.routes.leader = self.nodes.last().map(|node| node.id);
         self.tell_all();
         self.latest.store(Some(Arc::new(self.routes.revision)));
     }
 
-    /// Makes the last node the leader, while the routes still name an earlier one that does not answer.
+    /// Makes the last node the leader, while the routes still name an unresponsive earlier one.
     pub(crate) fn elect_unnoticed(&mut self) {
         self.routes.controllers = self.nodes.last().iter().map(|node| node.id).collect();
         self.routes.leader = Some(NodeId::from_number(1));
@@ -201,14 +201,14 @@ impl Bramble {
         self.tell_all();
     }
 
-    /// Has replica `id` of `function` take only so many calls at once.
+    /// Limits the concurrent calls of replica `id` of `function`.
     pub(crate) fn limit(&mut self, function: &str, id: u64, most: u32) {
         let route = self.routes.functions.get_mut(&name(function)).unwrap();
         route.limits.insert(ReplicaId(id), most);
         self.tell_all();
     }
 
-    /// Gives the calls of `function` so many seconds.
+    /// Sets the time limit of `function`, in seconds.
     pub(crate) fn give_time(&mut self, function: &str, seconds: u32) {
         let route = self.routes.functions.get_mut(&name(function)).unwrap();
         route.limit_s = Some(seconds);
@@ -281,7 +281,7 @@ impl Answer {
     }
 }
 
-/// Sends one request on a connection of its own.
+/// Sends one request on a new connection.
 pub(crate) async fn ask(address: SocketAddr, request: Request<Bytes>) -> Answer {
     let answer = send(address, request.map(Full::new)).await;
     let (parts, body) = answer.into_parts();
@@ -292,7 +292,7 @@ pub(crate) async fn ask(address: SocketAddr, request: Request<Bytes>) -> Answer 
     }
 }
 
-/// Sends one request on a connection of its own; the response's body is still to come.
+/// Sends one request on a new connection, and returns before the response body has arrived.
 pub(crate) async fn send<B>(address: SocketAddr, mut request: Request<B>) -> Response<Incoming>
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,

@@ -46,7 +46,7 @@ async fn however_many_calls_there_are_at_once_a_connection_is_made_once() {
         let replica = Replica::start("slow").await;
         bramble.place("env", 1, 0, replica.address);
 
-        // All calls take equally long, so they end all at once.
+        // All calls take the same time, so they finish together.
         rush(&bramble, clients, 10, method, "/function/env/slow").await;
 
         let made = replica.connections.load(Ordering::SeqCst) as usize;

@@ -301,7 +301,7 @@ async fn an_upload_that_takes_longer_than_the_limit_is_fine_while_it_moves() {
     }
 }
 
-/// Returns once so many calls to `env` wait for a replica.
+/// Waits until this many calls to `env` are waiting for a replica.
 async fn waiting(bramble: &Bramble, calls: u32) {
     let waits = || {
         let counters = bramble.counters(0, "env");
@@ -310,7 +310,7 @@ async fn waiting(bramble: &Bramble, calls: u32) {
     until(waits).await;
 }
 
-/// Begins a call, and returns once it waits for a replica.
+/// Starts a call, and returns once it is waiting for a replica.
 async fn held(bramble: &Bramble, request: Request<Bytes>) -> JoinHandle<Answer> {
     let address = bramble.nodes[0].public;
     let call = tokio::spawn(async move { common::ask(address, request).await });
@@ -410,7 +410,7 @@ async fn a_client_that_goes_away_while_it_waits_is_counted_and_waits_no_more() {
     bramble.deploy("env");
     let call = held(&bramble, post("/function/env", "")).await;
     call.abort();
-    // The client's connection has a task of its own; the runtime ends it with the next turn.
+    // The client's connection runs in a separate task, which the runtime stops on its next turn.
     until(|| bramble.counters(0, "env").unwrap().waiting == 0).await;
     assert_eq!(bramble.counters(0, "env").unwrap().finished, [(499, 1)].into());
 }
@@ -525,7 +525,7 @@ async fn where_no_route_is_on_its_way_an_unknown_function_is_unknown_at_once() {
     assert!(shortest < Duration::from_millis(200), "{shortest:?}");
 }
 
-/// Answers every request as soon as it has its headers, and reads nothing of its body for a while.
+/// Responds as soon as a request's headers arrive, and delays reading its body.
 async fn answers_without_reading() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -563,7 +563,7 @@ async fn a_client_that_is_still_sending_gets_the_answer_of_a_function_that_does_
     }
 }
 
-/// Breaks the connection at the first request, whatever it is, and answers the next ones.
+/// Breaks the connection on the first request, and responds to later ones.
 async fn breaks_off_once() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -26,8 +26,9 @@ const RESPONSES: [(&str, &str); 8] = [
     ("/gzip", "200 OK|Transfer-Encoding: gzip, chunked||2|hi|0||"),
 ];
 
-/// A replica that never reads a request's body. For a path that is not in [`RESPONSES`], it returns the head of the request. The
-/// query says when it sends the surplus: `now`, when the test `says` so, or else `late`, after the next request on that connection.
+/// A replica that never reads a request body. For a path that is not in [`RESPONSES`], it returns the head of the
+/// request. The query specifies when it sends the surplus: `now`, on a signal from the test (`says`), or `late`, after
+/// the next request on that connection.
 struct Sloppy {
     address: SocketAddr,
     send: Arc<Notify>,

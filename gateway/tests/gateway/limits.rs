@@ -1,4 +1,4 @@
-//! Tests how many calls go on at once: at a replica with a limit, and at a function that has too many.
+//! Tests the limits on concurrent calls, per replica and per function.
 
 use std::{
     sync::{Arc, Mutex, atomic::Ordering},
@@ -17,13 +17,13 @@ use tokio::{
 
 use crate::common::{self, Answer, Bramble, Replica, send, until};
 
-/// Begins a call at node `node`; it ends when the task is aborted.
+/// Starts a call at `node`. Aborting the task cancels it.
 fn call(bramble: &Bramble, node: usize, path: &'static str) -> JoinHandle<Answer> {
     let address = bramble.nodes[node].public;
     tokio::spawn(async move { common::ask(address, Request::get(path).body(Bytes::new()).unwrap()).await })
 }
 
-/// Waits until node `node` has so many calls of `env` under way.
+/// Waits until `node` has this many calls to `env` in flight.
 async fn under_way(bramble: &Bramble, node: usize, calls: u32) {
     let counted = || {
         let counters = bramble.counters(node, "env");

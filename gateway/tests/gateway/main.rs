@@ -1,4 +1,4 @@
-//! Tests the gateway over real sockets. What measures the whole process is a program of its own: `streaming`.
+//! Tests the gateway over real sockets. Tests that measure the whole process are in a separate program, `streaming`.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 

@@ -32,14 +32,14 @@ async fn by_hyper(bramble: &Bramble) -> u32 {
     bramble.nodes[1].by_hyper.load(SeqCst)
 }
 
-/// Asks the first node; returns the answer, and whether the second node got the call on a serial connection.
+/// Calls the first node. Returns the response, and whether the call reached the second node on a serial connection.
 async fn by_serial(bramble: &Bramble, request: Request<Bytes>) -> (Answer, bool) {
     let before = by_hyper(bramble).await;
     let answer = bramble.ask(0, request).await;
     (answer, bramble.nodes[1].by_hyper.load(SeqCst) == before)
 }
 
-/// The same bramble, whose first node has an idle serial connection to the second.
+/// Creates a bramble whose first node has an idle serial connection to the second.
 async fn busy_bramble() -> (Bramble, Replica) {
     let (bramble, replica) = bramble().await;
     open_serial_connection(&bramble).await;
@@ -91,7 +91,7 @@ async fn a_function_and_its_client_see_the_same_whichever_way_the_hop_takes() {
             .filter(|line| !changing.iter().any(|name| line.starts_with(name)));
         let lines: BTreeSet<_> = lines.map(str::to_owned).collect();
         changing.iter().for_each(|name| _ = answer.headers.remove(*name));
-        // That of the last answer depends on the ports that it names.
+        // The length of the last response depends on the port numbers in it.
         let length = answer
             .headers
             .remove("content-length")
@@ -198,7 +198,7 @@ async fn a_download_is_cut_when_either_node_shuts_the_other_out() {
         }
         let mut body = answer.into_body();
         let cut = async { while body.frame().await.unwrap().is_ok() {} };
-        // Before the near node would give up by itself.
+        // This is shorter than the first node's own time limit.
         timeout(Duration::from_secs(4), cut).await.unwrap();
     }
 }

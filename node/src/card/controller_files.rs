@@ -1,14 +1,14 @@
-//! The files of this node's controller, and their remains when they are damaged or given up.
+//! Manages the files of this node's controller, including damaged and retired ones.
 //!
 //! ```text
-//! DIR/raft/                 while the node runs a controller
-//! DIR/raft-next/BRAMBLE/    while it runs none any more: the beginning of the next log, with the last one's promises
-//! DIR/raft-damaged/         the unreadable files, until the node is no controller any more
-//! DIR/raft-recovered/       a bramble recovered from DIR/raft, complete, until it takes its place
+//! DIR/raft/                 the log, while the node runs a controller
+//! DIR/raft-next/BRAMBLE/    after it stopped being one: the start of the next log, with the previous log's promises
+//! DIR/raft-damaged/         unreadable files, retained until the node is no longer a controller
+//! DIR/raft-recovered/       a complete log recovered from DIR/raft, until it replaces that directory
 //! ```
 //!
-//! A directory moves as a whole, so that a power cut leaves the one or the other and never a part. Why the next log has
-//! to know of the last: `raft`, `succession`.
+//! Directories are renamed atomically, so a power cut never leaves a partial one. The `succession` module of the `raft`
+//! crate explains why the next log must know about the previous one.
 
 use std::{
     fs::{self, File},
@@ -53,10 +53,10 @@ impl NodeDirectory {
         self.raft_dir().exists() || self.recovered_dir().exists()
     }
 
-    /// Prepares the start of a controller: where this node ran one before, its log is the one that follows.
+    /// Prepares to start a controller. If this node ran one before, the new log succeeds the old one.
     pub(crate) fn resume_controller(&self) -> Result<()> {
         if self.recovered_dir().exists() {
-            // Goes on where it was interrupted.
+            // Resumes an interrupted operation.
             remove(&self.raft_dir())?;
             return self.rename(&self.recovered_dir(), &self.raft_dir());
         }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use crate::card::home::tests::{home, joins};
 
-    /// The content of the log; empty where there is none.
+    /// Returns the contents of the log, or an empty string if it does not exist.
     fn log(home: &NodeDirectory) -> String {
         let disk = RealDisk::new(&home.raft_dir()).unwrap();
         let files = disk

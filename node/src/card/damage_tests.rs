@@ -1,5 +1,5 @@
-//! Every file of `home`: what the node goes on with when a bit of it has flipped, or its end is missing. The other files on a card are
-//! tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
+//! Tests how the node recovers when each file of `home` has a flipped bit or is truncated. Other files on the SD card
+//! are tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -12,10 +12,10 @@ use crate::card::home::{
     tests::{home, joins},
 };
 
-/// What the node goes on with.
+/// The data that the node continues with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Then {
-    /// The same as before.
+    /// The data is unchanged.
     Same,
     /// As if the file was not there.
     Without,
@@ -34,7 +34,7 @@ const FILES: &[Row] = &[
     ("identity/copy/authority.pem", member, Then::Same),
     ("identity/copy/member.toml", member, Then::Same),
     ("member.toml", member, Then::Same),
-    // Written anew.
+    // The file is rewritten.
     ("name", name, Then::Same),
     // That it is there is all that counts.
     ("removed", removed, Then::Same),
@@ -42,7 +42,7 @@ const FILES: &[Row] = &[
     ("nodes", members, Then::Without),
     // The leader sends a new certificate.
     ("https", certificates, Then::Without),
-    // Another bramble is founded: nobody is part of this one yet.
+    // The bramble has no other members yet, so a new one is founded.
     ("founding.pem", authority, Then::Without),
 ];
 

@@ -1,23 +1,23 @@
-//! The files that a node keeps on its card, apart from those of its parts: its identity, and its membership.
+//! Stores a node's identity and membership on its SD card.
 //!
 //! ```text
-//! DIR/identity/key.pem                            its identity, from its first start
-//! DIR/identity/certificate.pem, authority.pem     once it is part of a bramble
-//! DIR/identity/copy/                              the same once more, and member.toml: see `identity_copy`
-//! DIR/name                                        its name, for the system's host name
-//! DIR/member.toml                                 that bramble's name and controllers
-//! DIR/founding.pem                                while it founds: the authority, until the bramble keeps it itself
-//! DIR/raft…/                                      its controller's files: see `store`
-//! DIR/totals                                      from a planned stop to the next start: how often functions were invoked
-//! DIR/nodes                                       the members of the bramble, as this node last heard
-//! DIR/https                                       once HTTPS was used: its certificate for browsers, and whether HTTP is served
-//! DIR/removed                                     once it was removed: the name of that bramble
-//! DIR/leaving                                     while it deletes all of the above but its key
+//! DIR/identity/key.pem                            the node's key, created at its first start
+//! DIR/identity/certificate.pem, authority.pem     its certificates, once it belongs to a bramble
+//! DIR/identity/copy/                              a copy of these files and member.toml; see `identity_copy`
+//! DIR/name                                        its name, which the system uses as the host name
+//! DIR/member.toml                                 the bramble's name and controllers
+//! DIR/founding.pem                                the certificate authority, until a new bramble has stored it
+//! DIR/raft…/                                      the controller's files; see `controller_files`
+//! DIR/totals                                      invocation totals, between a planned stop and the next start
+//! DIR/nodes                                       the last known members of the bramble
+//! DIR/https                                       the HTTPS certificate, and whether plain HTTP is served
+//! DIR/removed                                     the name of the bramble that removed this node
+//! DIR/leaving                                     present while everything but the key is being deleted
 //! ```
 //!
-//! Written at a few moments in a node's life, so that a power cut between any two of them does no harm: a founder
-//! that was interrupted founds the same bramble again. What a flipped bit does to each file is in
-//! docs/internals/decisions/0031-files-on-the-card.md, and tested in `card_files`.
+//! These files are written rarely, and in an order that makes a power cut harmless: for example, an interrupted founder
+//! founds the same bramble again. The effect of a flipped bit on each file is described in
+//! docs/internals/decisions/0031-files-on-the-card.md, and tested in `damage_tests`.
 
 use std::{
     fs,
@@ -51,7 +51,7 @@ pub(crate) struct NodeDirectory(PathBuf);
 pub(crate) struct Membership {
     /// The bramble's name.
     pub(crate) name: String,
-    /// Whether a person is known to have changed anything in it: this node never leaves it by itself then.
+    /// Whether a user is known to have changed the bramble. If so, this node never leaves it automatically.
     #[serde(default)]
     pub(crate) work: bool,
     /// This node's name in the bramble, where it was reported.
@@ -91,13 +91,13 @@ impl NodeDirectory {
         }
         identity_copy::keep(&home);
         if home.founding_file().exists() && home.founding().is_none() && !home.has_controller() {
-            // Nobody else has ever been part of that bramble: this node founds another one.
+            // That bramble never had another member, so this node founds a new one.
             home.leave()?;
         }
         Ok(home)
     }
 
-    /// Does `work` in a thread of its own: a failing card takes its time, and functions go on meanwhile.
+    /// Runs `work` on a blocking thread, so that a slow or failing SD card does not delay functions.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
@@ -193,8 +193,8 @@ impl NodeDirectory {
         self.save_host_name(name)
     }
 
-    /// Saves this node's name for the system, which makes it the host name: the bramble's name for it, or else its own.
-    /// Written only where it has changed.
+    /// Saves the name that the system uses as the host name: the one that the bramble assigned, or else `own`. Writes
+    /// only if it has changed.
     pub(crate) fn save_host_name(&self, own: &str) -> Result<()> {
         let given = self
             .membership()?
@@ -207,7 +207,7 @@ impl NodeDirectory {
         }
     }
 
-    /// Changes the membership, if there is one; written only where that makes a difference.
+    /// Updates the membership, if there is one. Writes only if it has changed.
     fn note(&self, change: impl FnOnce(&mut Membership)) -> Result<()> {
         let Some((_, before)) = self.membership()? else {
             return Ok(());
@@ -239,7 +239,8 @@ impl NodeDirectory {
         write(&self.nodes_file(), &text)
     }
 
-    /// What this node last served HTTPS with; `None` if it never did, or the file is damaged: the leader sends it again.
+    /// Returns the saved HTTPS certificates. Returns `None` if the file is missing or damaged, in which case the leader
+    /// sends them again.
     pub(crate) fn certificates(&self) -> Option<Certificates> {
         decode(&fs::read(self.https_file()).ok()?).ok()
     }
@@ -255,7 +256,8 @@ impl NodeDirectory {
         write(&self.removed_file(), bramble)
     }
 
-    /// The bramble that this node was removed from, until it is admitted again. What counts is that there is such a file.
+    /// Returns the bramble that removed this node, until the node is readmitted. Only the existence of the file
+    /// matters.
     pub(crate) fn removed_from(&self) -> Option<String> {
         match fs::read(self.removed_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -294,14 +296,14 @@ impl NodeDirectory {
         remove(&self.removed_file())
     }
 
-    /// Saves the authority of the bramble that this node begins to found.
+    /// Saves the certificate authority of the bramble that this node is founding.
     pub(crate) fn begin_founding(&self, authority: &Authority) -> Result<()> {
         let text = format!("{}{}", authority.certificate_pem(), authority.key_pem());
         write(&self.founding_file(), &checksum::add(&text))
     }
 
-    /// The authority of the bramble that this node founds, until the bramble keeps it itself. A damaged one is of no use:
-    /// nobody but this node knows it yet.
+    /// Returns the certificate authority of the bramble that this node is founding, until the bramble has stored it. A
+    /// damaged one is ignored, because no other node knows it yet.
     pub(crate) fn founding(&self) -> Option<Authority> {
         let file = match fs::read_to_string(self.founding_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -317,7 +319,7 @@ impl NodeDirectory {
         authority
     }
 
-    /// Deletes the authority's file, as the bramble now keeps the authority itself.
+    /// Deletes the certificate authority's file, once the bramble has stored its contents.
     pub(crate) fn end_founding(&self) -> Result<()> {
         remove(&self.founding_file())
     }
@@ -370,7 +372,7 @@ pub(crate) mod tests {
         assert!(home.founding().is_none());
     }
 
-    /// Makes the node a member of a bramble of its own.
+    /// Makes the node the only member of a new bramble.
     pub(crate) fn joins(home: &NodeDirectory) -> (Identity, Membership) {
         let authority = Authority::create().unwrap();
         let key = home.key().unwrap();

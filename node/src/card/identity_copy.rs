@@ -1,5 +1,5 @@
-//! A second copy of the node's key, certificates and membership, so that one flipped bit on the card makes it neither another node
-//! nor one that is lost.
+//! Maintains a copy of the node's key, certificates and membership, so that a flipped bit on the SD card cannot change
+//! its identity or lock it out.
 
 use std::{
     fs,
@@ -18,8 +18,8 @@ const FILES: [&str; 3] = ["key.pem", "certificate.pem", "authority.pem"];
 /// The folder of the copy, in that of the identity.
 const COPY: &str = "copy";
 
-/// Makes the files and their copy equal: the copy replaces damaged files, and is renewed otherwise. Written only where they differ. A
-/// card that takes nothing more is no reason to stop.
+/// Restores damaged files from the copy, or else refreshes the copy. Writes only files that differ. A failed write does
+/// not stop the node.
 pub(crate) fn keep(home: &NodeDirectory) {
     let kept = restore_missing(home)
         .and_then(|()| keep_identity(&home.identity_dir()))
@@ -102,7 +102,7 @@ fn text_in(file: &Path) -> Option<String> {
     checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
 }
 
-/// Writes a file, unless it says that already.
+/// Writes a file, unless it already has this content.
 fn put(file: &Path, text: &str) -> Result<()> {
     if fs::read(file).is_ok_and(|there| there == text.as_bytes()) {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Finds the card's `bramble.toml`, and reports the mistakes in it.
+//! Manages the node's files on the SD card. This module reads `bramble.toml` and reports mistakes in it, and its
+//! submodules store the node's own state.
 
 pub(crate) mod controller_files;
 #[cfg(test)]
@@ -22,7 +23,7 @@ const PLACES: [&str; 3] = [
     "/etc/bramble/bramble.toml",
 ];
 
-/// Reads the settings, from `told` where it is given. Mistakes are logged, and the rest counts.
+/// Reads the settings, from the given file if there is one. Mistakes are logged, and the remaining settings apply.
 pub fn read(told: Option<PathBuf>) -> Settings {
     let place = told.or_else(|| PLACES.iter().map(PathBuf::from).find(|place| place.exists()));
     let Some(place) = place else {

@@ -1,4 +1,4 @@
-//! Asks a controller what nodes may ask it, on this node or on another.
+//! Sends a node-to-node request to a controller, which may be local or remote.
 
 use bytes::Bytes;
 use gateway::Body;
@@ -7,7 +7,7 @@ use transport::{Client, Peer};
 
 use crate::control::supervisor::LocalController;
 
-/// The answer of the controller on `peer`, if it gives any.
+/// Returns the response of the controller on `peer`, if there is one.
 pub(crate) async fn controller(
     peer: Peer,
     request: Request<Bytes>,

@@ -1,4 +1,4 @@
-//! Sends the admin password on this node's card, if there is one, to the leader: for people who forgot theirs.
+//! Sends the admin password from this node's SD card to the leader, which lets users reset a forgotten password.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub(crate) async fn send(
     }
 }
 
-/// The answer of a controller, if it gives any.
+/// Returns a controller's response, if there is one.
 async fn ask(
     password: &str,
     peer: Peer,

@@ -1,4 +1,4 @@
-//! Connects this node's controller with the others: over the node-to-node port.
+//! Connects this node's controller to the others over the node-to-node port.
 
 use std::{io, net::SocketAddr};
 
@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, Limited};
 use raft::{BoxFuture, Peers};
 use transport::{Body, Client, ClientError, ConnectError, Peer};
 
-/// Longest answer that is read, in bytes: answers are "yes", "no" and log positions.
+/// The maximum size of a response, in bytes. Responses contain only acknowledgements and log positions.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 /// Calls other controllers by id; the list of members has their addresses.
@@ -36,7 +36,7 @@ impl RaftPeers {
     }
 }
 
-/// What `error` tells about the peer, as [`Peers::call`] says it.
+/// Maps `error` to the error kinds that [`Peers::call`] specifies.
 fn kind(error: &ClientError) -> io::ErrorKind {
     if let ClientError::Connect { source, .. } = error
         && let ConnectError::Tcp(cause) = &**source

@@ -1,4 +1,4 @@
-//! The controller of this node: started and stopped as the bramble wants it.
+//! Starts and stops this node's controller as the bramble requires.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -21,17 +21,17 @@ use crate::{
     control::{raft_peers::RaftPeers, warnings},
 };
 
-/// Time between checks whether the bramble wants a controller here.
+/// The interval between checks of whether the bramble wants a controller here.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Pause before a controller that failed is started again.
+/// The delay before restarting a controller that failed.
 const AGAIN: Duration = Duration::from_secs(10);
 
-/// The same for one that lacks an update: that starts the whole program again, so this is only for an update of others
-/// that was undone.
+/// The delay before restarting an outdated controller. An update restarts the whole process, so this matters only if
+/// the other nodes were rolled back.
 const AFTER_UPDATE: Duration = Duration::from_secs(600);
 
-/// How long a damaged controller waits for a leader until that is told.
+/// The time that a damaged controller waits for a leader before it reports a problem.
 const WITHOUT_LEADER: Duration = Duration::from_secs(60);
 
 /// A controller and its HTTP router.
@@ -41,17 +41,18 @@ struct Served {
     router: Router,
 }
 
-/// The controller of this node, if it runs one at the moment. Clones share it.
+/// Provides access to this node's controller while one is running.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalController(watch::Receiver<Option<Served>>);
 
 impl LocalController {
-    /// The controller.
+    /// Returns the controller, if one is running.
     pub(crate) fn controller(&self) -> Option<Controller> {
         self.0.borrow().as_ref().map(|served| served.controller.clone())
     }
 
-    /// The router for management and portal, and whether its controller leads; none for one that has no complete copy of the state.
+    /// Returns the router for the management API and the portal, and whether the controller is the leader. Returns
+    /// `None` unless the controller has a complete copy of the state.
     pub(crate) fn router(&self) -> Option<(Router, bool)> {
         let served = self.0.borrow();
         let served = served.as_ref().filter(|served| !served.controller.is_behind())?;
@@ -80,7 +81,7 @@ impl OwnController for LocalController {
     }
 }
 
-/// Where [`LocalController`] hears of the controller.
+/// Holds the running controller. The supervisor writes to it, and each [`LocalController`] reads from it.
 #[derive(Debug, Default)]
 pub(crate) struct ControllerSlot(watch::Sender<Option<Served>>);
 
@@ -91,17 +92,17 @@ impl ControllerSlot {
 }
 
 impl Drop for ControllerSlot {
-    /// A controller knows the members, who ask it in turn: without this, neither would ever be freed.
+    /// Breaks the reference cycle between the controller and the members.
     fn drop(&mut self) {
         self.0.send_replace(None);
     }
 }
 
-/// Why a controller that works is stopped.
+/// The reason for stopping a working controller.
 enum Ending {
-    /// The bramble wants none here any more, or its log is of no use.
+    /// The bramble no longer wants a controller here, or its log is unusable.
     Unwanted,
-    /// It leads, though the bramble was recovered without it.
+    /// It acts as the leader, although the bramble was recovered without it.
     Misleads,
     /// A user asked to recover the bramble from its copy.
     Recovers(Recovery),
@@ -113,9 +114,9 @@ pub(crate) struct ControllerSupervisor {
     config: ControllerConfig,
     peers: Arc<RaftPeers>,
     members: Members,
-    /// The problem of the controller; the node goes on without one.
+    /// The controller's current problem. The node keeps running without a controller.
     warning: watch::Sender<Option<Warning>>,
-    /// The plugs of all nodes, in the demo.
+    /// The power plugs of all virtual Pis, in the demo.
     plugs: Option<Arc<dyn Plugs>>,
     slot: ControllerSlot,
 }
@@ -145,7 +146,7 @@ impl ControllerSupervisor {
         self.warning.subscribe()
     }
 
-    /// Runs the controller as the bramble wants it until `stop`.
+    /// Starts and stops the controller as required, until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
         while !stop.is_cancelled() {
             let mut pause = LOOK;
@@ -166,7 +167,7 @@ impl ControllerSupervisor {
         Ok(())
     }
 
-    /// Reports the error, and repairs it where possible; returns when to start again.
+    /// Reports the error and repairs it if possible. Returns the delay before the next start.
     async fn handle_failure(&self, error: &anyhow::Error) -> Duration {
         let reason = format!("{error:#}");
         let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
@@ -181,7 +182,7 @@ impl ControllerSupervisor {
             None if is(ControllerError::is_outdated) => (warnings::outdated(), AFTER_UPDATE),
             None => (warnings::stopped(&reason), AGAIN),
         };
-        // Logged once: logs are written to the card.
+        // Repeats are not logged, to limit writes to the SD card.
         let is_news = self
             .warning
             .send_if_modified(|last| last.replace(warning.clone()) != Some(warning.clone()));
@@ -191,19 +192,19 @@ impl ControllerSupervisor {
         pause
     }
 
-    /// Whether a controller is to run here: it did before and the bramble has not said otherwise, or the bramble wants
-    /// one.
+    /// Returns whether a controller should run here: this node is founding a bramble, already has a controller's files,
+    /// or was chosen by the bramble.
     fn is_wanted(&self) -> bool {
         self.config.founding.is_some()
             || self.home.has_controller()
             || self.members.is_controller(self.config.id) == Some(true)
     }
 
-    /// Runs a controller until `stop`, or until the bramble wants none here any more; then deletes its files. Also ends when the
-    /// controller has to begin anew.
+    /// Runs a controller until `stop` is cancelled or it must restart. If the bramble no longer wants it, stops it and
+    /// deletes its files.
     async fn run_controller(&self, stop: &CancellationToken) -> Result<()> {
         if self.members.is_controller(self.config.id) == Some(false) {
-            // The others went on without it while it could not run.
+            // The other controllers replaced this one while it could not run.
             return self.home.run_blocking(NodeDirectory::forget_controller).await;
         }
         self.home.run_blocking(NodeDirectory::resume_controller).await?;
@@ -262,7 +263,7 @@ impl ControllerSupervisor {
             if is_news && let Some(warning) = &*self.warning.borrow() {
                 warn!("{warning}");
             }
-            // The routes say so only after the other controllers have removed it.
+            // The routes show this only after the other controllers have removed this one.
             if self.members.is_controller(self.config.id) == Some(false) || controller.is_left_behind() {
                 break Ending::Unwanted;
             }
@@ -284,7 +285,7 @@ impl ControllerSupervisor {
         }
     }
 
-    /// Removes the founder's files, once the bramble keeps their content itself.
+    /// Removes the founder's files once the bramble has stored their contents.
     async fn end_founding(&self, controller: &Controller) {
         if self.config.founding.is_none() {
             return std::future::pending().await;
@@ -296,7 +297,7 @@ impl ControllerSupervisor {
     }
 }
 
-/// The settings for founding a bramble, where this node is the founder.
+/// Returns the settings for founding a bramble, if this node is the founder.
 pub(crate) fn founding(home: &NodeDirectory, name: &str, settings: &Settings) -> Option<Founding> {
     home.founding().map(|authority| Founding {
         name: name.to_owned(),

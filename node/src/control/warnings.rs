@@ -1,4 +1,4 @@
-//! Explains why this node's controller does not run, in plain words.
+//! Builds the warnings that explain why this node's controller is not running.
 
 use std::path::Path;
 
@@ -19,10 +19,10 @@ fn warning(code: &str, severity: Severity, sentence: String, cure: String) -> Wa
     }
 }
 
-/// The code of a warning that nobody has a complete copy.
+/// The warning code for when no controller has a complete copy of the state.
 const LOST: &str = "controller-lost";
 
-/// Whether `trouble` is that nobody has a complete copy.
+/// Returns whether the warning means that no controller has a complete copy of the state.
 pub(crate) fn is_lost(trouble: &Warning) -> bool {
     trouble.code == LOST
 }
@@ -38,7 +38,7 @@ pub(crate) fn fetches() -> Warning {
     )
 }
 
-/// The same, while no leader is there to send one: damaged controllers do not vote.
+/// The local copy is damaged, and there is no leader to send a new one. Damaged controllers do not vote.
 pub(crate) fn no_leader(directory: &Path) -> Warning {
     warning(
         LOST,
@@ -54,7 +54,7 @@ pub(crate) fn no_leader(directory: &Path) -> Warning {
     )
 }
 
-/// The same, where this controller decided alone. Another node may keep a copy.
+/// The local copy is damaged, and this was the only voting controller. Another node may still have a copy.
 pub(crate) fn lost(reason: &str, directory: &Path) -> Warning {
     warning(
         LOST,

@@ -1,4 +1,5 @@
-//! Tells the leader which function queues a call, so that the call's callback obeys that function's network rules.
+//! Identifies the function that queues a call, so that the leader applies that function's network rules to the
+//! callback.
 
 use std::{net::IpAddr, time::Duration};
 

@@ -1,8 +1,8 @@
-//! A client's connection, read within limits.
+//! Reads from a client's connection within memory and time limits.
 //!
-//! What belongs to an invocation goes on to its replica piece by piece. All else stays in memory until the request is there as a
-//! whole: headers, and the bodies of requests for the management API. Short ones may come at any time; of long ones only so many
-//! come at once, and they have to come quickly.
+//! Invocations stream to their replica chunk by chunk. Everything else, such as headers and management API bodies, is
+//! buffered until the request is complete. Short requests are always accepted. Long ones are limited in number, and
+//! must arrive quickly.
 
 use std::{
     io,
@@ -21,7 +21,7 @@ use tokio_util::sync::PollSemaphore;
 
 use crate::http::connections::{Connection, Connections};
 
-/// Up to so many bytes, a request is short.
+/// The maximum size of a short request, in bytes.
 const SHORT: usize = 16 << 10;
 
 /// How long a long request may be waited for in all. Each byte that comes gives it a millisecond back.
@@ -41,7 +41,7 @@ pub(crate) struct ClientStream<S> {
 struct Turn {
     _permit: OwnedSemaphorePermit,
     patience: Duration,
-    /// Ends when the patience does; `None` while nothing is waited for.
+    /// The timer for the current wait, or `None` if no data is expected.
     waits: Option<Pin<Box<Sleep>>>,
 }
 
@@ -66,7 +66,7 @@ impl Turn {
         }
     }
 
-    /// Takes in that `bytes` came; with none, ends the connection when it was waited for too long.
+    /// Records that `bytes` arrived. If none did, closes the connection once the time limit has passed.
     fn read(&mut self, bytes: Option<usize>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(bytes) = bytes else {
             let patience = self.patience;
@@ -177,7 +177,7 @@ mod tests {
         (client, stream)
     }
 
-    /// Whether so many bytes come.
+    /// Returns whether this many bytes arrive.
     async fn comes(stream: &mut ClientStream<TcpStream>, bytes: usize) -> bool {
         let mut read = vec![0; bytes];
         let read = timeout(Duration::from_secs(1), stream.read_exact(&mut read));

@@ -1,7 +1,7 @@
-//! The open connections of one listener for people and functions.
+//! Tracks the open connections of one listener for users and functions.
 //!
-//! There may be only so many, and only so many long requests in memory: who opens a lot of them, and whoever sends or reads slowly,
-//! must not take the node away from others. A request costs setting a few numbers here, and nothing else.
+//! The numbers of connections and of long buffered requests are limited, so that clients that open many connections or
+//! send or read slowly cannot lock others out. Tracking a request only updates a few counters.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -30,13 +30,15 @@ use tokio::{
 
 use crate::http::client_stream::ClientStream;
 
-/// Most open connections. One that hyper serves keeps some 15 kB for its next request, and one that sends its headers up to 30.
+/// The maximum number of open connections. One that hyper serves holds about 15 kB between requests, and up to 30 kB
+/// while headers arrive.
 const MOST: usize = 2048;
 
-/// How many more there are while others end to make room.
+/// The number of additional connections allowed while others are closing to make room.
 const SPARE: usize = 512;
 
-/// Most requests at once that are kept in memory and are long; each has up to 1 MB of headers, and mostly 1 MB more.
+/// The maximum number of long requests buffered at once. Each has up to 1 MB of headers, and usually up to 1 MB of
+/// body.
 const LONG_REQUESTS: usize = 32;
 
 /// While there are so few connections, invocations go through hyper in pieces of 64 KB, and else in small ones: some of them wait in
@@ -45,7 +47,7 @@ const FEW: usize = 256;
 const LARGE_PIECE: usize = 64 << 10;
 const SMALL_PIECE: usize = 4 << 10;
 
-/// How long an invocation may go on whose connection has to make room.
+/// The time that an invocation may continue once its connection must close to make room.
 const MAKING_ROOM: Duration = Duration::from_secs(30);
 
 /// How long connections may take to finish when the node stops.
@@ -60,7 +62,7 @@ struct Inner {
     open: Mutex<Open>,
     /// How many there are. Changes only while `open` is locked.
     count: AtomicUsize,
-    /// Whether the listener is about to end.
+    /// Whether the listener is about to stop.
     is_leaving: AtomicBool,
     /// Turns of long requests.
     turns: Arc<Semaphore>,
@@ -68,7 +70,7 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct Open {
-    /// Those that may stay, by where they come from, the oldest first.
+    /// The connections that are not closing, by source address and oldest first.
     staying: HashMap<IpAddr, BTreeMap<u64, Arc<Connection>>>,
     next: u64,
 }
@@ -76,7 +78,7 @@ struct Open {
 /// The present request of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
-    /// Told when it has to end.
+    /// Notified when the connection must close.
     end: Notify,
     /// Whether it is an invocation, which goes through the node piece by piece.
     pub(crate) is_invocation: AtomicBool,
@@ -84,14 +86,14 @@ pub(crate) struct Connection {
     pub(crate) kept: AtomicUsize,
     /// Whether all of that request has been read.
     pub(crate) is_whole: AtomicBool,
-    /// How many bytes of its answer wait for the client.
+    /// The number of response bytes that are waiting to be sent.
     unsent: AtomicUsize,
-    /// Goes on with the answer when the client has taken some.
+    /// Resumes the response when the client has read part of it.
     answering: AtomicWaker,
 }
 
 impl Connection {
-    /// Takes in that the client was sent so many bytes.
+    /// Records that these bytes were sent to the client.
     pub(crate) fn sent(&self, bytes: usize) {
         let before = self.unsent.load(Relaxed);
         if before > 0 {
@@ -109,7 +111,7 @@ impl Default for Connections {
 }
 
 impl Connections {
-    /// Connections that may send so many long requests at once.
+    /// Creates an empty set with this limit on concurrent long requests.
     pub(crate) fn new(long_requests: usize) -> Self {
         Self(Arc::new(Inner {
             open: Mutex::default(),
@@ -136,7 +138,7 @@ impl Connections {
         self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in a connection from `address`; `None` if there are too many that cannot end at once.
+    /// Admits a connection from `address`. Returns `None` if too many connections cannot be closed immediately.
     pub(crate) fn admit(&self, address: IpAddr) -> Option<Place> {
         let from = origin(address);
         let mut open = self.open();
@@ -161,12 +163,12 @@ impl Connections {
         })
     }
 
-    /// Ends a connection, so that there are file descriptors for another one.
+    /// Closes a connection to free a file descriptor.
     pub(crate) fn make_room(&self) {
         self.open().make_room();
     }
 
-    /// From now on, each answer says that it is the last one of its connection.
+    /// Marks every further response as the last one on its connection.
     pub(crate) fn leave(&self) {
         self.0.is_leaving.store(true, Relaxed);
     }
@@ -175,7 +177,7 @@ impl Connections {
         self.0.is_leaving.load(Relaxed)
     }
 
-    /// Ends all of them, each after its present request.
+    /// Closes all connections after their current requests.
     pub(crate) fn end(&self) {
         let staying = std::mem::take(&mut self.open().staying);
         let all = staying.values().flat_map(BTreeMap::values);
@@ -184,7 +186,7 @@ impl Connections {
 }
 
 impl Open {
-    /// Ends the oldest connection of the address that has the most.
+    /// Closes the oldest connection from the address that has the most.
     fn make_room(&mut self) {
         let most = self.staying.values_mut().max_by_key(|its| its.len());
         if let Some((_, oldest)) = most.and_then(BTreeMap::pop_first) {
@@ -193,7 +195,7 @@ impl Open {
     }
 }
 
-/// An IPv6 host can use any address of its network, so each network counts as one.
+/// An IPv6 host can use any address in its network, so each network is treated as one source.
 fn origin(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),
@@ -211,19 +213,19 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns when the connection has to end, however often that is asked.
+    /// Waits until the connection must close. May be called repeatedly.
     pub(crate) async fn ends(&self) {
         self.connection.end.notified().await;
         self.connection.end.notify_one();
     }
 
-    /// How long its request may go on then; `None` if it ends at once.
+    /// Returns how long the current request may continue, or `None` if the connection must close immediately.
     pub(crate) fn patience(&self) -> Option<Duration> {
         let goes_on = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
         goes_on.then(|| self.invocation_patience())
     }
 
-    /// The same if that request is an invocation.
+    /// Returns how long the current request may continue if it is an invocation.
     pub(crate) fn invocation_patience(&self) -> Duration {
         match self.connections.is_leaving() {
             true => DRAIN,
@@ -236,7 +238,7 @@ impl Place {
         ClientStream::new(stream, Arc::clone(&self.connection), self.connections.clone())
     }
 
-    /// What requests on this connection begin with.
+    /// Returns the handle for starting requests on this connection.
     pub(crate) fn requests(&self) -> Requests {
         Requests {
             connections: self.connections.clone(),
@@ -258,7 +260,7 @@ impl Drop for Place {
     }
 }
 
-/// Begins the requests of one connection.
+/// Starts the requests of one connection.
 #[derive(Debug)]
 pub(crate) struct Requests {
     connections: Connections,
@@ -279,7 +281,7 @@ impl Requests {
     }
 }
 
-/// One request and its answer.
+/// One request and its response.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     connection: Arc<Connection>,
@@ -298,19 +300,19 @@ impl Drop for RequestInProgress {
 }
 
 impl Exchange {
-    /// What is to be dropped when the whole request has been read.
+    /// Returns a guard to drop once the whole request has been read.
     pub(crate) fn in_progress(&self) -> RequestInProgress {
         RequestInProgress(Arc::clone(&self.connection))
     }
 
-    /// Ties its end to that of the answer.
+    /// Finishes the exchange when the response body is dropped.
     pub(crate) fn answer(self, mut answer: Response<Body>) -> Response<Answer> {
         let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
         if self.is_last && !is_tunnel {
             let close = HeaderValue::from_static("close");
             answer.headers_mut().insert(CONNECTION, close);
         }
-        // What goes through a tunnel is never kept, and has no end here.
+        // Tunnelled data is never buffered, and its end is not tracked here.
         let exchange = (!is_tunnel).then(|| Ending(self.connection));
         answer.map(|body| Answer {
             body,
@@ -320,7 +322,7 @@ impl Exchange {
     }
 }
 
-/// The end of an exchange: what comes next are the headers of another request.
+/// Marks the end of an exchange when dropped. The next bytes are the headers of a new request.
 #[derive(Debug)]
 struct Ending(Arc<Connection>);
 
@@ -332,12 +334,12 @@ impl Drop for Ending {
     }
 }
 
-/// The body of an answer.
+/// A response body.
 #[derive(Debug)]
 pub(crate) struct Answer {
     body: Body,
     exchange: Option<Ending>,
-    /// When so much of it waits for the client, the rest waits elsewhere.
+    /// The number of unsent bytes at which the body is no longer polled.
     most_unsent: usize,
 }
 
@@ -402,7 +404,7 @@ mod tests {
         assert!(!ends(&quiet).await && !ends(&other).await);
         assert_eq!(many[0].patience(), None, "it has no invocation");
 
-        // Those that do not end, because of an invocation, keep others out only when there are very many.
+        // Connections with an invocation in flight block new ones only if there are very many.
         many.extend((1..SPARE).map(|_| connections.admit(address(2)).unwrap()));
         assert!(connections.admit(address(3)).is_none());
         many.clear();

@@ -1,4 +1,4 @@
-//! Forwards requests that only a controller answers to one: management API and portal, over the node-to-node port.
+//! Forwards management API and portal requests to a controller, over the node-to-node port.
 
 use std::{
     net::IpAddr,
@@ -24,16 +24,16 @@ use crate::{
 /// Time between checks for a new leader.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// How long an answer of a replaced leader may still be on its way.
+/// The time for which a replaced leader's response is still awaited.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 
-/// How long one controller may take, while nobody leads, until the next is asked as well.
+/// The time that one controller gets before the next is also asked, while there is no leader.
 const HEAD_START: Duration = Duration::from_millis(300);
 
 /// Prefix of the path of a forwarded request.
 pub(crate) const PREFIX: &str = "/v1/http";
 
-/// The answer of a node that runs no controller, perhaps for a moment only: others may.
+/// The status from a node that currently runs no controller. Another node may run one.
 pub(crate) const NO_CONTROLLER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
 /// The header in which the forwarding node reports the address at which it took the request.
@@ -42,15 +42,16 @@ pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visito
 /// Knows the controllers and how to reach them.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
-    /// What the cards call the bramble.
+    /// The bramble's name on the SD cards.
     bramble: Arc<str>,
     client: Client,
     members: Members,
-    /// The problem that keeps this node's own controller from running.
+    /// The problem that prevents this node's controller from running.
     trouble: watch::Receiver<Option<Warning>>,
     /// When this node's agent last heard from a leader.
     told: watch::Receiver<LeaderNotice>,
-    /// The controller that answered last. While nobody leads it goes on to do so: a session that began there counts only there.
+    /// The controller that responded last. It stays in use while there is no leader, because a session created there is
+    /// valid only there.
     answered: Arc<Mutex<Option<NodeId>>>,
 }
 
@@ -99,8 +100,8 @@ impl Forwarder {
         self.told.borrow().heard.elapsed()
     }
 
-    /// Sends `request`, which came from `visitor`, to the leader, or to `any` controller without one, and returns the answer; the
-    /// request, if certainly nobody took it.
+    /// Sends a request from `visitor` to the leader or, if there is none and `any` is set, to any controller. Returns
+    /// the request as the error if it certainly was not processed.
     pub(crate) async fn send(
         &self,
         request: Request<DrainedBody>,
@@ -148,7 +149,7 @@ impl Forwarder {
         }
     }
 
-    /// The answer to a request that changes nothing: the leader's, or without one that of the quickest controller.
+    /// Sends a read-only request to the leader, or without one to the fastest controller.
     async fn ask(&self, parts: &Parts, any: bool) -> Option<Response<Body>> {
         let leader = self.leader();
         if let Some(leader) = leader {
@@ -179,7 +180,7 @@ impl Forwarder {
         None
     }
 
-    /// The answer to a request that may change something, and must not be made twice.
+    /// Sends a request that may change state, and must therefore not be processed twice.
     async fn order(&self, parts: &Parts, source: &RequestSource, any: bool) -> Option<Response<Body>> {
         let peers = match any {
             true => self.candidates(),
@@ -206,7 +207,7 @@ impl Forwarder {
         None
     }
 
-    /// Sends a request to `peer`; the answer is `None` if no controller runs there.
+    /// Sends a request to `peer`. The response is `None` if no controller runs there.
     async fn attempt(
         &self,
         peer: Peer,
@@ -225,12 +226,12 @@ impl Forwarder {
         Ok(Some(answer.map(Body::from)))
     }
 
-    /// Whether this node's controller has no complete copy of the bramble's state, and nobody leads who could send one.
+    /// Returns whether this node's controller lacks a complete copy of the state, with no leader to send one.
     pub(crate) fn is_lost(&self) -> bool {
         self.trouble.borrow().as_ref().is_some_and(warnings::is_lost)
     }
 
-    /// The answer to a `request` where no controller can give any: what this node knows by itself.
+    /// Responds with what this node knows when no controller is available.
     pub(crate) async fn answer_without_controller(&self, request: Parts) -> Response<Body> {
         if let Some(file) = meanwhile::file(&request).await {
             return file;

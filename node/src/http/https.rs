@@ -1,6 +1,7 @@
-//! HTTPS on this node: what it is served with, at which port, and whether plain HTTP is served beside it (docs/operating/https.md).
+//! Holds this node's HTTPS state: its certificates, its port, and whether plain HTTP is also served
+//! (docs/operating/https.md).
 //!
-//! `keeper` gets the certificates, `plain` answers plain HTTP while only HTTPS is served. Not here: the listener (`listener`).
+//! `certificates` obtains the certificates, and `plain` handles plain HTTP when HTTPS is required.
 
 pub(crate) mod certificates;
 pub(crate) mod plain;
@@ -38,11 +39,11 @@ pub(crate) struct Https(Arc<Inner>);
 struct Inner {
     /// `None` until the node has a certificate.
     config: watch::Sender<Option<Arc<ServerConfig>>>,
-    /// Told when a client waits for that.
+    /// Notified when a client is waiting for a certificate.
     wanted: Notify,
     /// The bramble's setting.
     only: AtomicBool,
-    /// The port that the node listens on; 0 while there is none.
+    /// The port that the node listens on, or 0 if it is not listening.
     port: AtomicU16,
 }
 
@@ -61,7 +62,7 @@ impl Https {
         self.0.only.load(Relaxed).then(|| self.port()).flatten()
     }
 
-    /// Makes the handshake with a client, once there is a certificate.
+    /// Waits for a certificate, then performs the TLS handshake with a client.
     pub(crate) async fn accept(&self, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
         let mut config = self.0.config.subscribe();
         if config.borrow().is_none() {

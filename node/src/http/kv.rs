@@ -1,4 +1,4 @@
-//! `http://gateway:8080/kv/…`, the key-value store of functions: recognises the function that asks, and passes its request on
+//! Serves the key-value store at `http://gateway:8080/kv/…`: identifies the calling function, and forwards its request
 //! to the leader.
 
 use std::{
@@ -78,7 +78,7 @@ impl KeyValueRequests {
         &self.callers
     }
 
-    /// Answers a request that came from `client`.
+    /// Handles a request from `client`.
     pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let Some((function, key)) = self.recognise(client.to_canonical(), parts.uri.path()).await else {
@@ -114,7 +114,7 @@ impl KeyValueRequests {
         let path = format!("{KV_PREFIX}{function}/{key}{query}");
         let deadline = Instant::now() + PATIENCE;
         while Instant::now() < deadline {
-            // The leader comes first, as far as this node knows. The others tell that they do not lead.
+            // The last known leader comes first. The other controllers respond that they are not the leader.
             for (id, address) in self.members.controllers() {
                 if let Some(answer) = self.ask(Peer { id, address }, &parts, &path, &body).await {
                     return answer;
@@ -153,7 +153,7 @@ impl KeyValueRequests {
         Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
     }
 
-    /// The answer of a controller; `None` if it does not lead, and the request certainly had no effect.
+    /// Returns a controller's response, or `None` if it is not the leader and the request certainly had no effect.
     async fn ask(&self, peer: Peer, parts: &Parts, path: &str, body: &Bytes) -> Option<Response<Body>> {
         let mut request = Request::new(body.clone());
         *request.method_mut() = parts.method.clone();

@@ -1,8 +1,7 @@
-//! The listeners for people and functions: on the node's addresses, plain and with TLS, inside its container network, and for public
-//! functions alone.
+//! Runs the listeners for users and functions: plain HTTP, HTTPS, the container network and the public port.
 //!
-//! A connection is served on one of the threads for invocations as long as it brings ordinary ones. Handshakes, and
-//! connections that have brought any other request, go to the node's own runtime.
+//! A connection stays on an invocation thread as long as it carries only ordinary invocations. TLS handshakes, and
+//! connections that have carried any other request, run on the node's main runtime.
 
 use std::{
     convert::Infallible,
@@ -43,7 +42,7 @@ const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 /// Most headers of one request. OpenFaaS has no limit; hyper's default is 100.
 const MAX_HEADERS: usize = 1024;
 
-/// How long requests are still taken when the node stops: the answers tell clients to use other connections.
+/// The time for which a stopping node still accepts requests. Its responses ask clients to close the connection.
 const LEAVING: Duration = Duration::from_millis(250);
 
 /// Time until a port for HTTPS or public functions is tried again that another program had.
@@ -68,7 +67,7 @@ pub(crate) async fn serve(
     AbortOnDropHandle::new(invocations.spawn(shared.listen(listener, stop))).await?
 }
 
-/// What the connections of one listener share.
+/// The state that the connections of one listener share.
 struct Shared {
     router: RequestRouter,
     connections: Connections,
@@ -97,7 +96,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Takes in connections, and never returns.
+    /// Accepts connections, and never returns.
     async fn accept(self: &Arc<Self>, listener: &TcpListener) {
         loop {
             match listener.accept().await {
@@ -269,7 +268,7 @@ pub(crate) async fn serve_https(
                 router.https().listens_on(port);
                 return serve(listener, router.at(ListenerKind::Encrypted), stop).await;
             }
-            // Told once, since logs are written to the card.
+            // Logged only once, to limit writes to the SD card.
             Err(error) if !std::mem::replace(&mut is_told, true) => {
                 warn!(port, cause = %error.root_cause(), "no HTTPS here: free the port, or set https_port in bramble.toml");
             }
@@ -289,7 +288,7 @@ pub(crate) async fn serve_public(
     let router = router.at(ListenerKind::Public);
     let mut changes = router.gateway().changes();
     let wanted = || router.gateway().routes().gateway.public_port;
-    // The port that another program was found to have: told once, since logs are written to the card.
+    // The port that another program is using. It is logged only once, to limit writes to the SD card.
     let mut taken = None;
     while !stop.is_cancelled() {
         changes.mark_unchanged();

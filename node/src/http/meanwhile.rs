@@ -1,4 +1,5 @@
-//! What a node answers while it reaches no controller: to people a page of the portal (`web::meanwhile`), to programs 503 and a text.
+//! Responds while no controller is reachable: with a portal page for browsers (`web::meanwhile`), and with status 503
+//! and a message for programs.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -16,7 +17,7 @@ use web::meanwhile::{self, Meanwhile};
 
 use crate::membership::search::Search;
 
-/// The answer to a request for one of the portal's static files; `None` to all others.
+/// Serves one of the portal's static files. Returns `None` for any other request.
 pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body>> {
     match meanwhile::is_for_file(request) {
         true => Some(meanwhile::file(request.clone()).await.map(Body::other)),
@@ -24,7 +25,7 @@ pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body
     }
 }
 
-/// The answer of a node of the bramble `name`, which knows what `page` says; `words` are the same for programs.
+/// Responds on behalf of the bramble `name`, with `page` for browsers or `words` for programs.
 pub(crate) async fn answer(
     request: http::request::Parts,
     name: &str,

@@ -1,4 +1,4 @@
-//! The listener for Prometheus.
+//! Serves metrics to Prometheus.
 
 use std::{convert::Infallible, future::ready, time::Duration};
 
@@ -21,10 +21,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::control::supervisor::LocalController;
 
-/// How long a connection may last: whoever reads metrics comes again.
+/// The maximum lifetime of a connection. Scrapers reconnect automatically.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Answers until `stop`.
+/// Serves requests until `stop` is cancelled.
 pub(crate) async fn serve(
     listener: TcpListener,
     gateway: Gateway,

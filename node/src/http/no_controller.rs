@@ -1,4 +1,4 @@
-//! What a node tells people while it reaches no controller: why nothing can be changed, and what goes on.
+//! Explains to users why changes are impossible while no controller is reachable, and which functions still run.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -8,22 +8,22 @@ use web::meanwhile::{self, KnownPi};
 
 use crate::control::warnings;
 
-/// What such a node knows.
+/// The information available to a node that cannot reach a controller.
 #[derive(Debug)]
 pub(crate) struct NoController<'a> {
     pub(crate) me: NodeId,
-    /// The nodes that answer, this one among them.
+    /// The nodes that respond, including this one.
     pub(crate) there: BTreeSet<NodeId>,
-    /// The problem that keeps this node's own controller from running.
+    /// The problem that prevents this node's controller from running.
     pub(crate) trouble: Option<Warning>,
     /// How long it has heard from no leader.
     pub(crate) silence: Duration,
-    /// What the leader told its gateway last.
+    /// The last routes from the leader.
     pub(crate) routes: &'a Routes,
 }
 
 impl NoController<'_> {
-    /// Why nobody leads; `None` while somebody else may be about to.
+    /// Returns why there is no leader, or `None` if one may be about to be elected.
     fn standstill(&self) -> Option<Standstill> {
         let silent = |id: &&NodeId| !self.there.contains(id);
         let missed: Vec<&NodeId> = self.routes.controllers.iter().filter(silent).collect();
@@ -45,7 +45,7 @@ impl NoController<'_> {
         words
     }
 
-    /// The same for a page, with all nodes and the functions that can be called.
+    /// Returns the data for the page, with all nodes and the functions that can still be called.
     pub(crate) fn page(&self) -> meanwhile::Alone {
         let is_there = |node: &NodeId| self.there.contains(node);
         let functions = self.routes.functions.iter();

@@ -1,4 +1,4 @@
-//! The node-to-node port: serves other nodes of the bramble, over mutual TLS.
+//! Serves the node-to-node port, which other members reach over mutual TLS.
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -126,7 +126,8 @@ impl NodePort {
 }
 
 impl NodePort {
-    /// The output of replicas here, as JSON lines; only for controllers, which know who made the request.
+    /// Streams the logs of local replicas as JSON lines. Only controllers may request them, because they authorise the
+    /// user.
     async fn answer_logs(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         if !self.gateway.routes().controllers.contains(&peer) {
             return empty(StatusCode::FORBIDDEN);

@@ -1,7 +1,7 @@
-//! Requests for the management API and the portal that come through a reverse proxy, or over HTTPS.
+//! Adapts management API and portal requests that arrive through a reverse proxy or over HTTPS.
 //!
-//! What a trusted proxy says of a request counts, and nobody else's word does. A proxy may serve the bramble below a path. Its pages
-//! and answers are written as if there was none: here it is taken from requests, and put into answers.
+//! Forwarding headers are accepted only from trusted proxies. A proxy may serve the bramble under a base path, which
+//! this module removes from requests and adds to responses, so that other code can ignore it.
 
 use std::net::IpAddr;
 
@@ -21,17 +21,17 @@ use hyper::{
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-/// The base path, for whoever writes whole addresses.
+/// The header that passes the base path to code that generates absolute URLs.
 const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 
-/// Before the name of the session's cookie over HTTPS. It needs a name of its own: a browser lets no page over HTTP replace a cookie
-/// that is `Secure`, so nobody could sign in there afterwards.
+/// The prefix of the session cookie over HTTPS. The cookie needs a separate name, because browsers do not let plain
+/// HTTP replace a `Secure` cookie, which would make signing in over HTTP impossible.
 const SECURE: &str = "__Secure-";
 
-/// Longest page or module: those of the portal stay far below.
+/// The maximum size of a page or module, far above any in the portal.
 const MAX_PAGE_BYTES: usize = 4 << 20;
 
-/// The address of a request without the base path; `None` if it does not begin with that.
+/// Strips the base path from a request's URI. Returns `None` if the URI does not start with it.
 pub(crate) fn without_base_path(uri: &Uri, settings: &GatewaySettings) -> Option<Uri> {
     settings
         .below_base_path(uri.path_and_query()?.as_str())?
@@ -39,12 +39,12 @@ pub(crate) fn without_base_path(uri: &Uri, settings: &GatewaySettings) -> Option
         .ok()
 }
 
-/// Whether a proxy says that its client came over HTTPS.
+/// Returns whether a proxy reports that its client used HTTPS.
 pub(crate) fn says_https(headers: &HeaderMap) -> bool {
     headers.get(FORWARDED_PROTO).is_some_and(|kind| kind == "https")
 }
 
-/// Lets only the session count that began over HTTPS, by the name that controllers know.
+/// Retains only the session cookie from HTTPS, under the name that controllers expect.
 fn take_secure_session(headers: &mut HeaderMap) {
     let others = controller::cookies(headers).filter(|cookie| !cookie.starts_with(SESSION_COOKIE));
     let renamed = others.map(|cookie| {
@@ -60,7 +60,7 @@ fn take_secure_session(headers: &mut HeaderMap) {
     };
 }
 
-/// What its answer has to know of a request.
+/// The properties of a request that are needed to adapt its response.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Way {
     /// The path before all others; empty without one.
@@ -71,7 +71,7 @@ pub(crate) struct Way {
 }
 
 impl Way {
-    /// Corrects the headers of a request that came from `client`; returns the visitor who made it.
+    /// Normalises the headers of a request from `client`, and also returns the original visitor's address.
     pub(crate) fn of<B>(
         request: &mut Request<B>,
         client: IpAddr,
@@ -86,7 +86,7 @@ impl Way {
             let said: Vec<_> = said.filter_map(|value| value.to_str().ok()).collect();
             visitor = settings.visitor(client, &said.join(","));
             way.is_https = says_https(headers);
-            // Where the browser is: a page of another origin is told by it.
+            // The host that the browser used, which is needed to detect cross-origin requests.
             if let Some(host) = headers.get(FORWARDED_HOST).cloned() {
                 headers.insert(HOST, host);
             }
@@ -110,7 +110,7 @@ impl Way {
         (way, visitor)
     }
 
-    /// Puts the base path into an answer: its links, redirects and cookies. Cookies for an encrypted address stay there.
+    /// Adds the base path to a response's links, redirects and cookies, and restricts cookies from HTTPS to HTTPS.
     pub(crate) async fn back(self, mut answer: Response<Body>) -> Response<Body> {
         self.correct(answer.headers_mut());
         let kind = answer.headers().get(CONTENT_TYPE);
@@ -158,13 +158,13 @@ impl Way {
         parts.chain(secure).collect::<Vec<_>>().join("; ")
     }
 
-    /// Puts the base path before each of the bramble's own addresses in a page or module: those are in quotes.
+    /// Adds the base path to each of the bramble's own URLs in a page or module. These are always in quotes.
     fn place_links(&self, page: &str) -> String {
         let mut placed = String::with_capacity(page.len() + 4096);
         let mut rest = page;
         while let Some((before, after)) = rest.split_once('/') {
             placed.push_str(before);
-            // What a form sends back is no link.
+            // A form value is not a link.
             let is_quoted = before.ends_with(['"', '\'', '`']) && !before.ends_with("value=\"");
             if is_quoted && is_own(after) {
                 placed.push_str(&self.base);

@@ -1,7 +1,6 @@
-//! What people and functions ask a node: HTTP/1.1, plain or with TLS.
+//! Routes the HTTP and HTTPS requests of users and functions.
 //!
-//! Invocations go straight to the gateway; everything else goes to a controller, also what functions keep. Not here: the listeners
-//! (`listener`).
+//! Invocations go straight to the gateway. Everything else, including key-value requests, goes to a controller.
 
 use std::net::SocketAddr;
 
@@ -24,11 +23,11 @@ use crate::{
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, refuse_bad_host, sandbox_data, text_response};
 
-/// The answer to a recovery where it can begin from nothing.
+/// The response to a recovery request when no reachable node has a copy of the state.
 const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
                        if that does not help";
 
-/// What the path of every invocation begins with.
+/// The path prefix of every invocation.
 const INVOCATIONS: &str = "/function/";
 
 /// Routes HTTP requests.
@@ -50,13 +49,13 @@ pub(crate) enum ListenerKind {
     Plain,
     /// HTTPS.
     Encrypted,
-    /// Plain HTTP for everybody outside: only functions that say that they are public.
+    /// Plain HTTP for the outside world, which serves only public functions.
     Public,
 }
 
 impl RequestRouter {
-    /// Requests other than invocations go to the leading controller, which alone knows the nodes' state; to this node's
-    /// own where there is no leader, or to another one where this node has none.
+    /// Creates a router. Requests other than invocations go to the leader, because only it knows the nodes' state.
+    /// Without a leader, they go to the local controller, or else to any other.
     pub(crate) fn new(
         gateway: Gateway,
         local_controller: LocalController,
@@ -76,7 +75,7 @@ impl RequestRouter {
         }
     }
 
-    /// The same at another kind of listener.
+    /// Returns a copy of this router for another kind of listener.
     pub(crate) fn at(&self, listener_kind: ListenerKind) -> Self {
         Self {
             listener_kind,
@@ -101,7 +100,7 @@ impl RequestRouter {
         &self.invocations
     }
 
-    /// Whether [`Self::answer`] would do nothing with an invocation of `path` but give it to the gateway.
+    /// Returns whether [`Self::answer`] would pass an invocation of `path` straight to the gateway.
     pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
         match self.listener_kind {
             ListenerKind::Plain => self.https.only_port().is_none(),
@@ -120,7 +119,8 @@ impl RequestRouter {
         path.starts_with(INVOCATIONS) || below_base_path()
     }
 
-    /// Answers a request of `client`. `in_progress` ends when all of it has been read, if it is no invocation.
+    /// Handles a request from `client`. Unless it is an invocation, `in_progress` is dropped once the request has been
+    /// read.
     pub(crate) async fn answer(
         self,
         mut request: Request<Incoming>,
@@ -200,7 +200,7 @@ impl RequestRouter {
             None => request.headers_mut().remove(HTTPS_PORT),
         };
         let own = self.local_controller.router();
-        // The bramble is recovered where there is a copy, whoever led it.
+        // Recovery runs on a node that has a copy of the state, regardless of the leader.
         let recovers = request.uri().path() == RECOVER_PATH;
         let is_led = self.forwarder.leader().is_some();
         let answer = match own {
@@ -227,7 +227,7 @@ impl RequestRouter {
     }
 }
 
-/// The answer of this node's own controller.
+/// Passes a request to the local controller.
 async fn answer_here<B>(router: Router, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
@@ -240,7 +240,7 @@ where
     response.map(Body::other)
 }
 
-/// The answer at the port for public functions to all other requests: it does not tell what else there is.
+/// Rejects any other request on the public port, without revealing what exists.
 fn nothing_here(request: Request<DrainedBody>) -> Response<Body> {
     drop(request);
     text_response(StatusCode::NOT_FOUND, "there is nothing here\n")

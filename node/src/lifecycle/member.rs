@@ -155,7 +155,8 @@ impl Node {
         membership.node_name.clone().unwrap_or_else(|| self.name.clone())
     }
 
-    /// What this node knew of its bramble before. One with a controller lists itself first: it may be the only one.
+    /// Returns the saved information about the bramble. A node with a controller lists itself first, because it may be
+    /// the only one.
     fn before_start(&self, membership: &Membership, id: NodeId) -> BeforeStart {
         let mut controllers: Vec<_> = membership
             .controllers

@@ -1,4 +1,4 @@
-//! A node's life: joins a bramble, unless it is part of one, takes part in it, and joins the next one where that ends.
+//! Runs a node's main loop: join a bramble if necessary, take part in it, and look for another one after leaving.
 
 mod member;
 
@@ -42,26 +42,26 @@ use crate::{
     traces,
 };
 
-/// The port on which people reach a node.
+/// The default HTTP port.
 const HTTP_PORT: u16 = 8080;
 
-/// Why a node ended.
+/// The reason why a node stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was asked to.
+    /// It was asked to stop.
     Asked,
-    /// Its machine has to do this now: that is up to the caller, and to whoever started this program.
+    /// The machine must shut down or reboot, which is the responsibility of the caller and its supervisor.
     Power(PowerAction),
-    /// Another version of this program is to run it from now on (`agent::updates`).
+    /// Another version must start in place of this one (`agent::updates`).
     ForAnotherVersion,
 }
 
-/// Runs a node until `stop`, or until its machine is to be switched off, or another version of this program to run it.
+/// Runs a node until `stop` is cancelled, the machine must shut down, or another version must start.
+///
+/// The future is boxed so that the node is compiled once, not into every program that uses it.
 ///
 /// # Errors
-/// Where its directory or its ports cannot be used, or a part of it breaks down.
-///
-/// Boxed, so that a node is compiled once, here, and not into each program that runs one.
+/// Fails if the node's directory or ports cannot be used, or if one of its tasks fails.
 pub fn run(config: NodeConfig, stop: CancellationToken) -> BoxFuture<'static, Result<End>> {
     Box::pin(run_prepared(config, stop))
 }
@@ -77,13 +77,13 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<End
     lights.go_dark().await;
     outcome.map(|power| match power {
         Some(action) => End::Power(action),
-        // Whoever asks it to end at the same moment wants no other version to go on.
+        // A request to stop takes precedence over starting another version.
         None if updates.is_due() && !asked.is_cancelled() => End::ForAnotherVersion,
         None => End::Asked,
     })
 }
 
-/// A node with its settings, before it is known whether it is part of a bramble.
+/// The state of a node that does not depend on its bramble.
 struct Node {
     config: NodeConfig,
     home: NodeDirectory,
@@ -94,13 +94,13 @@ struct Node {
     discovery_config: DiscoveryConfig,
     http_port: u16,
     light: NodeLight,
-    /// The message for people in front of this Pi.
+    /// The message on this Pi's screen.
     screen_message: ScreenMessage,
     /// The peers that this node rejected.
     rejected_peers: RejectedPeers,
     /// Shows a supervisor that this program is alive.
     heartbeat: Heartbeat,
-    /// Cancelled when the node is asked to end.
+    /// Cancelled when the node is asked to stop.
     asked_to_end: CancellationToken,
     updates: Updates,
 }
@@ -162,8 +162,7 @@ impl Node {
         })
     }
 
-    /// Joins a bramble, if the node is not yet part of one, and takes part in it; then in the next one, where that one
-    /// ends.
+    /// Joins a bramble if necessary and takes part in it, repeating whenever the node leaves.
     async fn run(self) -> Result<Option<PowerAction>> {
         let mut formerly = None;
         loop {
@@ -192,7 +191,7 @@ impl Node {
                 Ended::AskedTo => return Ok(None),
                 Ended::Power(action) => return Ok(Some(action)),
                 Ended::Left => {
-                    // The next bramble may have a function of the same name, with other code in a version of the same number.
+                    // The next bramble may have different code under the same function name and version number.
                     traces::forget_secrets(self.key.id());
                     self.home.leave()?;
                 }
@@ -200,7 +199,7 @@ impl Node {
         }
     }
 
-    /// Returns the listener; `None` where the node was asked to end before.
+    /// Joins or founds a bramble, and returns the listener. Returns `None` if the node was asked to stop first.
     async fn become_member(
         &self,
         listener: TcpListener,
@@ -256,7 +255,7 @@ impl Node {
         Ok(listeners)
     }
 
-    /// The IP addresses at which people reach this node; `None` is all that it has.
+    /// Returns the IP addresses that serve HTTP. `None` means all addresses.
     fn http_addresses(&self) -> BTreeSet<Option<IpAddr>> {
         let configured = self.config.http.iter();
         let configured: BTreeSet<_> = configured.map(|address| Some(address.ip())).collect();
@@ -266,7 +265,7 @@ impl Node {
         }
     }
 
-    /// The listener for Prometheus. The node does without it where another program has its port.
+    /// Binds the listener for Prometheus. The node runs without it if the port is in use.
     fn metrics_listener(&self) -> Option<TcpListener> {
         if self.config.metrics.is_none() && !self.config.http.is_empty() {
             return None;

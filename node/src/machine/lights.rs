@@ -1,4 +1,4 @@
-//! The node's lights, from their start until the node has ended.
+//! Runs the node's status lights for as long as the node runs.
 
 use std::path::Path;
 
@@ -33,8 +33,8 @@ impl Lights {
         self.light.clone()
     }
 
-    /// Turns them off, last of all, and returns the kernel's LEDs to the kernel. The node has ended then; the rest of
-    /// the system may not have.
+    /// Turns the lights off, and returns control of the LEDs to the kernel. This is the node's last action, although
+    /// the system may still be running.
     pub(crate) async fn go_dark(mut self) {
         self.light.stage(Stage::Leaving);
         self.dark.cancel();
@@ -42,8 +42,8 @@ impl Lights {
     }
 }
 
-/// Selects this node's lights: those of the command line, else those of the card, else the board's own. A line that
-/// names no valid light is logged and stops nothing.
+/// Selects the lights from the command line, or else from the SD card, or else the board's own. Invalid entries are
+/// logged and ignored.
 pub(crate) fn wanted(told: &[LightConfig], card: &[Written]) -> Vec<LightConfig> {
     if !told.is_empty() {
         return told.to_vec();

@@ -1,4 +1,5 @@
-//! The end of a node whose machine is to shut down or reboot. Whoever started the node's program does that, by its exit code.
+//! Stops the node when the leader orders a shutdown or reboot. The process's supervisor carries out the order, based on
+//! the exit code.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::{control::supervisor::LocalController, membership::presence::stays};
 /// How long all gateways may take to hear that they have to pass this node over.
 const PASSED_OVER: Duration = Duration::from_secs(1);
 
-/// Completes when the node has to end, because the leader told it what its machine has to do. A leader is the last to go.
+/// Completes when the node must stop for a shutdown or reboot. The leader stops last.
 pub(crate) async fn ordered(
     mut notice: watch::Receiver<LeaderNotice>,
     local_controller: LocalController,
@@ -20,7 +21,7 @@ pub(crate) async fn ordered(
 ) -> PowerAction {
     let order = notice.wait_for(|notice| notice.power.is_some()).await;
     let Some(action) = order.ok().and_then(|notice| notice.power) else {
-        // The agent has ended, and the node with it.
+        // The agent has stopped, so the node is stopping anyway.
         return std::future::pending().await;
     };
     info!("ends, for this machine is to {action}");

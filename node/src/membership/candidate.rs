@@ -1,6 +1,6 @@
-//! A node that is not part of a bramble: looks for one, founds one, or waits to be admitted.
+//! Runs a node that does not belong to a bramble yet: it looks for one, founds one, or waits to be admitted.
 //!
-//! `cluster::nodes::bootstrap` decides; this module feeds it events and carries out its decisions.
+//! `cluster::nodes::bootstrap` makes the decisions. This module supplies the events and executes the decisions.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -54,7 +54,7 @@ pub(crate) struct Candidate<'a> {
     pub(crate) config: &'a AgentConfig,
     /// Whether all nodes start at once on one machine.
     pub(crate) fast_start: bool,
-    /// What people are told meanwhile.
+    /// The progress that is shown to users.
     pub(crate) search: Search,
     /// Beats while this node looks for a bramble.
     pub(crate) heartbeat: Heartbeat,
@@ -80,7 +80,7 @@ enum CandidateEvent {
     Identify(Duration),
 }
 
-/// Describes a rejected join attempt, for the report to people.
+/// Describes a rejected join attempt for the activity list.
 pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
     RejectedPeer {
         from: attempt.from.ip(),
@@ -262,7 +262,7 @@ impl Candidate<'_> {
             .is_none_or(agent::discovery::Interfaces::link_is_up)
     }
 
-    /// Tells if a discovered bramble does not accept this node's key.
+    /// Reports when a discovered bramble does not accept this node's join key.
     fn compare_keys(&self, seen: &Announcement) {
         let Some(secret) = &self.secret else { return };
         if let Standing::Member { key, .. } = seen.standing
@@ -343,7 +343,7 @@ impl Candidate<'_> {
     }
 }
 
-/// Makes this node unavailable: join attempts are not answered. Returns the listener after `stop`.
+/// Ignores join attempts until `stop` is cancelled, then returns the listener.
 async fn turn_away(listener: TcpListener, stop: CancellationToken) -> TcpListener {
     loop {
         tokio::select! {
@@ -418,7 +418,7 @@ async fn try_join(
                 _ = tell.send(CandidateEvent::Refused(node, refusal));
                 bootstrap::Answer::Refused
             }
-            // Repeated after an answer that decided nothing.
+            // The request is repeated after an inconclusive response.
             Ok(Answer::Waiting(_)) => bootstrap::Answer::Unreachable,
             Err(error) if error.is_distrust() => {
                 warn!(%error, address = %to, "does not trust the node that answers");

@@ -17,11 +17,11 @@ pub(crate) struct DiscoveryConfig {
     pub(crate) multicast: Option<Interfaces>,
     /// The places to query.
     pub(crate) peers: Vec<Peer>,
-    /// This node's own name, which it answers for on the network.
+    /// The name that this node publishes on the network.
     pub(crate) name: String,
     /// Its node-to-node port.
     pub(crate) port: u16,
-    /// The interface of the network that it makes, if it makes one.
+    /// The interface of the network that this node hosts, if any.
     pub(crate) own_network: Option<String>,
     /// The join key by which it recognizes other nodes.
     pub(crate) secret: Option<Arc<JoinSecret>>,
@@ -51,7 +51,7 @@ impl NodeDiscovery {
         }
     }
 
-    /// From now on, makes this announcement.
+    /// Replaces this node's announcement.
     pub(crate) fn announce(&mut self, announcement: &Announcement) {
         if let Some(mdns) = &mut self.mdns
             && let Err(error) = mdns.announce(announcement)
@@ -60,14 +60,14 @@ impl NodeDiscovery {
         }
     }
 
-    /// From now on, answers for this name instead of the earlier one.
+    /// Publishes this name instead of the previous one.
     pub(crate) fn rename(&mut self, name: &str) {
         if let Some(mdns) = &mut self.mdns {
             mdns.rename(name);
         }
     }
 
-    /// Publishes the bramble's name when told to, where there is multicast.
+    /// Returns the publisher of the bramble's name, if multicast is available.
     pub(crate) fn bramble_name(&self, name: &str, port: u16) -> Option<BrambleName> {
         let mdns = self.mdns.as_ref()?;
         Some(BrambleName::new(mdns, name, port).with_own_network(self.own_network.clone()))

@@ -1,4 +1,4 @@
-//! Handles join attempts at a member of a bramble: the leader decides, here or elsewhere.
+//! Handles the join requests that a member receives, by passing them to the leader.
 
 use std::sync::{Arc, PoisonError, RwLock};
 

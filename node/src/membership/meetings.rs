@@ -1,8 +1,8 @@
-//! Handles other brambles on the network: decides which of them this node joins, with its whole bramble or alone, and
-//! which ones people are asked about.
+//! Handles other brambles on the network: decides whether this node joins one, alone or with its whole bramble, and
+//! which ones to show to users.
 //!
-//! Level-triggered: all discovered brambles are examined together, at intervals. `cluster::nodes::bootstrap::meet` decides;
-//! before anything comes of it the other bramble has to prove the join key, where there is one.
+//! All discovered brambles are examined together, at regular intervals. `cluster::nodes::bootstrap::meet` makes the
+//! decision. If there is a join key, the other bramble must first prove that it has it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,8 +38,7 @@ pub(crate) struct Meetings {
     secret: Option<Arc<JoinSecret>>,
     http_port: u16,
     in_sight: BTreeMap<NodeId, Sighting>,
-    /// The bramble that was asked last, in this round too: the next round begins behind it, so that invented brambles
-    /// do not keep a real one from its turn.
+    /// The bramble that was asked last. The next round starts after it, so that fake brambles cannot starve a real one.
     asked_last: Arc<Mutex<Option<BrambleId>>>,
 }
 
@@ -69,7 +68,7 @@ impl Meetings {
         }
     }
 
-    /// Takes in a discovered node; `own` is the bramble of this node.
+    /// Records a discovered node. `own` is this node's bramble.
     pub(crate) fn sighted(&mut self, sighting: &Sighting, own: BrambleId) {
         let node = sighting.announcement.node;
         match SeenBramble::of(&sighting.announcement.standing) {
@@ -156,7 +155,7 @@ fn in_turn<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> 
     behind.into_iter().chain(brambles).collect()
 }
 
-/// Whether a node of this bramble answers, and holds our join key where we have one.
+/// Returns whether a node of this bramble responds and, if this node has a join key, has the same key.
 async fn is_there(
     key: &NodeKey,
     secret: Option<&Arc<JoinSecret>>,
@@ -182,7 +181,7 @@ async fn is_there(
     false
 }
 
-/// The entry for a bramble that is shown to people.
+/// Builds the entry that users see for a bramble.
 fn entry(bramble: BrambleId, sightings: &[Sighting], http_port: u16) -> v1::Meeting {
     let places: BTreeSet<_> = sightings
         .iter()

@@ -1,5 +1,5 @@
-//! A member's presence on the network: announces this node, tracks the others, answers for the bramble's name while it
-//! leads, and notices when its bramble has ended.
+//! Maintains a member's presence on the network: announces this node, tracks the others, publishes the bramble's name
+//! while it is the leader, and detects when the bramble is dissolved.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -41,8 +41,8 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Time between checks of other brambles.
 const MEET_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a leader that leaves waits until the other nodes have been told, too: they hear it from the leader, and the
-/// leader needs the other controllers for that.
+/// The time that a departing leader stays so that it can inform the other nodes. It needs the other controllers to do
+/// so.
 const LEADER_STAYS: Duration = Duration::from_secs(5);
 const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
 
@@ -64,9 +64,9 @@ pub(crate) struct Presence {
     pub(crate) discovery_config: DiscoveryConfig,
     pub(crate) bramble: BrambleId,
     pub(crate) key_tag: Option<KeyTag>,
-    /// The `.local` name that the leader answers for.
+    /// The `.local` name that the leader publishes.
     pub(crate) name: String,
-    /// The port that people use.
+    /// The HTTP port.
     pub(crate) http_port: u16,
     pub(crate) announced: OwnAnnouncement,
     pub(crate) local_controller: LocalController,
@@ -126,7 +126,7 @@ impl Presence {
             },
         }
         if self.notice.borrow().removed {
-            // Before the certificate is deleted: a node that was interrupted here is told again.
+            // Saved before the certificate is deleted, so that a node that is interrupted here is informed again.
             if let Err(error) = self.home.note_removed(&self.name) {
                 warn!(%error, "failed to save that this node was removed");
             }
@@ -163,7 +163,7 @@ impl Presence {
             .for_each(|client| client.seen_at(node, address));
     }
 
-    /// Runs until the bramble has ended or goes on without this node; `true` where this node leaves it alone.
+    /// Runs until the bramble is dissolved or this node is removed. Returns `true` if the node leaves on its own.
     async fn watch_membership(&mut self) -> bool {
         let began = Instant::now();
         let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, CALMLY);
@@ -259,8 +259,8 @@ impl Presence {
         }
     }
 
-    /// Whether this node may answer for the bramble's name: a leader that hears no other node is not the leader any
-    /// more, though it does not know.
+    /// Returns whether this node may publish the bramble's name. A leader that hears from no other node may have been
+    /// replaced without knowing it.
     fn is_followed(&self) -> bool {
         let controller = self.local_controller.controller();
         controller.is_some_and(|controller| controller.is_followed())

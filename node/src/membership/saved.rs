@@ -22,8 +22,8 @@ pub(crate) fn load(home: &NodeDirectory) -> Option<SavedMembers> {
     })
 }
 
-/// Until `stop`, keeps these clients from talking to removed nodes, and saves the members for the next start.
-/// Written only when a node is added or removed.
+/// Blocks removed nodes in these clients, and saves the members for the next start, until `stop` is cancelled. Writes
+/// only when a node is added or removed.
 pub(crate) async fn run(
     members: Members,
     home: NodeDirectory,

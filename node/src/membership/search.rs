@@ -1,4 +1,4 @@
-//! How a candidate's search for its bramble goes, as people are told: on the Pi's screen, in its log, and on its page.
+//! Reports a candidate's progress in finding its bramble: on the Pi's screen, in the log and on its web page.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -26,12 +26,12 @@ pub(crate) struct Search {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// What was told last.
+    /// The last reported message.
     words: Option<String>,
     /// The nodes in sight with their boards, in the order in which they were found: this one first.
     pis: Vec<(NodeId, String)>,
     link_since: Option<Instant>,
-    /// The last answer of a bramble, and the node that gave it.
+    /// The last response from a bramble, and the node that sent it.
     answer: Option<(NodeId, Step)>,
     was_removed: bool,
     saw_other_key: bool,
@@ -112,7 +112,7 @@ impl Search {
 
     pub(crate) fn refused(&self, by: NodeId, reason: Refusal) {
         self.tell(format!("This Pi was not admitted: {reason}."));
-        // So is every bramble in its first seconds: for the page, the search goes on.
+        // Every bramble is busy for its first few seconds, so the page shows that the search continues.
         if reason == Refusal::Busy {
             return;
         }
@@ -120,12 +120,12 @@ impl Search {
         self.known().answer = Some((by, Step::Refused { reason }));
     }
 
-    /// What `node` answered before does not hold any more.
+    /// Discards the earlier response from `node`.
     pub(crate) fn unreachable(&self, node: NodeId) {
         self.known().answer.take_if(|(by, _)| *by == node);
     }
 
-    /// What the page shows, and the text for programs.
+    /// Returns the page's contents, and the message for programs.
     pub(crate) fn shown(&self) -> (Joining, String) {
         let known = self.known();
         let step = match (known.link_since, &known.answer) {
@@ -149,7 +149,7 @@ impl Search {
         (joining, known.words.as_deref().unwrap_or(LOOKING).to_owned())
     }
 
-    /// How long the search is likely to take: a node that finds nobody waits much longer before it founds a bramble.
+    /// Estimates how long the search takes. A node that finds no others waits much longer before it founds a bramble.
     fn takes(&self, with_others: bool) -> Duration {
         match with_others {
             true => self.timings.discovery * 2,

@@ -1,7 +1,8 @@
-//! Keeps this node's certificates up to date: asks the leader when somebody first wants HTTPS, and whenever the bramble's settings or
-//! this node's names change.
+//! Keeps this node's certificates up to date. It requests them from the leader on the first use of HTTPS, and whenever
+//! the bramble's settings or this node's names change.
 //!
-//! The node's own certificate is saved on its card, for a start at which nobody leads. A given one stays in memory, like secrets.
+//! The node's own certificate is saved on its SD card, so that it can start without a leader. A certificate that a user
+//! uploaded stays in memory, like secrets.
 
 use std::{
     collections::BTreeSet,
@@ -38,10 +39,10 @@ const LOOK: Duration = Duration::from_secs(10);
 /// Pause before the leader is asked again.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// Time limit for its answer.
+/// The time limit for the leader's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// Keeps the certificates of `https`.
+/// Renews the certificates of `https`.
 #[derive(Debug)]
 pub(crate) struct CertificateRenewer {
     pub(crate) https: Https,
@@ -49,15 +50,15 @@ pub(crate) struct CertificateRenewer {
     pub(crate) client: Client,
     pub(crate) members: Members,
     pub(crate) local_controller: LocalController,
-    /// The `.local` name that the leader answers for.
+    /// The `.local` name that the leader publishes.
     pub(crate) portal: String,
     pub(crate) address: OwnAddress,
-    /// Addresses at which the node was told to listen.
+    /// The addresses at which the node is configured to listen.
     pub(crate) listens_at: Vec<IpAddr>,
 }
 
 impl CertificateRenewer {
-    /// Serves what the card has, from now on; the future keeps it up to date, and never ends.
+    /// Starts serving the saved certificates. The returned future renews them, and never completes.
     pub(crate) fn start(self) -> impl Future<Output = ()> {
         let saved = self.home.certificates().filter(|saved| self.serve(saved).is_ok());
         self.run(saved)
@@ -95,7 +96,7 @@ impl CertificateRenewer {
         }
     }
 
-    /// The names and addresses at which people reach this node.
+    /// Returns the names and addresses at which users reach this node.
     fn names(&self) -> BTreeSet<String> {
         let mut addresses = match &self.address {
             OwnAddress::Fixed(address) => [address.ip()].into(),
@@ -128,7 +129,7 @@ impl CertificateRenewer {
 
     /// Serves `new`, and saves it unless the card has the same.
     async fn take(&self, mut new: Certificates, saved: &mut Option<Certificates>) -> Result<()> {
-        // People who made an exception for a certificate would be warned of the next one.
+        // A new certificate would trigger another warning for users who accepted the current one.
         if let Some(saved) = saved
             && saved.names == new.names
             && fingerprint(&saved.own.chain) == fingerprint(&new.own.chain)

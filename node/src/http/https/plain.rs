@@ -1,4 +1,5 @@
-//! Plain HTTP while only HTTPS is served: browsers are sent on, programs are refused, and what never leaves this machine goes on.
+//! Handles plain HTTP when HTTPS is required: redirects browsers, refuses other programs, and allows requests that
+//! never leave this machine.
 
 use std::net::IpAddr;
 
@@ -13,9 +14,10 @@ use http::{
 
 use crate::http::proxy::says_https;
 
-/// The answer to a plain `request` of `client`, where HTTPS is at `port`; `None` if it is served all the same.
+/// Returns the response to a plain HTTP `request` when HTTPS is on `port`, or `None` if the request is allowed.
 ///
-/// Names are taken on trust: the setting keeps people from sending a password in the clear by mistake, and opens or closes nothing else.
+/// Host names are trusted, because the setting only prevents users from accidentally sending a password in the clear.
+/// It is not an access control.
 pub(crate) fn redirect_or_refuse<B>(
     request: &Request<B>,
     client: IpAddr,
@@ -40,7 +42,7 @@ pub(crate) fn redirect_or_refuse<B>(
     };
     let words = format!("this bramble serves only HTTPS: use {origin}\n");
     let mut answer = text_response(StatusCode::FORBIDDEN, words);
-    // A program that followed would go on sending its password in the clear first, and nobody would notice.
+    // A program that followed a redirect would keep sending its password in the clear, unnoticed.
     let opens_page = request.method() == Method::GET
         && headers
             .get(ACCEPT)
@@ -66,7 +68,7 @@ fn is_loopback(host: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Status and location of the answer to a request with these headers.
+    /// Returns the status and location of the response to a request with these headers.
     fn answer(client: &str, path: &str, headers: &[(&str, &str)]) -> Option<(u16, String)> {
         let settings = GatewaySettings {
             trusted_proxies: ["10.0.0.1".parse().unwrap()].into(),
