@@ -40,7 +40,7 @@ pub mod backup;
 pub mod functions;
 pub mod kv;
 pub mod leader;
-mod lessons;
+pub mod lessons;
 pub mod nodes;
 pub mod placement;
 pub mod queue;

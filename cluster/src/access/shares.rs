@@ -6,7 +6,6 @@
 //! The leader checks shares before it proposes a change, and `apply` does not. Old log entries therefore replay with their original
 //! result, and data that exceeds a share stays: only growth is refused (docs/internals/decisions/0033-shares.md).
 
-mod admission;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -16,8 +15,8 @@ use std::{collections::BTreeMap, error::Error, fmt};
 pub use api::shares::Resource;
 use api::{ids::DEFAULT_NAMESPACE, shares::LOG_POOL, v1};
 
-pub use admission::{Admission, Claim, admit};
 pub use usage::Usage;
+pub(crate) use usage::{secret_bytes, settings_bytes};
 
 use crate::state::State;
 

@@ -2,6 +2,8 @@
 //! controller. Opaque here: the controller seals and opens them.
 
 pub(crate) mod apply;
+#[cfg(test)]
+mod tests;
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 

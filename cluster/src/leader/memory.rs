@@ -22,13 +22,13 @@ use crate::{
     functions::images,
     leader::{
         history::History,
+        lights,
         rates::Rates,
         totals::LiveTotals,
         usage::{self, UsageTotals},
     },
     nodes::{
         autopilot::Membership,
-        lights,
         liveness::{Liveness, Moment},
         power::{Departures, RETURN, left_over},
     },

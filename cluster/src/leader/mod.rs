@@ -1,6 +1,9 @@
 //! The leader's unreplicated memory, and its side of the sync protocol.
 
+pub mod admission;
+pub mod candidates;
 pub mod history;
+pub mod lights;
 pub mod memory;
 pub mod rates;
 pub mod sync;

@@ -21,7 +21,6 @@
 //!
 //! Not here: carrying steps out (the controller), Raft.
 
-mod candidates;
 mod choice;
 mod patience;
 #[cfg(test)]
@@ -37,7 +36,6 @@ use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 use api::{Memory, NodeId};
 use serde::{Deserialize, Serialize};
 
-pub use candidates::candidates;
 pub use patience::{LEARNING, Patience};
 pub use progress::{Position, Progress};
 
@@ -140,7 +138,7 @@ pub struct ControllerCandidate {
 
 impl ControllerCandidate {
     /// Whether it can become a controller at all.
-    fn is_eligible(&self) -> bool {
+    pub(crate) fn is_eligible(&self) -> bool {
         self.up
             && self.wish != ControllerPreference::Excluded
             && !self.set_aside
@@ -152,7 +150,7 @@ impl ControllerCandidate {
         !self.up && self.silent_for >= GONE
     }
 
-    fn has_slow_card(&self) -> bool {
+    pub(crate) fn has_slow_card(&self) -> bool {
         self.fsync_p50.is_some_and(|fsync| fsync > SLOW_CARD)
             || self.fsync_p99.is_some_and(|fsync| fsync > STALLING_CARD)
     }

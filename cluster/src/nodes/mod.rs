@@ -3,7 +3,6 @@
 pub(crate) mod apply;
 pub mod autopilot;
 pub mod bootstrap;
-pub mod lights;
 pub mod liveness;
 pub(crate) mod naming;
 pub mod power;

@@ -2,7 +2,6 @@
 //! with an empty memory.
 
 mod about;
-mod lessons;
 mod source;
 mod summary;
 mod why;
@@ -27,7 +26,6 @@ use crate::{
 };
 
 pub use about::about;
-pub use lessons::{lessons, owner};
 pub use source::{source, source_changes, source_version};
 pub use summary::function_summaries;
 

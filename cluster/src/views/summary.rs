@@ -9,9 +9,10 @@ use api::{
     v1,
 };
 
-use super::{count, owner, refusals, sentences, status};
+use super::{count, refusals, sentences, status};
 use crate::{
     leader::{memory::LeaderMemory, usage},
+    lessons::view::owner,
     placement::capacity::Amounts,
     state::{Function, Replica, State},
 };

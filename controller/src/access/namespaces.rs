@@ -17,7 +17,6 @@ use cluster::{
         shares::{self, Overview},
     },
     state::{command::Expect, versions::controllers_without},
-    views,
 };
 use http::StatusCode;
 
@@ -66,7 +65,7 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
         shares: overview.shares(&name),
         egress: found.egress,
         egress_allowed: found.egress_allowed,
-        pupil: views::owner(state, &name),
+        pupil: cluster::lessons::view::owner(state, &name),
         name,
     }
 }

@@ -9,7 +9,8 @@ use std::{
 
 use cluster::{
     Action, State,
-    access::shares::{Admission, Claim, Exhausted, admit},
+    access::shares::Exhausted,
+    leader::admission::{Admission, Claim, admit},
 };
 
 pub(crate) use permits::{Permit, Permits};

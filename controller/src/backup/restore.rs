@@ -270,7 +270,7 @@ impl Controller {
         let mut trial = State::clone(&state);
         drop(state);
         for action in &actions {
-            let action = cluster::access::shares::admit(&trial, &[], action.clone())?.action;
+            let action = cluster::leader::admission::admit(&trial, &[], action.clone())?.action;
             let command = Command::by_user(user, self.clock.wall(), action);
             trial.apply(command).into_result()?;
         }

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use api::Timestamp;
-use cluster::{Moment, State, nodes::lights};
+use cluster::{Moment, State, leader::lights};
 use jiff::{Zoned, tz::TimeZone};
 use tokio::time::Instant;
 

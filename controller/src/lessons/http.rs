@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, access::namespaces::Lesson, views};
+use cluster::{Action, access::namespaces::Lesson};
 use futures_util::future::join_all;
 use http::{StatusCode, header};
 use schemars::JsonSchema;
@@ -43,14 +43,14 @@ fn no_such_lesson() -> ApiError {
 }
 
 fn lesson(controller: &Controller, code: &str) -> Result<v1::Lesson, ApiError> {
-    let lessons = views::lessons(&controller.state());
+    let lessons = cluster::lessons::view::all(&controller.state());
     let lesson = lessons.into_iter().find(|lesson| lesson.code == code);
     lesson.ok_or_else(no_such_lesson)
 }
 
 /// GET `/api/v1/lessons`: all lessons with their pupils.
 pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Lesson>> {
-    Json(views::lessons(&controller.state()))
+    Json(cluster::lessons::view::all(&controller.state()))
 }
 
 /// GET `/api/v1/lessons/{code}`: one lesson.

@@ -12,9 +12,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action,
-    nodes::{autopilot::ControllerPreference, lights::LONGEST_IDENTIFY},
-    state::NodePhase,
+    Action, leader::lights::LONGEST_IDENTIFY, nodes::autopilot::ControllerPreference, state::NodePhase,
 };
 use http::StatusCode;
 use serde::de::DeserializeOwned;

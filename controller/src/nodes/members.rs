@@ -8,7 +8,8 @@ use std::{collections::BTreeSet, time::Duration};
 use api::NodeId;
 use cluster::{
     Action,
-    nodes::autopilot::{Membership, MembershipStep, Patience, Progress, candidates, step},
+    leader::candidates::candidates,
+    nodes::autopilot::{Membership, MembershipStep, Patience, Progress, step},
     state::NodePhase,
 };
 use raft::MembersError;

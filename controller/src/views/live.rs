@@ -245,7 +245,7 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
             let mut events = views::events(&seen);
             events.truncate(EVENTS_SHOWN);
             show(&inner.activity, &events);
-            let mut lessons = views::lessons(&seen);
+            let mut lessons = cluster::lessons::view::all(&seen);
             // Who sees the pupils need not be able to join as one of them.
             lessons.iter_mut().for_each(|lesson| lesson.code.clear());
             show(&inner.lessons, &lessons);

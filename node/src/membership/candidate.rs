@@ -13,10 +13,8 @@ use api::{
 };
 use cluster::{
     Moment,
-    nodes::{
-        bootstrap::{self, Bootstrap, BootstrapStep, BootstrapTimings, Decision},
-        lights::LONGEST_IDENTIFY,
-    },
+    leader::lights::LONGEST_IDENTIFY,
+    nodes::bootstrap::{self, Bootstrap, BootstrapStep, BootstrapTimings, Decision},
 };
 use futures_util::future::BoxFuture;
 use tokio::{

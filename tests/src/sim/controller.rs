@@ -18,8 +18,7 @@ use api::{
 };
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, Refusal, State,
-    leader::sync,
-    nodes::lights,
+    leader::{lights, sync},
     state::command::{FunctionPrecondition, NodePrecondition},
 };
 use openraft::{

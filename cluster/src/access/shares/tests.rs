@@ -10,6 +10,7 @@ use crate::{
     backup::items,
     functions::secrets::{Sealed, SecretName},
     kv::{self, Allowances, Change, Refused, Value, Write},
+    leader::admission::admit,
     queue::QueuedCall,
     state::command::Expect,
     testing::{World, bramble, moment, name, spec},

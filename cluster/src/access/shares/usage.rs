@@ -138,12 +138,12 @@ impl State {
 }
 
 /// Returns the size of the value inside a sealed secret, which is stored as base64.
-pub(super) fn secret_bytes(value: &Sealed) -> u64 {
+pub(crate) fn secret_bytes(value: &Sealed) -> u64 {
     (value.0.len() as u64 * 3 / 4).saturating_sub(SEAL).max(SMALLEST)
 }
 
 /// Returns the size of everything in `spec` that a user can make long.
-pub(super) fn settings_bytes(spec: &FunctionSpec) -> u64 {
+pub(crate) fn settings_bytes(spec: &FunctionSpec) -> u64 {
     let pairs = [&spec.env, &spec.labels, &spec.annotations].into_iter().flatten();
     let pairs = pairs.map(|(key, value)| key.len() + value.len());
     let constraints = spec.constraints.iter().map(|constraint| constraint.text.len());

@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
-    leader::sync::receive,
-    nodes::autopilot::{Membership, Patience, candidates},
+    leader::{candidates::candidates, sync::receive},
+    nodes::autopilot::{Membership, Patience},
     testing::{World, bramble, moment, pi, report},
 };
 

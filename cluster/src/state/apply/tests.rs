@@ -1,5 +1,4 @@
 mod nodes;
-mod secrets;
 mod when_a_bramble_ends;
 
 use api::{SessionId, sync::Phase, totals::FunctionTotals};

@@ -7,10 +7,10 @@ use api::{
     sensors::{CONTROLLER_STOPPED, Card, Link, Sensors},
 };
 
-use super::{ControllerCandidate, ControllerPreference, Membership, Patience};
 use crate::{
     leader::memory::LeaderMemory,
     nodes::{
+        autopilot::{ControllerCandidate, ControllerPreference, Membership, Patience},
         liveness::Moment,
         power::{RETURN, has_heir},
     },

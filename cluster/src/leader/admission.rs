@@ -2,12 +2,9 @@
 
 use api::{FunctionName, FunctionSpec, source::Source};
 
-use super::{
-    Exhausted, Resource, Usage, share,
-    usage::{secret_bytes, settings_bytes},
-};
 use crate::{
     Action, Command, Outcome,
+    access::shares::{Exhausted, Resource, Usage, secret_bytes, settings_bytes, share},
     functions::source::{self, bytes, kept_beside},
     state::State,
 };

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// All lessons, the latest first.
-pub fn lessons(state: &State) -> Vec<v1::Lesson> {
+pub fn all(state: &State) -> Vec<v1::Lesson> {
     let mut lessons: Vec<_> = state.lessons().iter().collect();
     lessons.sort_by_key(|(_, lesson)| Reverse(lesson.began));
     let lesson = |(code, lesson): (&String, &Arc<Lesson>)| v1::Lesson {
