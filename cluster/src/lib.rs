@@ -44,17 +44,20 @@ pub mod lessons;
 pub mod nodes;
 pub mod placement;
 pub mod queue;
+mod roles;
+pub mod sealed;
 pub mod settings;
 pub mod state;
 #[cfg(test)]
 mod testing;
+pub mod time;
 pub mod updates;
 pub mod views;
 
 pub use leader::memory::LeaderMemory;
-pub use nodes::liveness::Moment;
+pub use nodes::apply::recovering::Recovery;
 pub use placement::plan::{Observed, Plan, plan};
 pub use state::State;
-pub use state::apply::Recovery;
 pub use state::command::{Action, Actor, Command};
 pub use state::outcome::{Outcome, Refusal};
+pub use time::Moment;

@@ -16,13 +16,11 @@ use api::{
 
 use crate::{
     Action, Command, Observed, Outcome, Plan, State,
-    access::{namespaces::Namespace, permissions::Role},
-    nodes::liveness::Moment,
-    placement::{occupancy::Occupancy, plan::plan},
-    state::{
-        NodePhase, User,
-        command::{Expect, PhaseChange, Preconditions},
-    },
+    access::{namespaces::Namespace, permissions::Role, users::User},
+    nodes::NodePhase,
+    placement::{PhaseChange, Preconditions, occupancy::Occupancy, plan::plan},
+    state::{command::Expect, outcome::Refusal},
+    time::Moment,
 };
 
 pub(crate) fn pi(number: u128) -> NodeId {
@@ -457,5 +455,32 @@ pub(crate) fn held(number: u32, created: i64, names: &[&str]) -> HeldImage {
         digests: BTreeSet::new(),
         brought: None,
         page_bytes: None,
+    }
+}
+
+pub(crate) fn put(text: &str, expect: Expect) -> Action {
+    Action::PutFunction {
+        spec: spec(text),
+        expect,
+    }
+}
+
+pub(crate) fn changed(id: u64, node: u128, phase: Phase) -> Action {
+    let change = PhaseChange {
+        phase,
+        reason: String::new(),
+        restarts: 0,
+    };
+    Action::ReplicaPhases {
+        node: pi(node),
+        changes: [(ReplicaId(id), change)].into(),
+        gone: ids([]),
+    }
+}
+
+pub(crate) fn refused(world: &mut World, action: Action) -> Refusal {
+    match world.apply(action) {
+        Outcome::Refused(refusal) => refusal,
+        Outcome::Applied(_) => panic!("it was applied"),
     }
 }

@@ -4,8 +4,10 @@
 use api::ids::DEFAULT_NAMESPACE;
 use cluster::{
     State,
-    access::permissions::{Denied, Permission, allows},
-    state::User,
+    access::{
+        permissions::{Denied, Permission, allows},
+        users::User,
+    },
 };
 
 /// The permission to upload, build and remove images, which requires changing functions in all namespaces.

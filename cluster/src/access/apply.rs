@@ -4,17 +4,28 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{NodeId, Revision, SessionId};
 
-use crate::state::apply::{Change, too_many};
 use crate::{
-    access::permissions::Role,
+    access::{
+        permissions::Role,
+        sessions::{MAX_SESSIONS, Session},
+        tokens::{MAX_TOKENS, Token},
+        users::{MAX_CARD_PASSWORDS, MAX_USERS, User},
+    },
     state::{
-        MAX_CARD_PASSWORDS, MAX_SESSIONS, MAX_TOKENS, MAX_USERS, Session, Token, User,
+        apply::{Change, too_many},
         command::{Actor, Expect},
         outcome::Refusal,
     },
 };
 
 impl Change<'_> {
+    /// Does nothing once a user exists: the first visit is over.
+    pub(crate) fn put_first_visit_code(&mut self, code: String) {
+        if self.state.users.is_empty() {
+            self.state.first_visit_code = Some(code);
+        }
+    }
+
     /// Ends the sessions and tokens also if the password is the same.
     pub(crate) fn put_user(&mut self, name: String, password_hash: String, role: Role) {
         self.sign_out(&name);
@@ -62,7 +73,7 @@ impl Change<'_> {
         match (&before, expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::UserExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchUser(name)),
-            (None, _) if self.state.users.len() >= MAX_USERS => return Err(too_many("users", MAX_USERS)),
+            (None, _) => self.check_room_for_user()?,
             _ => {}
         }
         for namespace in user.namespaces.iter().flatten() {
@@ -105,6 +116,23 @@ impl Change<'_> {
             (Role::Deployer, Some(namespaces)) => namespaces.iter().all(of_pupil),
             (Role::Invoker | Role::Viewer, _) => true,
         }
+    }
+
+    pub(crate) fn check_room_for_user(&self) -> Result<(), Refusal> {
+        match self.state.users.len() < MAX_USERS {
+            true => Ok(()),
+            false => Err(too_many("users", MAX_USERS)),
+        }
+    }
+
+    /// Creates a user who has no password and can deploy only to the namespace with the same name.
+    pub(crate) fn create_pupil(&mut self, name: String) {
+        let user = User {
+            password_hash: String::new(),
+            role: Role::Deployer,
+            namespaces: Some(BTreeSet::from([name.clone()])),
+        };
+        self.state.users.insert(name, user);
     }
 
     fn store_user(&mut self, name: String, user: User) {

@@ -7,3 +7,4 @@ pub(crate) mod quota;
 pub mod sessions;
 pub mod shares;
 pub mod tokens;
+pub mod users;

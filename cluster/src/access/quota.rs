@@ -6,19 +6,13 @@ use std::sync::Arc;
 
 use api::{Cpu, FunctionSpec, Memory, Quota, spec::Resources};
 
-use crate::{
-    placement::capacity::{self, Amounts},
-    state::{Function, State, command::Action},
-};
+use crate::state::{State, command::Action};
 
 /// What functions take together: their number, their replicas, the memory and the CPU that these request.
 type Taken = [u64; 4];
 
 /// What each replica takes at least: whoever requests nothing would have as many as they like. No runtime requests less.
-const LEAST: Amounts = Amounts {
-    memory: Memory::from_mib(16),
-    cpu: Cpu::from_millis(10),
-};
+const LEAST: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 
 /// The most that a replica may take without requesting it, where memory has a limit: the limit of one with source code, of which ten
 /// belong to each pupil.
@@ -32,8 +26,10 @@ fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
 }
 
 fn taken(spec: &FunctionSpec, replicas: u32) -> Taken {
-    let each = capacity::request(spec);
-    let (memory, cpu) = (each.memory.max(LEAST.memory), each.cpu.max(LEAST.cpu));
+    let (memory, cpu) = (
+        spec.memory_request().max(LEAST.0),
+        spec.cpu_request().max(LEAST.1),
+    );
     let replicas = u64::from(replicas);
     let memory = replicas.saturating_mul(memory.bytes());
     [1, replicas, memory, replicas * u64::from(cpu.millis())]
@@ -150,13 +146,13 @@ impl State {
     }
 
     /// The most replicas that the quota of its namespace leaves to `function`.
-    pub(crate) fn most_replicas(&self, function: &Function) -> u32 {
-        let name = function.spec.name.namespace();
+    pub(crate) fn most_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
+        let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);
         let Some(quota) = quota.filter(|quota| *quota != Quota::default()) else {
             return u32::MAX;
         };
-        let (own, each) = (taken(&function.spec, function.wanted), taken(&function.spec, 1));
+        let (own, each) = (taken(spec, wanted), taken(spec, 1));
         let all = self.taken(name);
         let most = limits_of(&quota).into_iter().enumerate().skip(1);
         let most = most.filter_map(|(kind, limit)| {

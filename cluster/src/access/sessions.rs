@@ -6,18 +6,42 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
-use api::SessionId;
+use api::{Revision, SessionId, Timestamp};
+use serde::{Deserialize, Serialize};
 
-use crate::{
-    nodes::liveness::Moment,
-    state::{MAX_SESSIONS, State},
-};
+use crate::{state::State, time::Moment};
 
 /// How long a session lasts without being used: a school day.
 pub const IDLE: Duration = Duration::from_secs(8 * 3600);
+
+/// Maximum number of sessions: some classes with two devices each. `sessions::Uses` chooses which one makes room.
+pub const MAX_SESSIONS: usize = 256;
+
+/// A session of the portal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Session {
+    /// The user.
+    pub user: String,
+    /// When it was opened, as a revision: there is no clock that all controllers share.
+    pub opened: Revision,
+    /// The program that opened it: "Firefox on Android".
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client: String,
+    /// When it was opened, to be shown; `None` for a session from before this was noted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Timestamp>,
+}
+
+impl State {
+    /// The open sessions of the portal.
+    pub fn sessions(&self) -> &BTreeMap<SessionId, Arc<Session>> {
+        &self.sessions
+    }
+}
 
 /// When each session was last used.
 #[derive(Clone, Debug)]

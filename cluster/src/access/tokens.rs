@@ -3,16 +3,41 @@
 //! A Pi has no clock that runs without power: until it is set, it may be wrong by decades. Tokens with an end are refused then, so that
 //! none that has ended counts again. Those without an end need no clock.
 
-use std::{error::Error, fmt, time::Duration};
+use std::{collections::BTreeMap, error::Error, fmt, sync::Arc, time::Duration};
 
-use api::Timestamp;
+use api::{SessionId, Timestamp};
+use serde::{Deserialize, Serialize};
 
-use crate::{queue::triggers::CLOCK_IS_SET_FROM, state::Token};
+use crate::{state::State, time::CLOCK_IS_SET_FROM};
 
 /// How far the clocks of two leaders may differ: a token that one of them has just created counts with the next one, too.
 const DIFFERENCE: Duration = Duration::from_secs(24 * 3600);
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Maximum number of tokens of one user: one for each program and machine.
+pub const MAX_TOKENS: usize = 16;
+
+/// A token, with which a program signs in as a user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    /// The user.
+    pub user: String,
+    /// What it is for, as its user named it.
+    pub name: String,
+    /// When it was created.
+    pub created: Timestamp,
+    /// When it ends, if ever.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<Timestamp>,
+}
+
+impl State {
+    /// The tokens of users, by the hash of the token.
+    pub fn tokens(&self) -> &BTreeMap<SessionId, Arc<Token>> {
+        &self.tokens
+    }
+}
 
 /// Why a token does not count at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

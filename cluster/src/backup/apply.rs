@@ -4,17 +4,21 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{NodeId, Revision};
 
-use crate::state::apply::{Change, too_many};
 use crate::{
-    access::namespaces::MAX_LESSONS,
-    backup::{Item, KeptFunction, SavedBackup, StickBackups, is_there},
+    access::users::User,
+    backup::{Item, KeptFunction, is_there},
     functions::{
+        Function,
         secrets::Secret,
         source::{self, bytes},
     },
     kv::{self, Keys},
-    settings::https::HttpsChange,
-    state::{Function, MAX_USERS, User, outcome::Refusal},
+    lessons::MAX_LESSONS,
+    settings::sticks::{SavedBackup, StickBackups},
+    state::{
+        apply::{Change, too_many},
+        outcome::Refusal,
+    },
 };
 
 impl Change<'_> {
@@ -38,13 +42,7 @@ impl Change<'_> {
             return Ok(());
         }
         match item {
-            Item::Gateway(settings) => self.set_gateway(settings),
-            Item::Lights(settings) => self.set_lights(settings),
-            Item::Sleep(after_s) => self.set_sleep(Some(after_s)),
-            Item::Sticks(sticks) => self.set_stick_backups(Some(sticks)),
-            Item::PortalName(name) => self.set_portal_name(Some(name)),
-            Item::TimeZone(zone) => self.set_time_zone(Some(zone)),
-            Item::Certificate(given) => self.change_https(HttpsChange::Given(Some(given))),
+            Item::Setting(setting) => setting.restore(self),
             Item::Namespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }
@@ -73,9 +71,7 @@ impl Change<'_> {
 
     /// Leaves out a pupil whose namespace belongs to no pupil here: the code of a lesson would open it to the whole class.
     fn add_user(&mut self, name: String, user: User) -> Result<(), Refusal> {
-        if self.state.users.len() >= MAX_USERS {
-            return Err(too_many("users", MAX_USERS));
-        }
+        self.check_room_for_user()?;
         if !user.is_pupil() || self.is_for_pupils(&user) {
             self.state.users.insert(name, user);
         }
@@ -86,7 +82,7 @@ impl Change<'_> {
         let name = kept.spec.name.clone();
         self.check_namespace(name.namespace())?;
         let others = self.state.functions.values();
-        let code: usize = others.map(|function| bytes(function.sources())).sum();
+        let code: usize = others.map(|function| function.source_bytes()).sum();
         if code + bytes(kept.earlier_sources.iter().chain(&kept.source))
             > self.limits.total(source::MAX_BYTES)
         {
@@ -125,22 +121,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(crate) fn set_stick_backups(&mut self, sticks: Option<StickBackups>) {
-        let text = match &sticks {
-            Some(_) => "Backups go to any USB stick that is plugged into a Pi.",
-            None => "Backups no longer go to USB sticks.",
-        };
-        self.state.sticks = sticks;
-        self.record(None, None, text.to_owned());
-    }
-
     pub(crate) fn note_backup(&mut self, text: String, node: Option<NodeId>, saved: bool) {
-        if let (Some(sticks), Some(node), true) = (&self.state.sticks, node, saved) {
+        if let (Some(sticks), Some(node), true) = (&self.state.settings.sticks, node, saved) {
             let last = SavedBackup {
                 at: self.at,
                 node: self.state.node_name(node),
             };
-            self.state.sticks = Some(StickBackups {
+            self.state.settings.sticks = Some(StickBackups {
                 last: Some(last),
                 ..sticks.clone()
             });

@@ -8,117 +8,18 @@
 //!
 //! Not here: the file, the values of secrets, and queued calls (`controller::backup`).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::Arc,
-};
+pub(crate) mod apply;
+mod item;
+#[cfg(test)]
+mod tests;
 
-use api::{
-    FunctionName, FunctionSpec, Revision, Timestamp, gateway::GatewaySettings, images::ImageSource,
-    light::LightSettings,
-};
-use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, sync::Arc};
 
-use crate::{
-    access::namespaces::{Lesson, Namespace},
-    functions::{
-        secrets::{Sealed, SecretName},
-        source::SourceVersion,
-    },
-    kv::Value,
-    settings::https::SealedChain,
-    state::{State, User},
-};
+use api::{FunctionName, Revision, images::ImageSource};
 
-/// One thing that a backup holds, as the state has it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Item {
-    /// How gateways work.
-    Gateway(GatewaySettings),
-    /// How lights shine.
-    Lights(LightSettings),
-    /// After how many seconds functions sleep whose labels do not say so.
-    Sleep(u32),
-    /// Backups to USB sticks.
-    Sticks(StickBackups),
-    /// The name that the portal shows.
-    PortalName(String),
-    /// The time zone.
-    TimeZone(String),
-    /// The certificate for HTTPS that a user gave.
-    Certificate(SealedChain),
-    /// A namespace.
-    Namespace {
-        /// Its name.
-        name: String,
-        /// The namespace.
-        namespace: Arc<Namespace>,
-    },
-    /// A lesson.
-    Lesson {
-        /// Its code.
-        code: String,
-        /// The lesson.
-        lesson: Arc<Lesson>,
-    },
-    /// A user.
-    User {
-        /// The name.
-        name: String,
-        /// The user.
-        user: User,
-    },
-    /// A secret.
-    Secret {
-        /// Namespace and name.
-        name: SecretName,
-        /// The value, sealed with the bramble's key.
-        value: Sealed,
-    },
-    /// A function.
-    Function(Box<KeptFunction>),
-}
+pub use item::{Item, KeptFunction};
 
-/// A function, with all that belongs to it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct KeptFunction {
-    /// Its spec.
-    pub spec: Arc<FunctionSpec>,
-    /// How many replicas it has.
-    pub wanted: u32,
-    /// Its source code, if it has that in place of an image of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source: Option<Arc<SourceVersion>>,
-    /// Earlier versions of the source code, the oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier_sources: Vec<Arc<SourceVersion>>,
-    /// What it keeps in the key-value store.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub keys: BTreeMap<String, Value>,
-}
-
-/// Backups to USB sticks, while they are switched on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StickBackups {
-    /// The salt with which the passphrase was made a key, in hexadecimal.
-    pub salt: String,
-    /// That key, sealed with the bramble's. The passphrase itself is not kept.
-    pub key: Sealed,
-    /// The last one that was saved.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last: Option<SavedBackup>,
-}
-
-/// A backup on a USB stick.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SavedBackup {
-    /// When it was saved.
-    pub at: Timestamp,
-    /// Name of the node with the stick.
-    pub node: String,
-}
+use crate::{settings::SavedSetting, state::State};
 
 /// What items are called when they are counted: one, and several.
 const KINDS: [(&str, &str); 6] = [
@@ -139,52 +40,14 @@ impl Item {
             Self::User { .. } => 2,
             Self::Namespace { .. } => 3,
             Self::Lesson { .. } => 4,
-            Self::Gateway(_)
-            | Self::Lights(_)
-            | Self::Sleep(_)
-            | Self::Sticks(_)
-            | Self::PortalName(_)
-            | Self::TimeZone(_)
-            | Self::Certificate(_) => 5,
-        }
-    }
-}
-
-impl fmt::Display for Item {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Gateway(_) => f.write_str("the settings of the gateways"),
-            Self::Lights(_) => f.write_str("the settings of the lights"),
-            Self::Sleep(_) => f.write_str("the setting for sleep"),
-            Self::Sticks(_) => f.write_str("the setting for backups to USB sticks"),
-            Self::PortalName(_) => f.write_str("the name of the portal"),
-            Self::TimeZone(_) => f.write_str("the time zone"),
-            Self::Certificate(_) => f.write_str("the certificate for HTTPS"),
-            Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
-            Self::Lesson { lesson, .. } => write!(f, "the lesson {}", lesson.title),
-            Self::User { name, .. } => write!(f, "the user {name}"),
-            Self::Secret { name, .. } => write!(f, "the secret {name}"),
-            Self::Function(function) => write!(f, "the function {}", function.spec.name),
+            Self::Setting(_) => 5,
         }
     }
 }
 
 /// Everything in `state` that belongs in a backup, in the order in which it is restored.
 pub fn items(state: &State) -> Vec<Item> {
-    let gateway = (!state.gateway.is_usual()).then(|| Item::Gateway(state.gateway.clone()));
-    let lights = (state.lights != LightSettings::default()).then_some(Item::Lights(state.lights));
-    let sticks = state
-        .sticks
-        .clone()
-        .map(|sticks| Item::Sticks(StickBackups { last: None, ..sticks }));
-    let settings = gateway
-        .into_iter()
-        .chain(lights)
-        .chain(state.sleep_after_s.map(Item::Sleep))
-        .chain(sticks)
-        .chain(state.portal_name.clone().map(Item::PortalName))
-        .chain(state.time_zone.clone().map(Item::TimeZone))
-        .chain(state.https.given.clone().map(Item::Certificate));
+    let settings = SavedSetting::all(state).map(Item::Setting);
     let namespaces = state.namespaces.iter().map(|(name, namespace)| Item::Namespace {
         name: name.clone(),
         namespace: Arc::clone(namespace),
@@ -237,13 +100,7 @@ pub fn images(state: &State) -> BTreeSet<String> {
 /// Whether `state` has something of this name already, which restoring leaves as it is.
 pub fn is_there(state: &State, item: &Item) -> bool {
     match item {
-        Item::Gateway(_) => !state.gateway.is_usual(),
-        Item::Lights(_) => state.lights != LightSettings::default(),
-        Item::Sleep(_) => state.sleep_after_s.is_some(),
-        Item::Sticks(_) => state.sticks.is_some(),
-        Item::PortalName(_) => state.portal_name.is_some(),
-        Item::TimeZone(_) => state.time_zone.is_some(),
-        Item::Certificate(_) => state.https.given.is_some(),
+        Item::Setting(setting) => setting.is_set_in(state),
         Item::Namespace { name, .. } => state.namespaces.contains_key(name),
         Item::Lesson { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),
@@ -300,7 +157,3 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
         kept: there.iter().map(ToString::to_string).collect(),
     }
 }
-
-pub(crate) mod apply;
-#[cfg(test)]
-mod tests;

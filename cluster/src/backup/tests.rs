@@ -1,7 +1,7 @@
 //! A bramble with everything in it, and what becomes of its backup in other ones.
 
 use api::{
-    Revision,
+    Revision, Timestamp,
     images::ImageFacts,
     source::{Runtime, Source},
 };
@@ -9,9 +9,17 @@ use api::{
 use super::*;
 use crate::{
     Action, Outcome, Refusal,
-    access::{namespaces::Pupil, permissions::Role},
-    kv::KeyChanges,
-    state::{MAX_USERS, command::Expect},
+    access::{
+        namespaces::Namespace,
+        permissions::Role,
+        users::{MAX_USERS, User},
+    },
+    functions::secrets::SecretName,
+    kv::{KeyChanges, Value},
+    lessons::{Lesson, Pupil},
+    sealed::Sealed,
+    settings::sticks::StickBackups,
+    state::command::Expect,
     testing::{World, bramble, name, spec},
 };
 

@@ -4,14 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, FunctionSpec, spec::MAX_REPLICAS};
 
-use crate::state::apply::Change;
 use crate::{
-    functions::secrets::SecretName,
-    state::{
-        Function, State,
-        command::{Expect, FunctionPrecondition},
-        outcome::{Refusal, Stale},
-    },
+    functions::{Function, secrets::SecretName},
+    state::{State, apply::Change, command::Expect, outcome::Refusal},
 };
 
 impl Change<'_> {
@@ -81,7 +76,7 @@ impl Change<'_> {
         };
         // Whoever takes a function back from the public need not wait for new replicas. Controllers that know no such port never
         // see one, and apply this as they always did.
-        let has_port = self.state.gateway.public_port.is_some();
+        let has_port = self.state.settings.gateway.public_port.is_some();
         if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
             self.routes_changed();
         }
@@ -147,39 +142,6 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Every node gets new orders, which say whether its replicas may sleep.
-    pub(crate) fn set_sleep(&mut self, after_s: Option<u32>) {
-        if std::mem::replace(&mut self.state.sleep_after_s, after_s) == after_s {
-            return;
-        }
-        for node in self.state.nodes.values_mut() {
-            Arc::make_mut(node).generation = self.revision;
-        }
-        let text = match after_s {
-            Some(after) => {
-                format!("Functions without a label for it sleep once nobody has called them for {after} s.")
-            }
-            None => "Only functions with a label for it sleep.".to_owned(),
-        };
-        self.record(None, None, text);
-    }
-
-    /// Refuses a decision of the bramble that relied on what somebody has changed since.
-    pub(crate) fn still_is(
-        &self,
-        name: &FunctionName,
-        relied: FunctionPrecondition,
-        scaled_by_load: bool,
-    ) -> Result<(), Refusal> {
-        let holds = |function: &Arc<Function>| {
-            FunctionPrecondition::of(function) == relied && function.scaled_by_load == scaled_by_load
-        };
-        match self.state.functions.get(name).is_some_and(holds) {
-            true => Ok(()),
-            false => Err(Refusal::Stale(Stale::Function(name.clone()))),
-        }
-    }
-
     /// `function` with a new version: the replicas that it has belong to an older one from then on.
     pub(crate) fn renewed(&self, function: &Function) -> Function {
         let (mut renewed, version) = (function.clone(), function.version);
@@ -222,3 +184,6 @@ fn clamp(spec: &FunctionSpec, replicas: u32) -> u32 {
         .min(spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS))
         .min(MAX_REPLICAS)
 }
+
+#[cfg(test)]
+mod tests;

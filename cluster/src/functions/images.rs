@@ -35,8 +35,8 @@ use api::{
 };
 
 use crate::{
-    leader::memory::LeaderMemory,
-    state::{Node, NodePhase, State, command::Action},
+    nodes::{Node, NodePhase, reports::Reports},
+    state::{State, command::Action},
 };
 
 pub use building::{PlannedBuild, builders, built};
@@ -68,19 +68,19 @@ struct Found<'a> {
 }
 
 /// All images on nodes that are up.
-fn everywhere<'a>(state: &'a State, memory: &'a LeaderMemory) -> impl Iterator<Item = Found<'a>> {
+fn everywhere<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = Found<'a>> {
     let up = state
         .nodes()
         .iter()
         .filter(|(_, node)| node.phase == NodePhase::Up);
     up.flat_map(|(id, _)| {
-        let held = memory.held(*id).unwrap_or_default();
+        let held = reports.held(*id).unwrap_or_default();
         held.iter().map(|image| Found { node: *id, image })
     })
 }
 
 /// Resolves the name `image` as of this moment.
-pub fn meaning(state: &State, memory: &LeaderMemory, image: &str, now: Timestamp) -> Meaning {
+pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Meaning {
     let reference: Reference = match image.parse() {
         Ok(reference) => reference,
         Err(error) => return Meaning::Nothing(format!("{error}")),
@@ -92,16 +92,16 @@ pub fn meaning(state: &State, memory: &LeaderMemory, image: &str, now: Timestamp
             .iter()
             .filter(|(_, node)| node.phase == NodePhase::Up)
     };
-    let early = up().any(|(id, _)| memory.held(*id).is_none());
-    let here: Vec<Found<'_>> = everywhere(state, memory)
+    let early = up().any(|(id, _)| reports.held(*id).is_none());
+    let here: Vec<Found<'_>> = everywhere(state, reports)
         .filter(|found| is_called(found.image, &reference))
         .collect();
     let (fetched, own): (Vec<_>, Vec<_>) = here
         .into_iter()
         .partition(|found| fetched_as(found.image, &reference).is_some());
     let pushed = state.pushed_images().get(&name);
-    if let Some(pushed) = pushed.filter(|pushed| !has_successor(memory, pushed, &own)) {
-        if early || everywhere(state, memory).any(|found| pushed.is(found.image)) {
+    if let Some(pushed) = pushed.filter(|pushed| !has_successor(reports, pushed, &own)) {
+        if early || everywhere(state, reports).any(|found| pushed.is(found.image)) {
             let mut facts = pushed.as_ref().clone();
             facts.resolved_at = now;
             return Meaning::Found(facts);
@@ -136,12 +136,12 @@ pub fn meaning(state: &State, memory: &LeaderMemory, image: &str, now: Timestamp
 }
 
 /// Whether one of `own`, the images on nodes with the name of `pushed`, was built there after that was sent.
-fn has_successor(memory: &LeaderMemory, pushed: &ImageFacts, own: &[Found<'_>]) -> bool {
+fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> bool {
     let mut others = own.iter().filter(|found| !pushed.is(found.image));
     let sent_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
     // The node that received it calls another image so by now, which may be an older one: a build repeats what it knows.
     let took_it = |node: NodeId| {
-        let held = memory.held(node).unwrap_or_default();
+        let held = reports.held(node).unwrap_or_default();
         let is_it = |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.is(image);
         held.iter().any(is_it)
     };
@@ -223,11 +223,11 @@ pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: T
 /// Nodes that are up and hold the image of `facts` for `platform`.
 pub fn holders(
     state: &State,
-    memory: &LeaderMemory,
+    reports: &Reports,
     facts: &ImageFacts,
     platform: &Platform,
 ) -> BTreeSet<NodeId> {
-    let of_platform = || everywhere(state, memory).filter(|found| found.image.platform == *platform);
+    let of_platform = || everywhere(state, reports).filter(|found| found.image.platform == *platform);
     // Copies in another kind of store have another id, so they are compared by content.
     let contents: BTreeSet<&str> = of_platform()
         .filter(|found| facts.is(found.image))
@@ -241,8 +241,8 @@ pub fn holders(
 
 /// Adds to `orders` for `node` what only the leader knows: whether it has to report its images again, and which nodes
 /// hold the images it lacks.
-pub fn add_image_holders(orders: &mut Orders, state: &State, memory: &LeaderMemory, node: NodeId) {
-    orders.holdings = memory.holdings_version(node);
+pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {
+    orders.holdings = reports.holdings_version(node);
     let Some(its) = state.node(node) else { return };
     for (_, replica) in state
         .replicas_on(node)
@@ -258,7 +258,7 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, memory: &LeaderMemo
         if orders.holders.contains_key(&facts.digest) {
             continue;
         }
-        let holders = holders(state, memory, facts, platform);
+        let holders = holders(state, reports, facts, platform);
         if !holders.is_empty() && !holders.contains(&node) {
             orders.holders.insert(facts.digest.clone(), holders);
         }
@@ -267,7 +267,7 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, memory: &LeaderMemo
 
 /// Facts of pinned images that nodes have found out since the lookup: the content by which copies are compared, the
 /// memory page size that their programs need.
-pub fn learned(state: &State, memory: &LeaderMemory) -> Vec<Action> {
+pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
     let mut actions = Vec::new();
     for (name, function) in state.functions() {
         let Some(facts) = function.image.as_ref().filter(|facts| facts.problem.is_none()) else {
@@ -278,7 +278,7 @@ pub fn learned(state: &State, memory: &LeaderMemory) -> Vec<Action> {
             continue;
         }
         let mut known = facts.as_ref().clone();
-        for found in everywhere(state, memory) {
+        for found in everywhere(state, reports) {
             if !facts.is(found.image) {
                 continue;
             }
@@ -347,11 +347,11 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, String> {
 ///
 /// # Errors
 /// The reason if there is no such node, as a sentence with the remedy.
-pub fn place_for(state: &State, memory: &LeaderMemory, size: Option<u64>) -> Result<NodeId, String> {
+pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, String> {
     let able = with_docker(state)?.into_iter();
     let free = able.map(|(id, node)| {
         // A controller that does not lead has not heard how full they are: the node itself checks again.
-        let free = memory
+        let free = reports
             .vitals(id)
             .map_or(u64::MAX, |vitals| vitals.disk_free_bytes);
         (free, std::cmp::Reverse(id), node)

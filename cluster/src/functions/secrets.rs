@@ -5,15 +5,12 @@ pub(crate) mod apply;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr, sync::Arc};
 
 use api::{NodeId, ids::DEFAULT_NAMESPACE, secrets::check_name};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{
-    queue::topics,
-    state::{Function, State},
-};
+use crate::{functions::Function, sealed::Sealed, state::State};
 
 /// Namespace and name of a secret; `namespace/name` as text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,10 +42,16 @@ impl SecretName {
 /// The secret that signs requests for builds.
 pub const PAYLOAD: &str = "payload-secret";
 
+/// The secret with the broker's address.
+pub const BROKER: &str = "mqtt-broker";
+
+/// The secret with the broker's certificate, or that of its authority.
+pub const CERTIFICATE: &str = "mqtt-broker-ca";
+
 /// Whether a secret counts for the whole bramble, and not only for the functions of its namespace. Whoever knows or changes one has
 /// a say everywhere.
 pub(crate) fn is_for_all(namespace: &str, name: &str) -> bool {
-    namespace == DEFAULT_NAMESPACE && [PAYLOAD, topics::BROKER, topics::CERTIFICATE].contains(&name)
+    namespace == DEFAULT_NAMESPACE && [PAYLOAD, BROKER, CERTIFICATE].contains(&name)
 }
 
 impl fmt::Display for SecretName {
@@ -78,17 +81,6 @@ impl<'de> Deserialize<'de> for SecretName {
         String::deserialize(deserializer)?
             .parse()
             .map_err(serde::de::Error::custom)
-    }
-}
-
-/// Sealed data, as text. Safe to store and to show, but not worth showing.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Sealed(pub String);
-
-impl fmt::Debug for Sealed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(sealed)")
     }
 }
 
@@ -152,4 +144,21 @@ pub fn granted(state: &State, node: NodeId, function: &api::FunctionName) -> Vec
     names.sort();
     names.dedup();
     names
+}
+
+impl State {
+    /// All secrets, sealed.
+    pub fn secrets(&self) -> &BTreeMap<SecretName, Arc<Secret>> {
+        &self.secrets
+    }
+
+    /// The secret `name`, sealed.
+    pub fn secret(&self, name: &SecretName) -> Option<&Secret> {
+        self.secrets.get(name).map(Arc::as_ref)
+    }
+
+    /// The key that secrets are sealed with, encrypted for each controller.
+    pub fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
 }

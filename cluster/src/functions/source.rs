@@ -9,7 +9,10 @@ use api::{
 use serde::{Deserialize, Serialize};
 use similar::TextDiff;
 
-use crate::state::{Function, State, command::Actor};
+use crate::{
+    functions::Function,
+    state::{State, command::Actor},
+};
 
 /// How many versions of a function's source code are kept. Like the other limits here, part of what `apply` does: another
 /// number needs another action.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::FunctionName;
 
 use super::KeyChanges;
-use crate::nodes::liveness::Moment;
+use crate::time::Moment;
 
 /// Bytes per second that a function may write in the long run: some 350 MB a day. The card of each controller takes three to
 /// five times as much: values are text there, the log first writes zeros, and snapshots repeat what is large.

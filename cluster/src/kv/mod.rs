@@ -22,8 +22,11 @@ use std::{
     sync::Arc,
 };
 
+use api::FunctionName;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::state::State;
 
 pub use allowance::Allowances;
 pub use plan::{Change, Condition, Plan, Refused, Write, plan};
@@ -134,5 +137,12 @@ impl<'de> Deserialize<'de> for Value {
         let text = String::deserialize(deserializer)?;
         let bytes = STANDARD.decode(text).map_err(serde::de::Error::custom)?;
         Ok(Self(bytes.into()))
+    }
+}
+
+impl State {
+    /// What the function `name` keeps in the key-value store, if anything.
+    pub fn keys(&self, name: &FunctionName) -> Option<&Keys> {
+        self.kv.get(name).map(Arc::as_ref)
     }
 }

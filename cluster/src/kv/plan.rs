@@ -7,8 +7,8 @@ use api::FunctionName;
 use super::{Allowances, KeyChanges, Keys, MAX_OF_FUNCTION, Value, size};
 use crate::{
     access::shares::{Exhausted, Resource, Usage},
-    nodes::liveness::Moment,
     state::State,
+    time::Moment,
 };
 
 /// A write that a function asks for.

@@ -121,7 +121,7 @@ impl<'a> Check<'a> {
         // The source code of all other functions, and of those in this namespace with and without their earlier versions.
         let (mut all, mut nearby, mut current) = (0, 0, 0);
         for (other, function) in self.state.functions.iter().filter(|(other, _)| *other != name) {
-            let stored = bytes(function.sources()) as u64;
+            let stored = function.source_bytes() as u64;
             all += stored;
             if other.namespace() == namespace {
                 nearby += stored;
@@ -129,7 +129,7 @@ impl<'a> Check<'a> {
             }
         }
         let function = self.state.function(name);
-        let used = nearby + function.map_or(0, |function| bytes(function.sources())) as u64;
+        let used = nearby + function.map_or(0, |function| function.source_bytes()) as u64;
         let usage = self.usage(Resource::Source);
         usage.check(namespace, (current + new.bytes() as u64).saturating_sub(used))?;
 

@@ -10,14 +10,15 @@ use api::{
 use crate::{
     leader::memory::LeaderMemory,
     nodes::{
+        Node, NodePhase,
         autopilot::{ControllerCandidate, ControllerPreference, Membership, Patience},
-        liveness::Moment,
         power::{RETURN, has_heir},
     },
     state::{
-        Node, NodePhase, State,
+        State,
         versions::{SOURCE, is_before},
     },
+    time::Moment,
     updates,
 };
 
@@ -75,7 +76,7 @@ fn candidate(
     silent_for: Duration,
     now: Moment,
 ) -> ControllerCandidate {
-    let vitals = memory.vitals(id);
+    let vitals = memory.reports.vitals(id);
     let sensors = vitals.map(|vitals| &vitals.sensors);
     let card = sensors.and_then(|sensors| sensors.card.as_ref());
     let fsync = |us: fn(&Card) -> Option<u64>| card.and_then(us).map(Duration::from_micros);
@@ -86,7 +87,7 @@ fn candidate(
         up_for: vitals.map_or(Duration::ZERO, |vitals| Duration::from_secs(vitals.uptime_s)),
         silent_for,
         wired: sensors.and_then(wired),
-        throttled: memory.was_strained(id, now),
+        throttled: memory.reports.was_strained(id, now),
         fsync_p50: fsync(|card| card.write_p50_us),
         fsync_p99: fsync(|card| card.write_p99_us),
         wish: node.wish,

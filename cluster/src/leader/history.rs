@@ -15,9 +15,11 @@ use api::{
 };
 
 use crate::{
+    functions::Function,
     leader::rates::{Ended, Rates},
-    nodes::liveness::Moment,
-    state::{Function, Node, NodePhase, State},
+    nodes::{Node, NodePhase},
+    state::State,
+    time::Moment,
 };
 
 /// Time between two samples.

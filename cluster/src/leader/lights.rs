@@ -11,10 +11,7 @@ use api::{
     sync::{Orders, Phase},
 };
 
-use crate::{
-    leader::memory::LeaderMemory,
-    state::{Replica, State},
-};
+use crate::{leader::memory::LeaderMemory, placement::Replica, state::State};
 
 /// Longest time that a board identifies itself on one request.
 pub const LONGEST_IDENTIFY: Duration = Duration::from_secs(3600);
@@ -94,6 +91,7 @@ fn light_signal(
         return LightSignal::ShuttingDown;
     }
     let problems = memory
+        .reports
         .vitals(node)
         .map_or(&[][..], |vitals| vitals.problems.as_slice());
     if let Some(warning) = problems.iter().filter_map(|problem| problem.light).max() {

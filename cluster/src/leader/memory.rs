@@ -1,26 +1,19 @@
 //! The leader's unreplicated knowledge: lost with the leader, and rebuilt from the next reports.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId,
-    images::{HeldImage, Holdings},
     light::Light,
-    node::Shortage,
-    sensors::{CARD_READ_ONLY, Sensors},
     sync::{CodeError, FunctionCounters, Orders, ReplicaReport, SyncRequest},
-    updates::{UpdateReport, Version},
 };
 
 use crate::{
     Action, Observed,
     access::sessions::Uses,
-    functions::images,
+    functions::{Function, images},
     leader::{
+        departures::Departures,
         history::History,
         lights,
         rates::Rates,
@@ -28,11 +21,14 @@ use crate::{
         usage::{self, UsageTotals},
     },
     nodes::{
+        NodePhase,
         autopilot::Membership,
-        liveness::{Liveness, Moment},
-        power::{Departures, RETURN, left_over},
+        liveness::Liveness,
+        power::{RETURN, left_over},
+        reports::Reports,
     },
     placement::{
+        FunctionPrecondition,
         autoscale::{Autoscaler, Load},
         occupancy::{OccupancyRecord, occupancy},
         plan::{Rebalancer, plan},
@@ -40,14 +36,11 @@ use crate::{
         sleep::{Calls, Idle},
     },
     state::{
-        Function, NodePhase, State,
-        command::FunctionPrecondition,
+        State,
         versions::{RESCALE, controllers_before},
     },
+    time::Moment,
 };
-
-/// How long a node still counts as strained after it was undervolted or too hot: it may be so again.
-const STRAINED: Duration = Duration::from_secs(600);
 
 /// A leader whose machine has run for less than this, in seconds, may have been switched on together with all others.
 const JUST_ON_S: u64 = 120;
@@ -55,8 +48,8 @@ const JUST_ON_S: u64 = 120;
 /// The leader's memory.
 #[derive(Clone, Debug)]
 pub struct LeaderMemory {
-    /// Since when this leader leads.
-    began: Moment,
+    /// The latest report about each machine.
+    pub reports: Reports,
     /// When each node was last heard.
     pub liveness: Liveness,
     /// Running invocation totals.
@@ -75,11 +68,8 @@ pub struct LeaderMemory {
     departures: Departures,
     /// When each session of the portal was last used.
     pub sessions: Uses,
-    heard: BTreeMap<NodeId, NodeReport>,
+    heard: BTreeMap<NodeId, Workload>,
     lights: BTreeMap<NodeId, Light>,
-    holdings_heard: u64,
-    /// When a node was last undervolted or too hot.
-    strained: BTreeMap<NodeId, Moment>,
     /// The controllers that have a vote.
     voters: BTreeSet<NodeId>,
     /// The nodes whose controllers are not catching up.
@@ -88,28 +78,19 @@ pub struct LeaderMemory {
     pub standstill: bool,
 }
 
-/// The last report of one node.
+/// The latest report about a node's replicas and calls.
 #[derive(Clone, Debug)]
-struct NodeReport {
-    incarnation: u64,
-    /// When the program with this incarnation reported first.
-    since: Moment,
-    vitals: NodeVitals,
+struct Workload {
     occupancy: OccupancyRecord,
     counters: Vec<FunctionCounters>,
     replicas: BTreeMap<ReplicaId, ReplicaReport>,
-    /// Its images, and the version of that list.
-    holdings: Option<(u64, Arc<[HeldImage]>)>,
-    update: Option<UpdateReport>,
-    /// The newest version on its USB sticks.
-    update_on_stick: Option<Version>,
 }
 
 impl LeaderMemory {
     /// The memory of a leader that begins at `now`.
     pub fn new(state: &State, now: Moment) -> Self {
         Self {
-            began: now,
+            reports: Reports::new(now),
             liveness: Liveness::new(now),
             totals: LiveTotals::new(state, now),
             rates: Rates::default(),
@@ -123,8 +104,6 @@ impl LeaderMemory {
             sessions: Uses::new(now),
             heard: BTreeMap::new(),
             lights: BTreeMap::new(),
-            holdings_heard: 0,
-            strained: BTreeMap::new(),
             voters: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standstill: false,
@@ -145,38 +124,17 @@ impl LeaderMemory {
 
     /// Stores the report of `from`.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
-        let known = self.heard.get(&from);
-        let same_start = known.filter(|heard| heard.incarnation == request.incarnation);
-        let since = same_start.map_or(now, |heard| heard.since);
-        let occupancy = same_start
-            .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
-            .after(request, now);
-        let known = known.and_then(|heard| heard.holdings.clone());
-        let holdings = match &request.holdings.images {
-            Some(images) => {
-                self.holdings_heard += 1;
-                Some((request.holdings.version, images.as_slice().into()))
-            }
-            None => known,
-        };
-        let heard = NodeReport {
-            incarnation: request.incarnation,
-            since,
-            occupancy,
-            holdings,
-            vitals: request.vitals.clone(),
+        let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);
+        let known = self.heard.get(&from).filter(|_| is_same_start);
+        let workload = Workload {
+            occupancy: known
+                .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
+                .after(request, now),
             counters: request.counters.clone(),
             replicas: request.replicas.clone().unwrap_or_default(),
-            update: request.update.clone(),
-            update_on_stick: request
-                .update_on_stick
-                .as_ref()
-                .and_then(|version| version.parse().ok()),
         };
-        self.heard.insert(from, heard);
-        if is_strained(&request.vitals.sensors) {
-            self.strained.insert(from, now);
-        }
+        self.heard.insert(from, workload);
+        self.reports.record(from, request, now);
         self.liveness.record_contact(from, now);
         self.totals.merge(state, &request.totals);
         self.totals
@@ -188,21 +146,13 @@ impl LeaderMemory {
         }
     }
 
-    /// Stores the images that `node` listed when it was asked for them.
-    pub fn record_images(&mut self, node: NodeId, holdings: Holdings) {
-        if let (Some(heard), Some(images)) = (self.heard.get_mut(&node), holdings.images) {
-            heard.holdings = Some((holdings.version, images.into()));
-            self.holdings_heard += 1;
-        }
-    }
-
     /// One pass of the leader `leader` over the whole state: the actions to propose now. They are independent of each
     /// other: if one is refused because the state has changed, the next pass decides again.
     pub fn pass(&mut self, state: &State, leader: NodeId, now: Moment) -> Vec<Action> {
         if !state.is_founded() {
             return Vec::new();
         }
-        let vitals = |node: NodeId| self.heard.get(&node).map(|heard| &heard.vitals);
+        let vitals = |node: NodeId| self.reports.vitals(node);
         self.history.look(state, &self.rates, vitals, now);
         let mut actions = self.liveness.losses(state, now);
         actions.extend(self.totals.due(state, now));
@@ -211,8 +161,8 @@ impl LeaderMemory {
         let observed = Observed {
             leader,
             waiting: self.waiting(state),
-            short_of_memory: self.short_of_memory(),
-            failed_cards: self.failed_cards(),
+            short_of_memory: self.reports.short_of_memory(),
+            failed_cards: self.reports.failed_cards(),
             moving: self.rebalancer.moving().cloned(),
             occupancy: occupancy(state, &records.collect()),
             all_start: self.all_start(now),
@@ -222,14 +172,14 @@ impl LeaderMemory {
         actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
         if self.autoscaler.is_due(state, now) {
             let loads = self.loads(state);
-            let draft = self.draft(state);
+            let draft = Draft::from_reports(state, &self.reports);
             actions.extend(self.autoscaler.decide(draft, &loads, now));
             let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
             let is_crowded = reasons.any(Reason::is_for_now);
             actions.extend(self.idle.decide(state, &self.calls(state), is_crowded, now));
         }
         if actions.is_empty() && plan.actions.is_empty() {
-            let take_none = &self.short_of_memory() | &self.failed_cards();
+            let take_none = &self.reports.short_of_memory() | &self.reports.failed_cards();
             actions.extend(self.rebalancer.decide(state, take_none, now));
         }
         actions.extend(plan.actions);
@@ -239,7 +189,7 @@ impl LeaderMemory {
 
     /// Whether this leader has just begun: other nodes may be about to start as well.
     fn all_start(&self, now: Moment) -> bool {
-        now.since(self.began) < RETURN
+        now.since(self.reports.began) < RETURN
     }
 
     /// Whether `node` may be about to start, as after a power cut of all: `leader`, whose memory this is, was switched on a moment
@@ -247,17 +197,19 @@ impl LeaderMemory {
     pub(crate) fn may_start(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
         // Zero is said by machines that do not know.
         let is_just_on = |vitals: &NodeVitals| (1..JUST_ON_S).contains(&vitals.uptime_s);
-        self.all_start(now) && self.vitals(node).is_none() && self.vitals(leader).is_some_and(is_just_on)
+        self.all_start(now)
+            && self.reports.vitals(node).is_none()
+            && self.reports.vitals(leader).is_some_and(is_just_on)
     }
 
     /// Adds to the orders for the node `to` what only the leader knows: invocation totals, holders of images, the signal for its
     /// light, and that its machine has to go off though that cannot be decided any more.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
         orders.totals = self.totals.news(state);
-        images::add_image_holders(orders, state, self, to);
+        images::add_image_holders(orders, state, &self.reports, to);
         lights::add_light(orders, state, self, to, now);
         if self.standstill && orders.power.is_none() {
-            orders.power = left_over(state, to, self.incarnation(to));
+            orders.power = left_over(state, to, self.reports.incarnation(to));
         }
     }
 
@@ -265,7 +217,7 @@ impl LeaderMemory {
     pub(crate) fn forget_removed(&mut self, state: &State) {
         self.heard.retain(|id, _| state.node(*id).is_some());
         self.lights.retain(|id, _| state.node(*id).is_some());
-        self.strained.retain(|id, _| state.node(*id).is_some());
+        self.reports.forget_removed(state);
         self.decisions
             .retain(|(name, _), _| state.function(name).is_some());
         self.rates.forget_removed(state);
@@ -304,81 +256,6 @@ impl LeaderMemory {
     /// The last signal sent to the light of `node`.
     pub fn light(&self, node: NodeId) -> Option<&Light> {
         self.lights.get(&node)
-    }
-
-    /// The start of the program of `node` that last reported: [`SyncRequest::incarnation`].
-    pub fn incarnation(&self, node: NodeId) -> Option<u64> {
-        self.heard.get(&node).map(|heard| heard.incarnation)
-    }
-
-    /// Since when the program of `node` reports that does so now; if none has yet, since this leader leads.
-    pub(crate) fn reports_since(&self, node: NodeId) -> Moment {
-        self.heard.get(&node).map_or(self.began, |heard| heard.since)
-    }
-
-    /// The vitals from the last report of `node`.
-    pub fn vitals(&self, node: NodeId) -> Option<&NodeVitals> {
-        self.heard.get(&node).map(|heard| &heard.vitals)
-    }
-
-    /// What `node` last reported on an update.
-    pub(crate) fn update_report(&self, node: NodeId) -> Option<&UpdateReport> {
-        self.heard.get(&node)?.update.as_ref()
-    }
-
-    /// The newest version in an update file on the USB sticks in `node`.
-    pub(crate) fn update_on_stick(&self, node: NodeId) -> Option<Version> {
-        self.heard.get(&node)?.update_on_stick
-    }
-
-    /// `state` as the scheduler sees it, with the nodes that take no new replicas.
-    pub fn draft<'a>(&self, state: &'a State) -> Draft<'a> {
-        Draft::new(state)
-            .with_short_of_memory(self.short_of_memory())
-            .with_failed_cards(self.failed_cards())
-    }
-
-    /// The nodes that take no new replicas because they are short of memory.
-    pub fn short_of_memory(&self) -> BTreeSet<NodeId> {
-        let heard = self.heard.iter();
-        heard
-            .filter(|(_, heard)| heard.vitals.shortage == Shortage::Lasting)
-            .map(|(id, _)| *id)
-            .collect()
-    }
-
-    /// The nodes that report that nothing can be written to their cards any more.
-    pub fn failed_cards(&self) -> BTreeSet<NodeId> {
-        let has_failed = |heard: &NodeReport| {
-            let mut problems = heard.vitals.problems.iter();
-            problems.any(|problem| problem.code == CARD_READ_ONLY)
-        };
-        let heard = self.heard.iter();
-        heard
-            .filter(|(_, heard)| has_failed(heard))
-            .map(|(id, _)| *id)
-            .collect()
-    }
-
-    /// Whether `node` is undervolted or too hot, or was so shortly before `now`.
-    pub fn was_strained(&self, node: NodeId, now: Moment) -> bool {
-        let strained = self.strained.get(&node);
-        strained.is_some_and(|strained| now.since(*strained) < STRAINED)
-    }
-
-    /// Version of the image list of `node`, as far as this leader knows.
-    pub fn holdings_version(&self, node: NodeId) -> Option<u64> {
-        Some(self.heard.get(&node)?.holdings.as_ref()?.0)
-    }
-
-    /// How often nodes reported a changed image list.
-    pub fn holdings_heard(&self) -> u64 {
-        self.holdings_heard
-    }
-
-    /// The images on `node`; `None` until it has reported them.
-    pub fn held(&self, node: NodeId) -> Option<&[HeldImage]> {
-        Some(&self.heard.get(&node)?.holdings.as_ref()?.1)
     }
 
     /// The last report of `node` on `replica`.
@@ -523,9 +400,4 @@ fn with_preconditions(state: &State, action: Action) -> Action {
             reason,
         },
     }
-}
-
-/// Whether a machine is undervolted or too hot at this moment.
-fn is_strained(sensors: &Sensors) -> bool {
-    sensors.throttled == Some(true) || sensors.under_voltage == Some(true)
 }

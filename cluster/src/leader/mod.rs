@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod candidates;
+mod departures;
 pub mod history;
 pub mod lights;
 pub mod memory;

@@ -8,7 +8,7 @@ use std::{
 
 use api::{FunctionName, NodeId, Timestamp, sync::FunctionCounters, text::metrics::BUCKETS};
 
-use crate::{nodes::liveness::Moment, state::State};
+use crate::{state::State, time::Moment};
 
 /// Period over which a rate is averaged: long enough not to flicker with the nodes' reports, which come once a
 /// second.

@@ -20,12 +20,10 @@ use crate::{
     access::shares::{Resource, share},
     functions::secrets::versions,
     leader::memory::LeaderMemory,
-    nodes::liveness::Moment,
-    placement::routes::routes,
-    state::{
-        Node, NodePhase, Replica, State,
-        command::{Action, PhaseChange},
-    },
+    nodes::{Node, NodePhase},
+    placement::{PhaseChange, Replica, routes::routes},
+    state::{State, command::Action},
+    time::Moment,
     updates,
 };
 
@@ -50,8 +48,8 @@ pub fn receive(
     }
     memory.forget_removed(state);
     // A new leader does not tell again what people know.
-    let was_heard = memory.incarnation(from).is_some();
-    let on_stick = memory.update_on_stick(from);
+    let was_heard = memory.reports.incarnation(from).is_some();
+    let on_stick = memory.reports.update_on_stick(from);
     memory.record_report(state, from, request, now);
     let mut facts = Box::new(request.facts.clone());
     let Some(node) = state.node(from) else {
@@ -84,8 +82,8 @@ pub fn receive(
         });
     }
     actions.extend(phases(state, from, node, request));
-    if was_heard && memory.update_on_stick(from) != on_stick {
-        actions.extend(updates::note_stick(state, memory, from));
+    if was_heard && memory.reports.update_on_stick(from) != on_stick {
+        actions.extend(updates::note_stick(state, &memory.reports, from));
     }
     Ok(actions)
 }

@@ -16,8 +16,9 @@ use api::{
 };
 
 use crate::{
-    nodes::liveness::Moment,
-    state::{Function, State, command::Action},
+    functions::Function,
+    state::{State, apply::Change, command::Action},
+    time::Moment,
 };
 
 /// Time between two checkpoints while there are invocations: a commit costs an SD card some 8 KB, so that even a
@@ -132,5 +133,23 @@ impl LiveTotals {
     /// Forgets functions that were removed.
     pub(crate) fn forget_removed(&mut self, state: &State) {
         self.functions.retain(|name, _| state.function(name).is_some());
+    }
+}
+
+impl State {
+    /// Invocations of each function, as of the last checkpoint.
+    pub fn totals(&self) -> &BTreeMap<FunctionName, Arc<FunctionTotals>> {
+        &self.totals
+    }
+}
+
+impl Change<'_> {
+    /// Totals of functions removed in the meantime are not brought back.
+    pub(crate) fn checkpoint_totals(&mut self, totals: BTreeMap<FunctionName, FunctionTotals>) {
+        for (name, totals) in totals {
+            if self.state.functions.contains_key(&name) {
+                self.state.totals.insert(name, Arc::new(totals));
+            }
+        }
     }
 }

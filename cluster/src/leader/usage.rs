@@ -9,9 +9,10 @@ use api::{
 
 use crate::{
     leader::memory::LeaderMemory,
-    nodes::liveness::Moment,
-    placement::capacity::Amounts,
-    state::{NodePhase, Replica, State},
+    nodes::NodePhase,
+    placement::{Replica, capacity::Amounts},
+    state::State,
+    time::Moment,
 };
 
 /// What every replica uses at present, as far as nodes that are reachable have measured it.

@@ -1,14 +1,13 @@
 //! Lessons.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
-use crate::state::apply::{Change, too_many};
 use crate::{
-    access::{
-        namespaces::{Lesson, MAX_LESSONS, MAX_PUPILS, Namespace, Pupil},
-        permissions::Role,
+    lessons::{Lesson, MAX_LESSONS, MAX_PUPILS, Pupil},
+    state::{
+        apply::{Change, too_many},
+        outcome::Refusal,
     },
-    state::{MAX_USERS, User, outcome::Refusal},
 };
 
 impl Change<'_> {
@@ -47,9 +46,7 @@ impl Change<'_> {
         if self.state.users.contains_key(&namespace) {
             return Err(Refusal::UserExists(namespace));
         }
-        if self.state.users.len() >= MAX_USERS {
-            return Err(too_many("users", MAX_USERS));
-        }
+        self.check_room_for_user()?;
         let text = format!("{} joined the lesson {}.", pupil.name, lesson.title);
         if !returns {
             if self.state.namespace(&namespace).is_some() {
@@ -58,23 +55,13 @@ impl Change<'_> {
             if self.state.pupils(&code).count() >= MAX_PUPILS {
                 return Err(too_many("pupils in one lesson", MAX_PUPILS));
             }
-            let made = Namespace {
-                created: self.at,
-                quota: lesson.quota,
-                pupil: Some(Pupil {
-                    lesson: code,
-                    ..pupil
-                }),
-                ..Namespace::default()
+            let pupil = Pupil {
+                lesson: code,
+                ..pupil
             };
-            self.store_namespace(namespace.clone(), made)?;
+            self.create_pupil_namespace(namespace.clone(), lesson.quota, pupil)?;
         }
-        let user = User {
-            password_hash: String::new(),
-            role: Role::Deployer,
-            namespaces: Some(BTreeSet::from([namespace.clone()])),
-        };
-        self.state.users.insert(namespace, user);
+        self.create_pupil(namespace);
         self.record(None, None, text);
         Ok(())
     }

@@ -1,4 +1,68 @@
 //! Lessons: a class joins with a code, and each pupil gets a namespace.
 
 pub(crate) mod apply;
+#[cfg(test)]
+mod tests;
 pub mod view;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{Quota, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::state::State;
+
+/// Maximum number of lessons.
+pub const MAX_LESSONS: usize = 32;
+
+/// Maximum number of pupils in one lesson: whoever knows its code can join it.
+pub const MAX_PUPILS: usize = 100;
+
+/// A lesson: whoever knows its code can join it, and has a namespace of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lesson {
+    /// Its title.
+    pub title: String,
+    /// When it began.
+    pub began: Timestamp,
+    /// The user who began it.
+    pub by: String,
+    /// The quota of each pupil's namespace.
+    #[serde(default)]
+    pub quota: Quota,
+    /// Whether it is paused: its pupils change nothing, and their functions have no replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_paused: bool,
+}
+
+/// The owner of a namespace in a lesson; signs in as the user with the name of the namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pupil {
+    /// The code of the lesson.
+    pub lesson: String,
+    /// The name, as typed.
+    pub name: String,
+    /// A colour, from 0 to 11.
+    pub colour: u8,
+}
+
+impl State {
+    /// All lessons, by code.
+    pub fn lessons(&self) -> &BTreeMap<String, Arc<Lesson>> {
+        &self.lessons
+    }
+
+    /// The namespaces of the lesson `code`, with their owners.
+    pub fn pupils<'a>(&'a self, code: &'a str) -> impl Iterator<Item = (&'a str, &'a Pupil)> {
+        let owned = self.namespaces.iter();
+        let owned = owned.filter_map(|(name, namespace)| Some((name.as_str(), namespace.pupil.as_ref()?)));
+        owned.filter(move |(_, pupil)| pupil.lesson == code)
+    }
+
+    /// The lesson that the namespace `name` belongs to, while it is paused.
+    pub fn paused_lesson(&self, name: &str) -> Option<&Lesson> {
+        let pupil = self.namespaces.get(name)?.pupil.as_ref()?;
+        let lesson = self.lessons.get(&pupil.lesson)?;
+        lesson.is_paused.then_some(lesson)
+    }
+}

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, sync::Arc};
 use api::v1;
 
 use crate::{
-    access::namespaces::{Lesson, Pupil},
+    lessons::{Lesson, Pupil},
     state::State,
 };
 

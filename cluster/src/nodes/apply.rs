@@ -10,16 +10,26 @@ use std::sync::Arc;
 
 use api::{Devices, NodeFacts, NodeId, power::PowerAction, sync::Phase};
 
-use crate::state::apply::Change;
 use crate::{
-    nodes::autopilot::ControllerPreference,
-    state::{Node, NodePhase, outcome::Refusal},
+    nodes::{Node, NodePhase, autopilot::ControllerPreference},
+    state::{apply::Change, outcome::Refusal},
 };
 
 /// Maximum number of refused nodes that are remembered.
 const MAX_REFUSED: usize = 256;
 
 impl Change<'_> {
+    pub(crate) fn found(&mut self, name: String) -> Result<(), Refusal> {
+        if self.state.is_founded() {
+            return Err(Refusal::AlreadyFounded);
+        }
+        self.state.epoch = 1;
+        self.record(None, None, format!("The bramble {name} was founded."));
+        self.state.name = name;
+        self.routes_changed();
+        Ok(())
+    }
+
     /// Admitting a node that is already a member only updates its facts. Nothing is placed on a node that has not
     /// reported yet: it may have been switched off again.
     pub(crate) fn admit_node(&mut self, id: NodeId, facts: NodeFacts, controller: bool, awaited: bool) {
@@ -287,3 +297,6 @@ impl Change<'_> {
         node.map(Arc::make_mut).ok_or(Refusal::NoSuchNode(id))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,29 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{NodeId, sync::SILENCE};
 
-use crate::state::{NodePhase, State, command::Action};
-
-/// A point on the caller's monotonic clock: the time since an arbitrary start, which never goes back. Moments compare
-/// only within one process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Moment(Duration);
-
-impl Moment {
-    /// `elapsed` after the arbitrary start.
-    pub const fn new(elapsed: Duration) -> Self {
-        Self(elapsed)
-    }
-
-    /// Time from `earlier` to this moment; zero if `earlier` is later.
-    pub const fn since(self, earlier: Self) -> Duration {
-        self.0.saturating_sub(earlier.0)
-    }
-
-    /// The moment that is `wait` after this one.
-    pub const fn after(self, wait: Duration) -> Self {
-        Self(self.0.saturating_add(wait))
-    }
-}
+use crate::{
+    nodes::NodePhase,
+    state::{State, command::Action},
+    time::Moment,
+};
 
 /// Maximum time between two checks for silent nodes, or reports of any. After a longer gap the leader was itself asleep (a
 /// paused process) and cannot tell which nodes reported meanwhile.

@@ -5,6 +5,10 @@ pub mod autopilot;
 pub mod bootstrap;
 pub mod liveness;
 pub(crate) mod naming;
+mod node;
 pub mod power;
 pub(crate) mod replacing;
+pub mod reports;
 pub mod standstill;
+
+pub use node::{Authority, Node, NodePhase};

@@ -8,31 +8,16 @@
 //! once these are silent, all at a time, because each of these changes needs a majority of them. How long each of them stays after
 //! that is up to the nodes: the leader longest.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
-use api::{
-    FunctionName, NodeId,
-    power::PowerAction,
-    sync::{Phase, SILENCE},
-};
+use api::{NodeId, power::PowerAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Action, LeaderMemory, Moment, Plan, State,
-    nodes::{autopilot::ControllerPreference, liveness::Liveness},
-    state::{
-        Node, NodePhase, Replica,
-        versions::{POWER, is_before},
-    },
+    Action, State,
+    nodes::{Node, NodePhase, autopilot::ControllerPreference, reports::Reports},
+    state::versions::{POWER, is_before},
 };
-
-/// How long a node may take to hand over its work: large images are slow on Wi-Fi. Then it goes off all the same.
-pub const PATIENCE: Duration = Duration::from_secs(300);
 
 /// How long nodes may take to start: not all Pis are equally fast. So long, a new leader leaves nodes that were shut down their
 /// replicas (those that could run elsewhere do so already, unless all were shut down together), and nodes that start their controllers.
@@ -77,7 +62,7 @@ impl std::error::Error for CannotOrder {}
 /// [`CannotOrder`], if one of them cannot be told.
 pub fn order(
     state: &State,
-    memory: &LeaderMemory,
+    reports: &Reports,
     node: Option<NodeId>,
     action: PowerAction,
 ) -> Result<Action, CannotOrder> {
@@ -90,7 +75,7 @@ pub fn order(
         if is_before(&its.facts.version, POWER) {
             return Err(CannotOrder::Outdated(name()));
         }
-        let incarnation = memory.incarnation(*id).filter(|_| its.phase == NodePhase::Up);
+        let incarnation = reports.incarnation(*id).filter(|_| its.phase == NodePhase::Up);
         incarnation
             .map(|incarnation| (*id, incarnation))
             .ok_or_else(|| CannotOrder::Silent(name()))
@@ -112,75 +97,6 @@ pub(crate) fn left_over(state: &State, node: NodeId, incarnation: Option<u64>) -
     let order = state.node(node)?.power?;
     let is_due = Some(order.incarnation) == incarnation && !has_heir(state);
     is_due.then_some(order.action)
-}
-
-/// The leader's record of nodes that hand over their work. A new leader gives them their whole time again.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Departures {
-    since: BTreeMap<NodeId, Moment>,
-}
-
-impl Departures {
-    /// Marks the nodes as down whose turn it is to go off, the leader last. `plan` is the next one.
-    pub(crate) fn decide(
-        &mut self,
-        state: &State,
-        plan: &Plan,
-        liveness: &Liveness,
-        leader: NodeId,
-        now: Moment,
-    ) -> Vec<Action> {
-        self.since
-            .retain(|id, _| state.node(*id).is_some_and(Node::is_leaving));
-        let leaving: Vec<(NodeId, &Node)> = state
-            .nodes()
-            .iter()
-            .filter(|(_, node)| node.is_leaving())
-            .map(|(id, node)| (*id, node.as_ref()))
-            .collect();
-        if leaving.is_empty() {
-            return Vec::new();
-        }
-        let (busy, has_heir) = (busy(state, plan), has_heir(state));
-        let others_go_first = state.nodes().iter().any(|(id, node)| {
-            let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
-            !node.controller && node.power.is_some() && is_on
-        });
-        let mut due: Vec<NodeId> = Vec::new();
-        for (id, node) in leaving {
-            let since = *self.since.entry(id).or_insert(now);
-            let waits = busy.contains(&id) || (node.controller && (has_heir || others_go_first));
-            if !waits || now.since(since) >= PATIENCE {
-                due.push(id);
-            }
-        }
-        due.sort_by_key(|id| *id == leader);
-        let mark = |id| Action::MarkNode {
-            id,
-            phase: NodePhase::Down,
-        };
-        due.into_iter().map(mark).collect()
-    }
-}
-
-/// The nodes with replicas that others are about to take over, or that finish their invocations.
-fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
-    let planned = plan.actions.iter().filter_map(|action| match action {
-        Action::Assign { relies_on, .. } => Some(relies_on.functions.keys()),
-        _ => None,
-    });
-    let replicas = || state.replicas().values();
-    let is_arriving = |replica: &&Arc<Replica>| {
-        let node = state.node(replica.node);
-        replica.phase == Phase::Starting
-            && node.is_some_and(|node| node.phase == NodePhase::Up && !node.is_emptied())
-    };
-    let arriving = replicas().filter(is_arriving).map(|replica| &replica.function);
-    let moving: BTreeSet<&FunctionName> = planned.flatten().chain(arriving).collect();
-    replicas()
-        .filter(|replica| replica.is_draining() || moving.contains(&replica.function))
-        .map(|replica| replica.node)
-        .collect()
 }
 
 #[cfg(test)]

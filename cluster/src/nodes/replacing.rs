@@ -2,7 +2,10 @@
 
 use api::{NodeFacts, NodeId};
 
-use crate::state::{Node, NodePhase, State};
+use crate::{
+    nodes::{Node, NodePhase},
+    state::State,
+};
 
 impl State {
     /// Finds the node that `id`, with these facts, seems to have been before its card was flashed anew: it has the

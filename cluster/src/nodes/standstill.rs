@@ -6,11 +6,9 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use api::{NodeId, sync::Phase};
 
 use crate::{
-    nodes::{
-        autopilot::Membership,
-        liveness::{LOOK_EVERY, Moment},
-    },
-    state::{NodePhase, State},
+    nodes::{NodePhase, autopilot::Membership, liveness::LOOK_EVERY},
+    state::State,
+    time::Moment,
 };
 
 /// Silence after which people no longer see a node as up, and nobody counts on a leader.

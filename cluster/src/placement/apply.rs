@@ -7,11 +7,14 @@ use std::{
 
 use api::{Cpu, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
 
-use crate::state::apply::Change;
-use crate::state::{
-    NodePhase, Replica,
-    command::{FunctionPrecondition, PhaseChange, Placement, Preconditions},
-    outcome::{Refusal, Stale},
+use crate::{
+    functions::Function,
+    nodes::NodePhase,
+    placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions, Replica},
+    state::{
+        apply::Change,
+        outcome::{Refusal, Stale},
+    },
 };
 
 impl Change<'_> {
@@ -32,6 +35,22 @@ impl Change<'_> {
             self.place(placement);
         }
         Ok(())
+    }
+
+    /// Refuses a decision of the bramble that relied on what somebody has changed since.
+    pub(crate) fn still_is(
+        &self,
+        name: &FunctionName,
+        relied: FunctionPrecondition,
+        scaled_by_load: bool,
+    ) -> Result<(), Refusal> {
+        let holds = |function: &Arc<Function>| {
+            FunctionPrecondition::of(function) == relied && function.scaled_by_load == scaled_by_load
+        };
+        match self.state.functions.get(name).is_some_and(holds) {
+            true => Ok(()),
+            false => Err(Refusal::Stale(Stale::Function(name.clone()))),
+        }
     }
 
     fn still_holds(
@@ -231,3 +250,6 @@ impl Change<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -26,12 +26,14 @@ pub use alert::after_alert;
 pub use policy::{Measure, Policy, Target};
 
 use crate::{
-    nodes::liveness::Moment,
+    functions::Function,
+    nodes::NodePhase,
     placement::{
         capacity,
         schedule::{Draft, PlacementRequest},
     },
-    state::{Function, NodePhase, State, command::Action},
+    state::{State, command::Action},
+    time::Moment,
 };
 
 /// Time between two looks at the load: nodes report it once a second.
@@ -164,7 +166,7 @@ impl History {
             self.recommended.pop_front();
         }
         if recommended > function.wanted {
-            let allowed = recommended.min(draft.state.most_replicas(function));
+            let allowed = recommended.min(draft.state.most_replicas(&function.spec, function.wanted));
             let fitting = fitting(draft, function, allowed);
             let reason = if fitting < allowed {
                 format!("{reason}; no more than {fitting} fit on the Pis")

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{Cpu, FunctionSpec, Memory, NodeFacts, NodeId, node::memory_for_replicas};
 
-use crate::state::{Replica, State};
+use crate::{placement::Replica, state::State};
 
 /// Memory and CPU together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -22,25 +22,26 @@ use api::{
 };
 
 use crate::{
-    Action, Command, LeaderMemory, Refusal, State,
+    Action, Command, Refusal, State,
     access::permissions,
     functions::{
         images::{Meaning, meaning},
         secrets::SecretName,
         source,
     },
-    placement::schedule::PlacementRequest,
+    nodes::reports::Reports,
+    placement::schedule::{Draft, PlacementRequest},
     state::command::Expect,
 };
 use room::{Nodes, most};
 
 /// What would become of each deployment of `question`, if `user` made them one after the other.
-pub fn fit(state: &State, memory: &LeaderMemory, user: &str, question: &FitQuestion) -> Vec<Fit> {
+pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion) -> Vec<Fit> {
     let mut trial = Trial {
         before: state,
         state: state.clone(),
-        nodes: Nodes::new(memory.draft(state)),
-        memory,
+        nodes: Nodes::new(Draft::from_reports(state, reports)),
+        reports,
         user,
         question,
     };
@@ -52,7 +53,7 @@ struct Trial<'a> {
     before: &'a State,
     state: State,
     nodes: Nodes<'a>,
-    memory: &'a LeaderMemory,
+    reports: &'a Reports,
     user: &'a str,
     question: &'a FitQuestion,
 }
@@ -156,7 +157,7 @@ impl Trial<'_> {
             return (None, true);
         }
         let at = Timestamp::default();
-        let known = match meaning(&self.state, self.memory, &spec.image, at) {
+        let known = match meaning(&self.state, self.reports, &spec.image, at) {
             Meaning::Found(facts) => Some(facts),
             Meaning::Nothing(problem) => Some(ImageFacts::nowhere(problem, at)),
             // What nodes have fetched is only the part for their own processors; a function has all that the registry said.

@@ -6,6 +6,11 @@ pub mod capacity;
 pub mod fit;
 pub mod occupancy;
 pub mod plan;
+mod preconditions;
+mod replica;
 pub mod routes;
 pub mod schedule;
 pub mod sleep;
+
+pub use preconditions::{FunctionPrecondition, NodePrecondition, Preconditions};
+pub use replica::{PhaseChange, Placement, Replica};

@@ -9,7 +9,7 @@ use api::{
     sync::{Phase, SyncRequest},
 };
 
-use crate::{nodes::liveness::Moment, state::State};
+use crate::{state::State, time::Moment};
 
 /// After so long, a node's free memory tells of a replica that has started: it is measured every three seconds, and reported every second.
 const MEASURED: Duration = Duration::from_secs(5);

@@ -20,12 +20,13 @@ use api::{FunctionName, NodeId, ReplicaId, sync::Phase};
 pub use rebalance::Rebalancer;
 
 use crate::{
+    nodes::NodePhase,
     placement::{
-        capacity,
+        Replica, capacity,
         occupancy::Occupancy,
         schedule::{Draft, Reason},
     },
-    state::{NodePhase, Replica, State, command::Action},
+    state::{State, command::Action},
 };
 
 /// The part of the leader's knowledge that a plan needs.

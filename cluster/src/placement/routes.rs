@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Generation, NodeId,
     sync::{FunctionRoute, Routes},
 };
 
-use crate::state::{NodePhase, State};
+use crate::{nodes::NodePhase, state::State};
 
 /// The routes for `state`. Draining replicas get no new invocations; during an update, ready replicas of both
 /// versions serve.
@@ -55,8 +55,18 @@ pub fn routes(state: &State) -> Routes {
             .map(|(id, node)| (*id, node.facts.name.clone()))
             .collect(),
         gateway: state.gateway().clone(),
-        https: (!state.https.is_unused()).then_some(state.https.revision),
+        https: (!state.settings.https.is_unused()).then_some(state.settings.https.revision),
         functions,
+    }
+}
+
+impl State {
+    /// Version of the routes: grows whenever the result of [`crate::placement::routes::routes`] may have changed.
+    pub fn routes_revision(&self) -> Generation {
+        Generation {
+            epoch: self.epoch,
+            number: self.routes_revision,
+        }
     }
 }
 

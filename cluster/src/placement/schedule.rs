@@ -21,12 +21,15 @@ use api::{
 };
 
 use crate::{
+    functions::Function,
+    nodes::{Node, NodePhase, reports::Reports},
     placement::{
+        Replica,
         capacity::{self, Amounts},
         occupancy::Occupancy,
     },
     state::{
-        Function, Node, NodePhase, Replica, State,
+        State,
         versions::{SOURCE, is_before},
     },
 };
@@ -265,6 +268,13 @@ impl<'a> Draft<'a> {
             occupancy: BTreeMap::new(),
             all_start: false,
         }
+    }
+
+    /// Creates a draft that avoids the nodes that report a memory shortage or a failed card.
+    pub fn from_reports(state: &'a State, reports: &Reports) -> Self {
+        Self::new(state)
+            .with_short_of_memory(reports.short_of_memory())
+            .with_failed_cards(reports.failed_cards())
     }
 
     /// The same, with nodes that take no new replicas because they are short of memory.

@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{FunctionName, sync::Phase};
 
 use crate::{
-    nodes::liveness::Moment,
     state::{State, command::Action},
+    time::Moment,
 };
 
 /// How long nobody has to have called a function whose memory other functions need.

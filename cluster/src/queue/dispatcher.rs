@@ -7,8 +7,8 @@ use api::FunctionName;
 use super::{Answer, Queue, RetryPolicy, Settled, Verdict, slots::Slots};
 use crate::{
     access::shares::{Resource, Tier, pool, share},
-    nodes::liveness::Moment,
     state::State,
+    time::Moment,
 };
 
 /// Calls that run at once for each replica that serves: enough that the load asks for more replicas.

@@ -26,6 +26,8 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 use api::{FunctionName, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::state::State;
+
 pub use dispatcher::{CallbackSlot, Dispatcher, Figures};
 pub use retry::{Answer, RetryPolicy, Verdict};
 pub use settled::Settled;
@@ -133,4 +135,11 @@ pub fn without_credentials(text: &str) -> Cow<'_, str> {
         Some(format!("{before}{BEFORE_URL}{scheme}://{host}: {cause}"))
     };
     parts().map_or(Cow::Borrowed(text), Cow::Owned)
+}
+
+impl State {
+    /// Calls that run later.
+    pub fn queue(&self) -> &Queue {
+        &self.queue
+    }
 }

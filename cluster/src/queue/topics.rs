@@ -17,16 +17,11 @@ use std::collections::BTreeSet;
 
 use api::{FunctionSpec, ids::DEFAULT_NAMESPACE, topic};
 
+pub use crate::functions::secrets::{BROKER, CERTIFICATE};
 use crate::{functions::secrets::SecretName, state::State};
 pub use delivery::Message;
 pub use record::Record;
 pub use session::{Session, Step};
-
-/// The secret with the broker's address.
-pub const BROKER: &str = "mqtt-broker";
-
-/// The secret with the broker's certificate, or that of its authority.
-pub const CERTIFICATE: &str = "mqtt-broker-ca";
 
 impl State {
     /// The session at the MQTT broker, once a leader has recorded it.

@@ -11,11 +11,7 @@ use std::time::Duration;
 
 use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
 
-use crate::{
-    Action,
-    backup::Item,
-    state::{Function, State},
-};
+use crate::{Action, backup::Item, functions::Function, state::State, time::CLOCK_IS_SET_FROM};
 pub use status::{Clock, Memory, trigger};
 
 /// How late a run may be: a leader is replaced in seconds.
@@ -24,9 +20,6 @@ const LATE: Duration = Duration::from_secs(60);
 /// How far the clock has to be behind the last run to count as set back, for times of the day: after a power cut it may be
 /// some minutes late, which is no reason to run twice.
 const SET_BACK: Duration = Duration::from_secs(24 * 3600);
-
-/// A clock that shows an earlier time was never set: a Pi has none that runs without power.
-pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
 
 impl Action {
     /// Whether it stores a schedule that controllers before 0.7 would not run.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::functions::secrets::Sealed;
+use crate::sealed::Sealed;
 
 /// The settings of HTTPS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

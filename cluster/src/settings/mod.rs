@@ -1,4 +1,128 @@
 //! Settings that apply to the whole bramble.
+//!
+//! To add a setting, give it a field and a getter here, an action in `action` and a transition in `apply`. If backups should
+//! include it, add it to `saved` too. No other module of this crate needs to change.
 
 pub(crate) mod apply;
 pub mod https;
+mod saved;
+pub mod sticks;
+
+use std::time::Duration;
+
+use api::{FunctionSpec, gateway::GatewaySettings, light::LightSettings, settings::DEFAULT_NAME};
+use https::Https;
+pub use saved::SavedSetting;
+use serde::{Deserialize, Serialize};
+use sticks::StickBackups;
+
+use crate::state::State;
+
+/// The stored settings.
+///
+/// These fields are flattened into the state's JSON object. Serde cannot read a map with integer keys from a flattened field, so
+/// use string keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Settings {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lights: LightSettings,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sleep_after_s: Option<u32>,
+    #[serde(skip_serializing_if = "GatewaySettings::is_usual")]
+    pub(crate) gateway: GatewaySettings,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sticks: Option<StickBackups>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) portal_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) time_zone: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) show_code: Option<String>,
+    #[serde(skip_serializing_if = "Https::is_unused")]
+    pub(crate) https: Https,
+}
+
+fn is_default(lights: &LightSettings) -> bool {
+    *lights == LightSettings::default()
+}
+
+impl Settings {
+    /// Returns the oldest version of the state's format that can hold these settings.
+    pub(crate) fn format_version(&self) -> u32 {
+        let strings = [&self.portal_name, &self.time_zone, &self.show_code];
+        if strings.iter().any(|string| string.is_some()) || !self.https.is_unused() {
+            5
+        } else if self.sticks.is_some() {
+            4
+        } else if !self.gateway.is_usual() {
+            3
+        } else if self.sleep_after_s.is_some() {
+            2
+        } else {
+            1
+        }
+    }
+}
+
+impl State {
+    /// The name that a user gave the portal.
+    pub fn portal_name(&self) -> Option<&str> {
+        self.settings.portal_name.as_deref()
+    }
+
+    /// The name that the portal shows until a user gives it one: that on the cards, or `Bramble`.
+    pub fn usual_name(&self) -> &str {
+        match self.name.as_str() {
+            "" | DEFAULT_NAME => "Bramble",
+            name => name,
+        }
+    }
+
+    /// The name that the portal shows.
+    pub fn shown_name(&self) -> &str {
+        self.portal_name().unwrap_or_else(|| self.usual_name())
+    }
+
+    /// The time zone that a user set.
+    pub fn time_zone(&self) -> Option<&str> {
+        self.settings.time_zone.as_deref()
+    }
+
+    /// The code in the projector's link, if there is one.
+    pub fn show_code(&self) -> Option<&str> {
+        self.settings.show_code.as_deref()
+    }
+
+    /// Certificates and settings of HTTPS.
+    pub fn https(&self) -> &Https {
+        &self.settings.https
+    }
+
+    /// How all lights shine.
+    pub fn lights(&self) -> LightSettings {
+        self.settings.lights
+    }
+
+    /// How many seconds nobody has to have called a function until its replicas are taken away, if its labels do not say
+    /// whether it may sleep; `None` where it stays.
+    pub fn sleep_after_s(&self) -> Option<u32> {
+        self.settings.sleep_after_s
+    }
+
+    /// How long nobody has to have called the function of `spec` until its replicas are taken away; `None` where they stay.
+    pub fn idle_limit(&self, spec: &FunctionSpec) -> Option<Duration> {
+        let unlabelled = self.settings.sleep_after_s.map(u64::from);
+        spec.idle_limit(unlabelled.map(Duration::from_secs))
+    }
+
+    /// Settings of all gateways.
+    pub fn gateway(&self) -> &GatewaySettings {
+        &self.settings.gateway
+    }
+
+    /// Backups to USB sticks; `None` while they are switched off.
+    pub fn sticks(&self) -> Option<&StickBackups> {
+        self.settings.sticks.as_ref()
+    }
+}

@@ -3,23 +3,16 @@
 //! Runs on every controller, in every released version of this program, so it decides nothing: no clock, no
 //! randomness, no scheduling; every decision is already in the command. A refused command leaves the state as it was.
 
-#[cfg(test)]
-mod tests;
+use api::{Revision, Timestamp};
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-
-use api::{FunctionName, NodeId, Revision, Timestamp, gateway::GatewaySettings, totals::FunctionTotals};
-
-pub use crate::nodes::apply::recovering::Recovery;
-
-use crate::state::{
-    Authority, Event, MAX_EVENTS, State,
-    command::{Action, Actor, Command},
-    outcome::{Outcome, Refusal},
+use crate::{
+    nodes::Authority,
+    state::{
+        State,
+        command::{Action, Actor, Command},
+        outcome::{Outcome, Refusal},
+    },
 };
-
-/// How long the same event is not recorded again.
-pub(crate) const QUIET: Duration = Duration::from_secs(600);
 
 impl State {
     /// Applies one committed command.
@@ -308,67 +301,8 @@ impl Change<'_> {
         }
     }
 
-    fn found(&mut self, name: String) -> Result<(), Refusal> {
-        if self.state.is_founded() {
-            return Err(Refusal::AlreadyFounded);
-        }
-        self.state.epoch = 1;
-        self.record(None, None, format!("The bramble {name} was founded."));
-        self.state.name = name;
-        self.routes_changed();
-        Ok(())
-    }
-
-    /// Does nothing once a user exists: the first visit is over.
-    fn put_first_visit_code(&mut self, code: String) {
-        if self.state.users.is_empty() {
-            self.state.first_visit_code = Some(code);
-        }
-    }
-
-    /// Totals of functions removed in the meantime are not brought back.
-    fn checkpoint_totals(&mut self, totals: BTreeMap<FunctionName, FunctionTotals>) {
-        for (name, totals) in totals {
-            if self.state.functions.contains_key(&name) {
-                self.state.totals.insert(name, Arc::new(totals));
-            }
-        }
-    }
-
-    /// Gateways get the settings with their routes.
-    pub(crate) fn set_gateway(&mut self, settings: GatewaySettings) {
-        if std::mem::replace(&mut self.state.gateway, settings.clone()) != settings {
-            self.routes_changed();
-            self.record(
-                None,
-                None,
-                "The settings of the gateways were changed.".to_owned(),
-            );
-        }
-    }
-
     /// Marks the routes as changed, so that gateways fetch them again.
     pub(crate) fn routes_changed(&mut self) {
         self.state.routes_revision = self.revision;
-    }
-
-    /// Adds an event to the activity list. One that the bramble itself recorded lately is not repeated: a crash loop
-    /// would push out everything else.
-    pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, text: String) {
-        let lately = |event: &Arc<Event>| self.at.since(event.time) < QUIET && event.text == text;
-        let activity = &mut self.state.activity;
-        if *self.actor == Actor::Bramble && activity.iter().rev().take(16).any(lately) {
-            return;
-        }
-        while activity.len() >= MAX_EVENTS {
-            activity.pop_front();
-        }
-        activity.push_back(Arc::new(Event {
-            time: self.at,
-            actor: self.actor.clone(),
-            function,
-            node,
-            text,
-        }));
     }
 }

@@ -12,32 +12,30 @@ use std::{
 };
 
 use api::{
-    Cpu, Devices, FunctionName, FunctionSpec, Memory, NodeFacts, NodeId, Platform, ReplicaId, Revision,
-    SessionId, Timestamp,
+    Devices, FunctionName, FunctionSpec, NodeFacts, NodeId, Platform, ReplicaId, Revision, SessionId,
+    Timestamp,
     gateway::GatewaySettings,
     images::{Cleaned, ImageFacts},
     join::BrambleId,
     light::LightSettings,
     power::PowerAction,
     source::Source,
-    sync::Phase,
     totals::FunctionTotals,
     versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    access::{
-        namespaces::{Lesson, Namespace, Pupil},
-        permissions::Role,
-    },
-    backup::{Item, StickBackups},
-    functions::secrets::{Sealed, SecretName},
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
+    backup::Item,
+    functions::secrets::SecretName,
     kv::KeyChanges,
-    nodes::autopilot::ControllerPreference,
+    lessons::{Lesson, Pupil},
+    nodes::{NodePhase, autopilot::ControllerPreference},
+    placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions},
     queue::QueuedCall,
-    settings::https::HttpsChange,
-    state::{Function, NodePhase, Token, User},
+    sealed::Sealed,
+    settings::{https::HttpsChange, sticks::StickBackups},
     updates::UpdateChange,
 };
 
@@ -274,7 +272,7 @@ pub enum Action {
         name: FunctionName,
         /// What the decision relied on.
         relies_on: FunctionPrecondition,
-        /// The same: [`crate::state::Function::scaled_by_load`].
+        /// The same: [`crate::functions::Function::scaled_by_load`].
         scaled_by_load: bool,
         /// The number; 0 is allowed.
         replicas: u32,
@@ -683,72 +681,4 @@ pub enum Expect {
     Present,
     /// Either.
     Any,
-}
-
-/// The preconditions of a plan. If any of them changed, the plan is stale; nothing else makes it so.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Preconditions {
-    /// The functions whose replicas are placed or drained.
-    pub functions: BTreeMap<FunctionName, FunctionPrecondition>,
-    /// The nodes that take new replicas.
-    pub nodes: BTreeMap<NodeId, NodePrecondition>,
-}
-
-/// Preconditions on one function.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FunctionPrecondition {
-    /// [`crate::state::Function::version`].
-    pub version: u64,
-    /// [`crate::state::Function::wanted`].
-    pub wanted: u32,
-}
-
-impl FunctionPrecondition {
-    /// What holds for `function` at present.
-    pub(crate) fn of(function: &Function) -> Self {
-        Self {
-            version: function.version,
-            wanted: function.wanted,
-        }
-    }
-}
-
-/// Preconditions on one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodePrecondition {
-    /// [`crate::state::Node::epoch`].
-    pub epoch: u64,
-    /// Memory that all replicas on it may request together. It follows from the node's facts by a rule that may
-    /// change from version to version of this program, so the planner's result is what counts.
-    pub memory: Memory,
-    /// CPU that all replicas on it may request together.
-    pub cpu: Cpu,
-}
-
-/// One new replica. Its id is assigned when the command is applied.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Placement {
-    /// Its function.
-    pub function: FunctionName,
-    /// Version of the function: the one in the preconditions.
-    pub version: u64,
-    /// Its node.
-    pub node: NodeId,
-    /// Memory reserved for it there.
-    pub memory: Memory,
-    /// CPU reserved for it there.
-    pub cpu: Cpu,
-}
-
-/// Change of a replica, as reported by its node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PhaseChange {
-    /// Its phase.
-    pub phase: Phase,
-    /// The reason, in a plain sentence; may be empty.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
-    /// How often it was restarted after it died.
-    #[serde(default)]
-    pub restarts: u32,
 }

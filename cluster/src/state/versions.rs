@@ -2,6 +2,7 @@
 
 use crate::{
     backup::Item,
+    settings::SavedSetting,
     state::{State, command::Action},
 };
 
@@ -47,7 +48,9 @@ pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str
     let is_setting = |item: &Item| {
         matches!(
             item,
-            Item::PortalName(_) | Item::TimeZone(_) | Item::Certificate(_)
+            Item::Setting(SavedSetting::PortalName(_))
+                | Item::Setting(SavedSetting::TimeZone(_))
+                | Item::Setting(SavedSetting::Certificate(_))
         )
     };
     let first = match action {
@@ -110,8 +113,11 @@ mod tests {
             let (revision, items) = (api::Revision(1), vec![item]);
             controllers_without(&world.state, &Action::Restore { revision, items }).len()
         };
-        assert_eq!(waits_for(Item::Sleep(60)), 0);
-        assert_eq!(waits_for(Item::TimeZone("Europe/Berlin".to_owned())), 1);
+        assert_eq!(waits_for(Item::Setting(SavedSetting::Sleep(60))), 0);
+        assert_eq!(
+            waits_for(Item::Setting(SavedSetting::TimeZone("Europe/Berlin".to_owned()))),
+            1
+        );
     }
 
     #[test]

@@ -23,13 +23,13 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    leader::memory::LeaderMemory,
-    nodes::{autopilot::Membership, liveness::Moment},
+    nodes::{Node, NodePhase, autopilot::Membership, reports::Reports},
     state::{
-        Node, NodePhase, State,
+        State,
         command::Action,
         versions::{POWER, controllers_without, is_before},
     },
+    time::Moment,
 };
 
 /// How many nodes that have the file are named to one that needs it.
@@ -48,6 +48,13 @@ pub struct Updates {
     /// The address that is asked for newer versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+}
+
+impl State {
+    /// Updates of this program.
+    pub fn updates(&self) -> &Updates {
+        &self.updates
+    }
 }
 
 impl Updates {
@@ -152,7 +159,7 @@ fn away_without(state: &State, node: NodeId) -> Option<&FunctionName> {
 }
 
 /// The next step of the leader at `now`.
-pub fn step(state: &State, memory: &LeaderMemory, members: &Membership, now: Moment) -> UpdateStep {
+pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment) -> UpdateStep {
     let Some(update) = state.updates().wanted() else {
         return UpdateStep::Nothing;
     };
@@ -160,7 +167,7 @@ pub fn step(state: &State, memory: &LeaderMemory, members: &Membership, now: Mom
     let turn = update.turn.and_then(|id| Some((id, state.node(id)?)));
     if let Some((id, node)) = turn.filter(|(_, node)| runs(node) < version) {
         let name = &node.facts.name;
-        let report = memory.update_report(id).filter(|report| report.number == number);
+        let report = reports.update_report(id).filter(|report| report.number == number);
         return match report {
             _ if node.phase == NodePhase::Down => UpdateStep::Wait(format!(
                 "{name} starts again. If it stays silent, plug it in, or remove it: then the others go on."
@@ -181,7 +188,7 @@ pub fn step(state: &State, memory: &LeaderMemory, members: &Membership, now: Mom
         return UpdateStep::Nothing;
     };
     if let Some((before, _)) = turn
-        && now.since(memory.reports_since(before)) < SETTLE
+        && now.since(reports.reports_since(before)) < SETTLE
         && let Some(function) = away_without(state, id)
     {
         return UpdateStep::Wait(format!(
@@ -238,9 +245,9 @@ fn is_news(state: &State, version: Version) -> bool {
 }
 
 /// The newest version that a USB stick has for the bramble, and the node with the stick.
-pub fn on_stick(state: &State, memory: &LeaderMemory) -> Option<(Version, NodeId)> {
+pub fn on_stick(state: &State, reports: &Reports) -> Option<(Version, NodeId)> {
     let up = state.nodes().keys().filter(|id| is_up(state, **id));
-    let found = up.filter_map(|id| Some((memory.update_on_stick(*id)?, *id)));
+    let found = up.filter_map(|id| Some((reports.update_on_stick(*id)?, *id)));
     found.filter(|(version, _)| is_news(state, *version)).max()
 }
 
@@ -250,8 +257,8 @@ fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
 }
 
 /// Has the activity list tell of the update on the USB stick in `node`, if there is one for the bramble.
-pub(crate) fn note_stick(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<Action> {
-    let version = memory.update_on_stick(node)?;
+pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
+    let version = reports.update_on_stick(node)?;
     let sentence = stick_sentence(state, version, node);
     let note = Action::NoteBackup {
         text: format!("{sentence} To bring it to all Pis, open Settings, Updates."),
@@ -281,9 +288,9 @@ pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
 }
 
 /// Versions of all nodes at `now`, how the latest update goes, and what a USB stick offers.
-pub fn view(state: &State, memory: &LeaderMemory, members: &Membership, now: Moment) -> v1::Updates {
+pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment) -> v1::Updates {
     let updates = state.updates();
-    let next = step(state, memory, members, now);
+    let next = step(state, reports, members, now);
     let phase = match &updates.latest {
         None => v1::UpdatePhase::None,
         Some(update) if update.stopped.is_some() => v1::UpdatePhase::Stopped,
@@ -297,7 +304,7 @@ pub fn view(state: &State, memory: &LeaderMemory, members: &Membership, now: Mom
         version: node.facts.version.clone(),
     });
     let latest = updates.latest.as_ref();
-    let on_stick = on_stick(state, memory);
+    let on_stick = on_stick(state, reports);
     let mut sentences = latest.map_or_else(Vec::new, |update| sentences(state, update, &next));
     sentences.extend(on_stick.map(|(version, node)| stick_sentence(state, version, node)));
     v1::Updates {

@@ -2,7 +2,7 @@ use api::{sync::Phase, updates::UpdateReport};
 
 use super::*;
 use crate::{
-    leader::sync::receive,
+    leader::{memory::LeaderMemory, sync::receive},
     testing::{World, bramble, moment, pi, report},
 };
 
@@ -56,7 +56,7 @@ fn next(world: &World, members: &Membership) -> UpdateStep {
 /// The next step of a leader that began so many milliseconds ago.
 fn next_at(world: &World, members: &Membership, ms: u64) -> UpdateStep {
     let memory = LeaderMemory::new(&world.state, moment(0));
-    step(&world.state, &memory, members, moment(ms))
+    step(&world.state, &memory.reports, members, moment(ms))
 }
 
 /// The next step after Pi `number` has reported this on the update.
@@ -70,7 +70,7 @@ fn after(world: &World, members: &Membership, number: u128, words: &str, failed:
         failed,
     });
     receive(&world.state, &mut memory, pi(number), &request, moment(0)).unwrap();
-    step(&world.state, &memory, members, moment(0))
+    step(&world.state, &memory.reports, members, moment(0))
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn the_first_node_that_goes_back_ends_the_update_and_its_reason_is_told() {
             .all(|id| order(&world.state, *id).is_none())
     );
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let view = view(&world.state, &memory, &members, moment(0));
+    let view = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(view.phase, v1::UpdatePhase::Stopped);
     assert!(
         view.sentences[1].ends_with(" went back to 0.5.0."),
@@ -170,7 +170,7 @@ fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
     let world = runs_now(world.down(2), 1, "0.6.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let told = view(&world.state, &memory, &members, moment(0));
+    let told = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(told.phase, v1::UpdatePhase::Done);
     assert!(told.sentences[1].starts_with("Off, "), "{:?}", told.sentences);
     assert!(matches!(next(&world.up(2), &members), UpdateStep::Propose(_)));
@@ -182,7 +182,7 @@ fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
     let world = runs_now(runs_now(world, 1, "0.6.0"), 2, "0.4.1");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let told = view(&world.state, &memory, &members, moment(0)).sentences;
+    let told = view(&world.state, &memory.reports, &members, moment(0)).sentences;
     assert!(told[1].starts_with("Too old to update themselves"), "{told:?}");
 }
 
@@ -240,7 +240,7 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_told_once() {
         [],
         "all get it anyway"
     );
-    assert_eq!(on_stick(&world.state, &memory), None);
+    assert_eq!(on_stick(&world.state, &memory.reports), None);
 
     let told = with_stick(&world, &mut memory, Some("0.7.0"));
     let [Action::NoteBackup { text, .. }] = &told[..] else {
@@ -252,16 +252,16 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_told_once() {
     );
     assert!(text.starts_with(&sentence), "{text}");
     assert_eq!(with_stick(&world, &mut memory, Some("0.7.0")), []);
-    let shown = view(&world.state, &memory, &members, moment(0));
+    let shown = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(shown.on_stick.as_deref(), Some("0.7.0"));
     assert_eq!(shown.sentences.last(), Some(&sentence));
 
     let mut next_leader = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(with_stick(&world, &mut next_leader, Some("0.7.0")), []);
     assert_eq!(
-        on_stick(&world.state, &next_leader),
+        on_stick(&world.state, &next_leader.reports),
         Some((version("0.7.0"), pi(2)))
     );
     with_stick(&world, &mut memory, None);
-    assert_eq!(on_stick(&world.state, &memory), None, "it was taken out");
+    assert_eq!(on_stick(&world.state, &memory.reports), None, "it was taken out");
 }

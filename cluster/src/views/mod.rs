@@ -16,13 +16,15 @@ use api::{
 };
 
 use crate::{
+    functions::Function,
     leader::{memory::LeaderMemory, usage},
-    nodes::liveness::Moment,
+    nodes::{Node, NodePhase},
     placement::{
-        capacity,
+        Replica, capacity,
         schedule::{Draft, PlacementRequest, Reason},
     },
-    state::{Event, Function, Node, NodePhase, Replica, State},
+    state::{State, activity::Event},
+    time::Moment,
 };
 
 pub use about::about;
@@ -146,9 +148,7 @@ fn unplaceable(
     if placed(state, name, function) >= state.wanted(function) {
         return BTreeMap::new();
     }
-    let draft = Draft::new(state)
-        .with_short_of_memory(memory.short_of_memory())
-        .with_failed_cards(memory.failed_cards());
+    let draft = Draft::from_reports(state, &memory.reports);
     let mut refusals = draft.refusals(PlacementRequest::of(function));
     if refusals.len() < state.nodes().len() {
         // Some node has room: the next plan places it there.
@@ -307,7 +307,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let requested = capacity::requested(state);
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
         let facts = &node.facts;
-        let vitals = memory.vitals(*id).filter(|_| node.phase == NodePhase::Up);
+        let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
         let mut problems = vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default();
         // A controller that does not run has a warning of its own, which names the cause.
         let runs = problems

@@ -11,10 +11,11 @@ use api::{
 
 use super::{count, refusals, sentences, status};
 use crate::{
+    functions::Function,
     leader::{memory::LeaderMemory, usage},
     lessons::view::owner,
-    placement::capacity::Amounts,
-    state::{Function, Replica, State},
+    placement::{Replica, capacity::Amounts},
+    state::State,
 };
 
 /// All functions of all namespaces, by name.

@@ -130,7 +130,7 @@ fn a_memory_limit_that_docker_would_refuse_is_raised_in_orders_and_reported() {
 #[test]
 fn a_failing_replica_says_why() {
     let world = bramble().nodes(1).deployed("env").planned();
-    let change = crate::state::command::PhaseChange {
+    let change = crate::placement::PhaseChange {
         phase: Phase::Failing,
         reason: "ran out of memory (limit 16 MiB)".to_owned(),
         restarts: 3,

@@ -4,9 +4,10 @@ use api::{FunctionName, sync::Phase};
 
 use super::{reason, sentences};
 use crate::{
-    functions::secrets::SecretName,
+    functions::{Function, secrets::SecretName},
     leader::memory::LeaderMemory,
-    state::{Function, NodePhase, State, command::Actor},
+    nodes::NodePhase,
+    state::{State, command::Actor},
 };
 
 /// The status of a function, the state of each replica, and possible remedies.

@@ -18,18 +18,17 @@ use api::{
 };
 use cluster::{
     Action, Command, Observed, Outcome, Refusal, State,
-    access::namespaces::{Lesson, Namespace, Pupil},
+    access::namespaces::Namespace,
     leader::sync::desired,
+    lessons::{Lesson, Pupil},
+    nodes::NodePhase,
     placement::{
+        PhaseChange,
         capacity::{self, Amounts},
         routes::routes,
     },
     plan,
-    state::{
-        NodePhase,
-        command::{Expect, PhaseChange},
-        outcome::Stale,
-    },
+    state::{command::Expect, outcome::Stale},
 };
 use proptest::prelude::*;
 
@@ -544,7 +543,7 @@ impl History {
             let before = self.state.revision();
             for node in self.state.nodes().keys().copied().collect::<Vec<_>>() {
                 let up = self.state.node(node).unwrap().phase == NodePhase::Up;
-                let busy = |replica: &cluster::state::Replica| replica.phase != Phase::Ready;
+                let busy = |replica: &cluster::placement::Replica| replica.phase != Phase::Ready;
                 if up && self.state.replicas_on(node).any(|(_, replica)| busy(replica)) {
                     self.report(node, &[2; 200], true);
                 }

@@ -6,11 +6,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use api::{FunctionSpec, Quota, SessionId, Timestamp, openfaas::FunctionDeployment};
 use cluster::{
     Action, Command, Outcome, State,
-    access::{
-        namespaces::{Lesson, Namespace, Pupil},
-        permissions::Role,
-    },
-    state::{Token, User, command::Expect},
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
+    lessons::{Lesson, Pupil},
+    state::command::Expect,
 };
 use proptest::prelude::*;
 

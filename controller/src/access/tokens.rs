@@ -6,7 +6,10 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, access::tokens, state::Token};
+use cluster::{
+    Action,
+    access::tokens::{self, Token},
+};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::sessions::may_see;

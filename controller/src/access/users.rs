@@ -11,8 +11,8 @@ use axum::{
 };
 use cluster::{
     Action, Refusal,
-    access::permissions::Role,
-    state::{User, command::Expect},
+    access::{permissions::Role, users::User},
+    state::command::Expect,
 };
 use http::{HeaderMap, StatusCode, header};
 

@@ -10,8 +10,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action,
-    backup::{self, SavedBackup, StickBackups},
+    Action, backup,
+    settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
 use percent_encoding::percent_decode_str;

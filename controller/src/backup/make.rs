@@ -9,6 +9,7 @@ use cluster::{
     State,
     backup::{self, Item},
     kv::Value,
+    settings::SavedSetting,
 };
 use futures_util::{Stream, stream};
 use sha2::{Digest, Sha256};
@@ -75,14 +76,16 @@ impl Controller {
                 let value = SecretBytes(value.to_vec());
                 Record::Secret { name, value }
             }
-            Item::Sticks(sticks) => {
+            Item::Setting(SavedSetting::Sticks(sticks)) => {
                 let key = self.vault.open_for(state, stick::KEY_PURPOSE, &sticks.key)?;
                 Record::Sticks {
                     salt: sticks.salt,
                     key: SecretBytes(key.to_vec()),
                 }
             }
-            Item::Certificate(given) => Record::Certificate(self.open_chain(state, GIVEN_PURPOSE, &given)?),
+            Item::Setting(SavedSetting::Certificate(given)) => {
+                Record::Certificate(self.open_chain(state, GIVEN_PURPOSE, &given)?)
+            }
             item => Record::Item(item),
         })
     }

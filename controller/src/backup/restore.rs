@@ -13,8 +13,9 @@ use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
     Action, Command, State,
-    backup::{self, Changes, Item, StickBackups},
+    backup::{self, Changes, Item},
     queue::QueuedCall,
+    settings::{SavedSetting, sticks::StickBackups},
 };
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
@@ -316,12 +317,16 @@ impl Controller {
                 value: self.vault.seal(state, &name, &value.0)?,
                 name,
             },
-            Record::Sticks { salt, key } => Item::Sticks(StickBackups {
+            Record::Sticks { salt, key } => Item::Setting(SavedSetting::Sticks(StickBackups {
                 salt,
                 key: self.vault.seal_for(state, stick::KEY_PURPOSE, &key.0)?,
                 last: None,
-            }),
-            Record::Certificate(given) => Item::Certificate(self.seal_chain(state, GIVEN_PURPOSE, given)?),
+            })),
+            Record::Certificate(given) => Item::Setting(SavedSetting::Certificate(self.seal_chain(
+                state,
+                GIVEN_PURPOSE,
+                given,
+            )?)),
             Record::About(_) | Record::Call { .. } => return Ok(None),
         }))
     }

@@ -126,7 +126,7 @@ pub(crate) async fn answer(controller: &Controller, from: NodeId, body: Body) ->
 
 #[cfg(test)]
 mod tests {
-    use cluster::functions::secrets::Sealed;
+    use cluster::sealed::Sealed;
 
     use super::*;
 

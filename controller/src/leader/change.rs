@@ -75,7 +75,12 @@ impl Controller {
     /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.
     pub(crate) fn all_controllers_have(&self, version: [u32; 2]) -> bool {
         let (state, members) = (self.state(), self.raft.members());
-        let update = updates::view(&state, &self.sync_server.memory(), &members, self.clock.now());
+        let update = updates::view(
+            &state,
+            &self.sync_server.memory().reports,
+            &members,
+            self.clock.now(),
+        );
         update.phase != UpdatePhase::Running && controllers_before(&state, version).is_empty()
     }
 }

@@ -80,7 +80,7 @@ impl SyncServer {
         let (leads, now) = (self.leadership.borrow().is_me, self.clock.now());
         // A new leader gives every node a fresh timeout, but knows since when the one before it has been silent.
         let before = self.standstill.followed();
-        let before = before.filter(|(node, _)| leads && self.memory().vitals(*node).is_none());
+        let before = before.filter(|(node, _)| leads && self.memory().reports.vitals(*node).is_none());
         let silence = |node| match before {
             Some((leader, heard)) if leader == node => now.since(heard),
             _ => self.silence(node, now),

@@ -11,10 +11,7 @@ use api::{
     secrets::{KeyAnswer, SecretBytes},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use cluster::{
-    Action, State,
-    functions::secrets::{Sealed, SecretName},
-};
+use cluster::{Action, State, functions::secrets::SecretName, sealed::Sealed};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use transport::Authority;
 use zeroize::Zeroizing;

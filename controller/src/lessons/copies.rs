@@ -59,7 +59,7 @@ mod tests {
     };
     use cluster::{
         Action, Command, Outcome,
-        access::namespaces::{Lesson, Pupil},
+        lessons::{Lesson, Pupil},
     };
 
     use super::*;

@@ -7,7 +7,7 @@ use api::{
     source::{Runtime, Source},
     templates::TEMPLATES,
 };
-use cluster::{State, state::Function};
+use cluster::{State, functions::Function};
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 
@@ -108,7 +108,7 @@ mod tests {
     use api::{FunctionSpec, openfaas::FunctionDeployment};
     use cluster::{
         Action, Command, Outcome,
-        access::namespaces::{Lesson, Pupil},
+        lessons::{Lesson, Pupil},
         state::command::Expect,
     };
 

@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, access::namespaces::Lesson};
+use cluster::{Action, lessons::Lesson};
 use futures_util::future::join_all;
 use http::{StatusCode, header};
 use schemars::JsonSchema;

@@ -8,7 +8,7 @@ use axum::{
     extract::{RawQuery, State},
     response::{IntoResponse, Redirect, Response},
 };
-use cluster::{Action, Refusal, state::User};
+use cluster::{Action, Refusal, access::users::User};
 use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
 

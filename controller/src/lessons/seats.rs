@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use cluster::{State, access::namespaces::Pupil};
+use cluster::{State, lessons::Pupil};
 
 /// Longest first name, in characters.
 const MAX_NAME: usize = 30;
@@ -187,7 +187,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use api::Timestamp;
-    use cluster::{Action, Command, Outcome, access::namespaces::Lesson};
+    use cluster::{Action, Command, Outcome, lessons::Lesson};
 
     use super::*;
 

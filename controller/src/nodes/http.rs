@@ -12,7 +12,9 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action, leader::lights::LONGEST_IDENTIFY, nodes::autopilot::ControllerPreference, state::NodePhase,
+    Action,
+    leader::lights::LONGEST_IDENTIFY,
+    nodes::{NodePhase, autopilot::ControllerPreference},
 };
 use http::StatusCode;
 use serde::de::DeserializeOwned;

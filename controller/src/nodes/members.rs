@@ -9,8 +9,10 @@ use api::NodeId;
 use cluster::{
     Action,
     leader::candidates::candidates,
-    nodes::autopilot::{Membership, MembershipStep, Patience, Progress, step},
-    state::NodePhase,
+    nodes::{
+        NodePhase,
+        autopilot::{Membership, MembershipStep, Patience, Progress, step},
+    },
 };
 use raft::MembersError;
 use tokio::time::{Instant, sleep};
@@ -107,7 +109,7 @@ async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut P
 async fn let_go(controller: &Controller, members: &Membership) {
     let state = controller.state();
     let left =
-        |(id, node): &(&NodeId, &std::sync::Arc<cluster::state::Node>)| node.controller && !members.has(id);
+        |(id, node): &(&NodeId, &std::sync::Arc<cluster::nodes::Node>)| node.controller && !members.has(id);
     let left: Vec<NodeId> = state.nodes().iter().filter(left).map(|(id, _)| *id).collect();
     drop(state);
     for id in left {

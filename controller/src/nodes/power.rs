@@ -74,7 +74,7 @@ async fn tell(
         }
         let told = order(
             &controller.state(),
-            &controller.sync_server.memory(),
+            &controller.sync_server.memory().reports,
             node,
             action,
         );

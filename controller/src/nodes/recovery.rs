@@ -17,7 +17,7 @@ use api::{
 use axum::{Extension, body::Bytes, extract::State};
 use cluster::{
     Recovery,
-    state::{Node, NodePhase},
+    nodes::{Node, NodePhase},
 };
 use futures_util::future::join_all;
 use http::{Request, StatusCode};

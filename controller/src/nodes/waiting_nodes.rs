@@ -14,7 +14,7 @@ use std::{
 };
 
 use api::{NodeFacts, NodeId, sync::RejectedPeer, v1};
-use cluster::{Action, State, state::NodePhase};
+use cluster::{Action, State, nodes::NodePhase};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use transport::join::{Decision, Grant, JoinRequest, Refusal};
@@ -329,6 +329,6 @@ fn admit(id: NodeId, facts: NodeFacts) -> Action {
 
 /// The node with this name.
 pub(crate) fn node_named(state: &State, name: &str) -> Option<NodeId> {
-    let named = |(_, node): &(&NodeId, &Arc<cluster::state::Node>)| node.facts.name == name;
+    let named = |(_, node): &(&NodeId, &Arc<cluster::nodes::Node>)| node.facts.name == name;
     state.nodes().iter().find(named).map(|(id, _)| *id)
 }

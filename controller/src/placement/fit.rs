@@ -33,7 +33,10 @@ pub(crate) async fn fit(
     let state = controller.state();
     let memory = controller.sync_server.memory();
     Ok(Json(cluster::placement::fit::fit(
-        &state, &memory, &user, &question,
+        &state,
+        &memory.reports,
+        &user,
+        &question,
     )))
 }
 

@@ -8,7 +8,7 @@ use axum::{
     body::Bytes,
     extract::{Path, Query, State},
 };
-use cluster::{Action, state::Function};
+use cluster::{Action, functions::Function};
 use http::StatusCode;
 
 use crate::{Controller, access::auth::SignedIn};

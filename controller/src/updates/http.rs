@@ -54,7 +54,7 @@ pub(crate) async fn show(
 ) -> Json<v1::Updates> {
     let (state, members) = (controller.state(), controller.raft.members());
     let memory = controller.sync_server.memory();
-    let mut updates = updates::view(&state, &memory, &members, controller.clock.now());
+    let mut updates = updates::view(&state, &memory.reports, &members, controller.clock.now());
     // There may be a token in it.
     if allows(&state, &user, Permission::ChangeNodes, None).is_err() {
         updates.address = None;
@@ -129,7 +129,7 @@ pub(crate) async fn from_stick(
     State(controller): State<Controller>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Started {
-    let found = updates::on_stick(&controller.state(), &controller.sync_server.memory());
+    let found = updates::on_stick(&controller.state(), &controller.sync_server.memory().reports);
     let (_, node) = found.ok_or_else(|| {
         ApiError::conflict(
             "there is no newer update on a USB stick: plug one in that has a file such as bramble-0.6.0.update, and wait some seconds",

@@ -51,7 +51,7 @@ pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
         let next = {
             let (state, members) = (controller.state(), controller.raft.members());
             let now = controller.clock.now();
-            updates::step(&state, &controller.sync_server.memory(), &members, now)
+            updates::step(&state, &controller.sync_server.memory().reports, &members, now)
         };
         match next {
             UpdateStep::Propose(change) => {

@@ -54,6 +54,7 @@ pub(crate) async fn function(
         let function = views::function(&state, &controller.sync_server.memory(), &full)?;
         let memory = controller.sync_server.memory();
         let clock_set = memory
+            .reports
             .vitals(controller.id)
             .and_then(|vitals| vitals.sensors.clock_set);
         drop(memory);

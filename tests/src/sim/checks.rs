@@ -6,9 +6,9 @@ use api::{NodeId, sync::Phase};
 use cluster::{
     Action, Command, Observed, State,
     leader::sync::desired,
+    nodes::NodePhase,
     placement::{capacity, routes::routes},
     plan,
-    state::NodePhase,
 };
 
 use super::{

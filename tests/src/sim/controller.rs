@@ -19,7 +19,7 @@ use api::{
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, Refusal, State,
     leader::{lights, sync},
-    state::command::{FunctionPrecondition, NodePrecondition},
+    placement::{FunctionPrecondition, NodePrecondition},
 };
 use openraft::{
     EntryPayload, LogId,

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Command, Outcome,
     state::command::Action,
-    testing::{World, bramble},
+    testing::{World, bramble, pi, refused},
 };
 
 fn id(token: &str) -> SessionId {
@@ -71,13 +71,6 @@ fn signed_in(world: &World) -> (Vec<&str>, Vec<&str>) {
     users.0.sort_unstable();
     users.1.sort_unstable();
     users
-}
-
-fn refused(world: &mut World, action: Action) -> Refusal {
-    match world.apply(action) {
-        Outcome::Refused(refusal) => refusal,
-        Outcome::Applied(_) => panic!("it was applied"),
-    }
 }
 
 #[test]
@@ -194,4 +187,90 @@ fn users_and_their_tokens_do_not_grow_without_bound() {
     }
     let one_more = save("one-more", "", Role::Viewer);
     assert!(matches!(refused(&mut world, one_more), Refusal::TooMany { .. }));
+}
+
+#[test]
+fn the_code_for_the_first_visit_is_gone_once_somebody_can_sign_in() {
+    let code = || Action::PutFirstVisitCode {
+        code: "k7q2-m9fd".to_owned(),
+    };
+    let mut world = bramble().does(code());
+    assert_eq!(world.state.first_visit_code(), Some("k7q2-m9fd"));
+    world = world.does(Action::PutUser {
+        name: "admin".to_owned(),
+        password_hash: "hash".to_owned(),
+        role: Role::Admin,
+    });
+    assert_eq!(world.state.first_visit_code(), None);
+    world = world.does(code());
+    assert_eq!(world.state.first_visit_code(), None, "and does not come back");
+}
+
+#[test]
+fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
+    let admin = |hash: &str| Action::PutUser {
+        name: "admin".to_owned(),
+        password_hash: hash.to_owned(),
+        role: Role::Admin,
+    };
+    let session = |number: usize| SessionId::from_token(&number.to_string());
+    let open = |number: usize, user: &str| Action::OpenSession {
+        id: session(number),
+        user: user.to_owned(),
+        client: None,
+    };
+    let mut world = bramble().does(admin("hash"));
+    for number in 0..=MAX_SESSIONS {
+        world = world.does(open(number, "admin"));
+    }
+    assert_eq!(world.state.sessions().len(), MAX_SESSIONS);
+    assert!(
+        !world.state.sessions().contains_key(&session(0)),
+        "the first one made room"
+    );
+    assert!(world.state.sessions().contains_key(&session(MAX_SESSIONS)));
+    assert_eq!(
+        world.apply(open(1_000, "nobody")),
+        Outcome::Refused(Refusal::NoSuchUser("nobody".to_owned()))
+    );
+    world = world.does(admin("another hash"));
+    assert!(world.state.sessions().is_empty());
+}
+
+#[test]
+fn a_password_on_a_card_counts_once_also_after_somebody_chose_another_one() {
+    let hash = |world: &World| world.state.users()["admin"].password_hash.clone();
+    let take = |hash: &str| Action::TakeCardPassword {
+        node: pi(1),
+        name: "admin".to_owned(),
+        password_hash: hash.to_owned(),
+    };
+    let mut world = bramble().nodes(1).does(take("on the card"));
+    assert_eq!(hash(&world), "on the card");
+    world = world.does(Action::PutUser {
+        name: "admin".to_owned(),
+        password_hash: "chosen since".to_owned(),
+        role: Role::Admin,
+    });
+    world = world.does(Action::OpenSession {
+        id: SessionId::from_token("token"),
+        user: "admin".to_owned(),
+        client: None,
+    });
+    world = world.does(take("on the card"));
+    assert_eq!(
+        (hash(&world).as_str(), world.state.sessions().len()),
+        ("chosen since", 1)
+    );
+    world = world.does(take("another on the card"));
+    assert_eq!(
+        (hash(&world).as_str(), world.state.sessions().len()),
+        ("another on the card", 0)
+    );
+    world = world.does(take("on the card"));
+    assert_eq!(
+        hash(&world),
+        "another on the card",
+        "not only the last one is remembered"
+    );
 }

@@ -2,12 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Egress, FunctionName, FunctionSpec, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE};
+use api::{Egress, FunctionName, FunctionSpec, NodeId, Quota, ReplicaId, ids::DEFAULT_NAMESPACE};
 
-use crate::state::apply::{Change, too_many};
 use crate::{
-    access::namespaces::{MAX_NAMESPACES, Namespace},
-    state::{Replica, User, command::Expect, outcome::Refusal},
+    access::{
+        namespaces::{MAX_NAMESPACES, Namespace},
+        users::User,
+    },
+    lessons::Pupil,
+    state::{
+        apply::{Change, too_many},
+        command::Expect,
+        outcome::Refusal,
+    },
 };
 
 /// What replicas reach, each with its node; `None` is everything.
@@ -49,13 +56,10 @@ impl Change<'_> {
     /// replaces them one by one.
     pub(crate) fn change_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
         for (replica, (_, reached)) in self.save_namespace(name, namespace, Expect::Present)? {
-            let Some(Replica {
-                function, version, ..
-            }) = self.state.replica(replica)
-            else {
+            let Some(replica) = self.state.replica(replica) else {
                 continue;
             };
-            let (name, version) = (function.clone(), *version);
+            let (name, version) = (replica.function.clone(), replica.version);
             let Some(function) = self.state.function(&name) else {
                 continue;
             };
@@ -100,6 +104,21 @@ impl Change<'_> {
         self.record(None, None, text);
         let changed = before.into_iter().filter(|(id, was)| now.get(id) != Some(was));
         Ok(changed.collect())
+    }
+
+    pub(crate) fn create_pupil_namespace(
+        &mut self,
+        name: String,
+        quota: Quota,
+        pupil: Pupil,
+    ) -> Result<(), Refusal> {
+        let namespace = Namespace {
+            created: self.at,
+            quota,
+            pupil: Some(pupil),
+            ..Namespace::default()
+        };
+        self.store_namespace(name, namespace)
     }
 
     pub(crate) fn store_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {

@@ -1,191 +1,23 @@
 use std::collections::BTreeSet;
 
-use api::{Memory, NodeId, sync::Phase};
+use api::{NodeId, sync::Phase};
 
 use super::*;
 use crate::{
-    LeaderMemory, Outcome, Refusal,
+    Refusal,
     access::permissions::Role,
-    functions::secrets::{Sealed, SecretName},
+    functions::secrets::SecretName,
     leader::sync::desired,
-    queue::{Dispatcher, QueuedCall, triggers},
+    sealed::Sealed,
     state::command::{Action, Expect},
-    testing::{World, bramble, moment, name, pi, spec},
-    views,
+    testing::{World, bramble, name, pi, refused, spec},
 };
-
-const CODE: &str = "silver-otter";
-
-fn join(namespace: &str, name: &str) -> Action {
-    Action::JoinLesson {
-        code: CODE.to_owned(),
-        namespace: namespace.to_owned(),
-        pupil: Pupil {
-            lesson: String::new(),
-            name: name.to_owned(),
-            colour: 3,
-        },
-        session: None,
-        client: None,
-    }
-}
-
-/// A lesson that Zoë has joined.
-fn lesson() -> World {
-    let quota = Quota {
-        memory: Some(Memory::from_mib(256)),
-        ..Quota::default()
-    };
-    let lesson = Lesson {
-        title: "Class 4b".to_owned(),
-        began: Timestamp::default(),
-        by: "admin".to_owned(),
-        quota,
-        is_paused: false,
-    };
-    let code = CODE.to_owned();
-    let world = bramble()
-        .current_node(1)
-        .does(Action::StartLesson { code, lesson });
-    world.does(join("zoe", "Zoë"))
-}
-
-fn pause(paused: bool) -> Action {
-    let code = CODE.to_owned();
-    Action::PauseLesson { code, paused }
-}
 
 fn put_secret(namespace: &str) -> Action {
     Action::PutSecret {
         name: SecretName::new(namespace, "api-key"),
         value: Sealed::default(),
         expect: Expect::Any,
-    }
-}
-
-fn refused(world: &mut World, action: Action) -> Refusal {
-    match world.apply(action) {
-        Outcome::Refused(refusal) => refusal,
-        Outcome::Applied(_) => panic!("it was applied"),
-    }
-}
-
-#[test]
-fn a_pupil_has_a_namespace_with_the_quota_of_the_lesson_and_changes_things_only_there() {
-    let world = lesson();
-    let namespace = world.state.namespace("zoe").unwrap();
-    assert_eq!(namespace.quota.memory, Some(Memory::from_mib(256)));
-    assert_eq!(namespace.egress, Egress::INTERNET);
-    let pupils: Vec<_> = world.state.pupils(CODE).collect();
-    let zoe = Pupil {
-        lesson: CODE.to_owned(),
-        name: "Zoë".to_owned(),
-        colour: 3,
-    };
-    assert_eq!(pupils, [("zoe", &zoe)]);
-    let user = &world.state.users()["zoe"];
-    assert_eq!(
-        (user.role, &user.namespaces),
-        (Role::Deployer, &Some(BTreeSet::from(["zoe".to_owned()])))
-    );
-    let event = world.state.activity().next_back().unwrap();
-    assert_eq!(event.text, "Zoë joined the lesson Class 4b.");
-}
-
-#[test]
-fn nobody_joins_under_a_name_that_somebody_else_has() {
-    let mut world = lesson()
-        .user("mia", Role::Viewer, None)
-        .namespace("shop", Namespace::default());
-    for (namespace, name, refusal) in [
-        ("zoe", "Zoë", Refusal::AlreadyJoined("Zoë".to_owned())),
-        ("zoe-2", "Zoë", Refusal::AlreadyJoined("Zoë".to_owned())),
-        ("zoe", "Zoe", Refusal::UserExists("zoe".to_owned())),
-        ("mia", "Mia", Refusal::UserExists("mia".to_owned())),
-        ("shop", "Shop", Refusal::NamespaceExists("shop".to_owned())),
-    ] {
-        assert_eq!(refused(&mut world, join(namespace, name)), refusal);
-    }
-    let remove = Action::RemoveUser {
-        name: "zoe".to_owned(),
-    };
-    let world = world.deployed("dice.zoe").does(remove).does(join("zoe", "Zoë"));
-    let found = world.state.function(&name("dice.zoe"));
-    assert!(found.is_some(), "whose user was removed finds all again");
-}
-
-#[test]
-fn a_paused_lesson_has_no_replicas_and_wakes_for_nobody() {
-    let world = lesson().deployed("dice.zoe").deployed("env").settled();
-    assert_eq!(world.spread("dice.zoe"), [(1, 1)]);
-    let world = world.does(pause(true)).settled().waiting("dice.zoe", 1);
-    assert_eq!(
-        (world.spread("dice.zoe"), world.spread("env")),
-        (vec![], vec![(1, 1)])
-    );
-    assert_eq!(world.plan().actions, []);
-    let (memory, time) = (LeaderMemory::new(&world.state, moment(0)), Timestamp::default());
-    let problem = views::problem(&world.state, &memory, &name("dice.zoe"), moment(0), time);
-    assert_eq!(
-        problem.unwrap(),
-        "It has no replicas: the lesson Class 4b is paused."
-    );
-    let world = world.does(pause(false)).settled();
-    assert_eq!(world.spread("dice.zoe"), [(1, 1)]);
-}
-
-#[test]
-fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
-    let call = QueuedCall {
-        id: "ding".to_owned(),
-        function: name("bell.zoe"),
-        failed: None,
-    };
-    let queue = Action::QueueCalls {
-        file: "1f".to_owned(),
-        bytes: 1,
-        calls: vec![call],
-        fired: BTreeMap::new(),
-    };
-    let bell = r#"bell.zoe,"annotations":{"topic":"cron-function","schedule":"@every 10s"}"#;
-    let world = lesson().deployed(bell).does(queue).does(pause(true));
-    let mut dispatcher = Dispatcher::default();
-    let mut due = |world: &World| {
-        let minute = Timestamp::from_millis(60_000);
-        let calls = dispatcher.next(&world.state, moment(0));
-        let runs = triggers::due(&world.state, &triggers::Memory::default(), minute, "UTC").runs;
-        (runs.into_iter().map(|(name, _)| name).collect(), calls)
-    };
-    assert_eq!(due(&world), (vec![], vec![]));
-    let world = world.does(pause(false));
-    assert_eq!(due(&world), (vec![name("bell.zoe")], vec![0]));
-}
-
-#[test]
-fn a_lesson_ends_and_its_work_stays_or_goes() {
-    for keep in [true, false] {
-        let code = CODE.to_owned();
-        let world = lesson()
-            .deployed("dice.zoe")
-            .does(pause(true))
-            .does(Action::EndLesson { code, keep });
-        let state = &world.state;
-        assert!(state.lessons().is_empty() && state.users().is_empty());
-        assert_eq!(state.namespace("zoe").is_some(), keep);
-        assert_eq!(state.function(&name("dice.zoe")).is_some(), keep);
-        assert_eq!(state.pupils(CODE).count(), 0);
-        assert_eq!(world.settled().spread("dice.zoe").len(), usize::from(keep));
-    }
-}
-
-#[test]
-fn a_pupil_who_was_given_a_password_is_a_user_also_when_the_lesson_ends() {
-    for keep in [true, false] {
-        let code = CODE.to_owned();
-        let world = lesson().user("zoe", Role::Deployer, Some("zoe"));
-        let world = world.does(Action::EndLesson { code, keep });
-        let left = keep.then(|| "zoe".to_owned()).into_iter().collect();
-        assert_eq!(world.state.users()["zoe"].namespaces, Some(left));
     }
 }
 
@@ -214,16 +46,6 @@ fn a_namespace_goes_with_all_that_is_in_it_and_all_that_was_allowed_there() {
     assert_eq!(refused(&mut world, put_secret("shop")), missing);
     let (spec, expect) = (spec("env.shop"), Expect::Any);
     assert_eq!(refused(&mut world, Action::PutFunction { spec, expect }), missing);
-}
-
-#[test]
-fn a_namespace_keeps_its_age_and_its_owner_when_it_is_changed() {
-    let world = lesson();
-    let before = world.state.namespace("zoe").unwrap();
-    let world = world.namespace("zoe", Namespace::default());
-    let after = world.state.namespace("zoe").unwrap();
-    assert_eq!((after.created, &after.pupil), (before.created, &before.pupil));
-    assert_eq!(after.quota, Quota::default());
 }
 
 fn reaching(egress: &str, allowed: &str) -> Namespace {

@@ -6,12 +6,14 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     Action, Outcome, Refusal,
-    access::namespaces::{Lesson, Namespace, Pupil},
+    access::namespaces::Namespace,
     backup::items,
-    functions::secrets::{Sealed, SecretName},
+    functions::secrets::SecretName,
     kv::{self, Allowances, Change, Refused, Value, Write},
-    leader::admission::admit,
+    leader::admission::{Admission, admit},
+    lessons::{Lesson, Pupil},
     queue::QueuedCall,
+    sealed::Sealed,
     state::command::Expect,
     testing::{World, bramble, moment, name, spec},
 };

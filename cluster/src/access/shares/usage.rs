@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use api::{FunctionSpec, ids::DEFAULT_NAMESPACE};
 
 use super::{Exhausted, Resource, pool, share};
-use crate::{
-    functions::{secrets::Sealed, source},
-    state::State,
-};
+use crate::{sealed::Sealed, state::State};
 
 /// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
 const RESERVE: u64 = 1024;
@@ -63,7 +60,7 @@ impl<'a> Usage<'a> {
             }
             Resource::Source => {
                 for (name, function) in &state.functions {
-                    usage.add(name.namespace(), source::bytes(function.sources()) as u64);
+                    usage.add(name.namespace(), function.source_bytes() as u64);
                 }
             }
             Resource::Settings => {

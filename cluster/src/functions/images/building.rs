@@ -12,7 +12,7 @@ use api::{
 
 use super::{variant, with_docker};
 use crate::{
-    leader::memory::LeaderMemory,
+    nodes::reports::Reports,
     state::{
         State,
         versions::{SOURCE, is_before},
@@ -40,10 +40,10 @@ pub struct PlannedBuild<'a> {
 /// The reason if there is no such node, as a sentence with the remedy.
 pub fn builders(
     state: &State,
-    memory: &LeaderMemory,
+    reports: &Reports,
     build: PlannedBuild<'_>,
 ) -> Result<BTreeMap<Platform, NodeId>, String> {
-    let short = memory.short_of_memory();
+    let short = reports.short_of_memory();
     let needed = space_to_load(build.context_bytes);
     let mut best = BTreeMap::new();
     let mut full = BTreeSet::new();
@@ -56,12 +56,12 @@ pub fn builders(
         if !build.platforms.is_empty() && !build.platforms.contains(platform) {
             continue;
         }
-        let vitals = memory.vitals(id);
+        let vitals = reports.vitals(id);
         if vitals.is_some_and(|vitals| vitals.disk_free_bytes < needed) {
             full.insert(platform);
             continue;
         }
-        let held = memory.held(id).unwrap_or_default();
+        let held = reports.held(id).unwrap_or_default();
         let has = |name: &&String| held.iter().any(|image| image.names.contains(*name));
         let rank = (
             !is_before(&node.facts.version, SOURCE),
@@ -115,7 +115,7 @@ pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp
 mod tests {
     use super::*;
     use crate::{
-        leader::sync::receive,
+        leader::{memory::LeaderMemory, sync::receive},
         testing::{World, bramble, held, moment, pi, report},
     };
 
@@ -149,7 +149,7 @@ mod tests {
             names: &names(images),
             context_bytes: 1_000_000,
         };
-        let builders = builders(&world.state, memory, build)?;
+        let builders = builders(&world.state, &memory.reports, build)?;
         Ok(builders
             .into_iter()
             .map(|(platform, node)| (platform.to_string(), node))

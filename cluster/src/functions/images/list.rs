@@ -13,10 +13,7 @@ use api::{
 };
 
 use super::{Found, everywhere};
-use crate::{
-    leader::memory::LeaderMemory,
-    state::{Function, State},
-};
+use crate::{functions::Function, nodes::reports::Reports, state::State};
 
 /// One name, and what it refers to.
 #[derive(Debug, Default)]
@@ -57,8 +54,8 @@ impl<'a> Entry<'a> {
 }
 
 /// All images by name: those that a node holds, that were pushed to the bramble, or that a function uses.
-pub fn list(state: &State, memory: &LeaderMemory) -> Vec<v1::Image> {
-    let everything: Vec<Found<'_>> = everywhere(state, memory).collect();
+pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
+    let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
     let entries = entries(state, &everything);
     entries
         .iter()
@@ -67,12 +64,8 @@ pub fn list(state: &State, memory: &LeaderMemory) -> Vec<v1::Image> {
 }
 
 /// One image of the list, with its name on each node that holds it.
-pub fn copies(
-    state: &State,
-    memory: &LeaderMemory,
-    name: &str,
-) -> Option<(v1::Image, Vec<(NodeId, String)>)> {
-    let everything: Vec<Found<'_>> = everywhere(state, memory).collect();
+pub fn copies(state: &State, reports: &Reports, name: &str) -> Option<(v1::Image, Vec<(NodeId, String)>)> {
+    let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
     let entries = entries(state, &everything);
     let (name, entry) = entries.get_key_value(name)?;
     let copies = everything.iter().filter(|found| entry.is(found));

@@ -2,7 +2,7 @@ use api::{images::ImageOrigin, sync::SyncRequest};
 
 use super::*;
 use crate::{
-    leader::sync::receive,
+    leader::{memory::LeaderMemory, sync::receive},
     testing::{World, bramble, held, moment, name, pi, report},
 };
 
@@ -44,7 +44,12 @@ fn found(meaning: Meaning) -> ImageFacts {
 fn what_was_built_on_a_node_is_used_and_no_registry_is_asked() {
     let world = bramble().nodes(2);
     let memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])]), (2, vec![])]);
-    let facts = found(meaning(&world.state, &memory, "docker.io/library/hello:1", at()));
+    let facts = found(meaning(
+        &world.state,
+        &memory.reports,
+        "docker.io/library/hello:1",
+        at(),
+    ));
     assert_eq!(facts.digest, "sha256:1");
     assert_eq!(facts.source, ImageSource::Engine("pi-3b-plus-0001".to_owned()));
     assert_eq!(facts.variants.len(), 1);
@@ -56,7 +61,7 @@ fn of_two_builds_of_one_name_the_newer_is_meant() {
     let (old, new) = (held(9, 100, &["hello:1"]), held(1, 200, &["hello:1"]));
     let memory = heard(&world, &[(1, vec![old]), (2, vec![new])]);
     assert_eq!(
-        found(meaning(&world.state, &memory, "hello:1", at())).digest,
+        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest,
         "sha256:1"
     );
 }
@@ -70,7 +75,7 @@ fn what_came_from_a_registry_is_asked_for_again_and_serves_if_nobody_answers() {
         reference,
         otherwise: Some(otherwise),
         early: false,
-    } = meaning(&world.state, &memory, "ghcr.io/x/y", at())
+    } = meaning(&world.state, &memory.reports, "ghcr.io/x/y", at())
     else {
         panic!()
     };
@@ -82,7 +87,7 @@ fn what_came_from_a_registry_is_asked_for_again_and_serves_if_nobody_answers() {
 fn a_new_leader_knows_that_it_may_be_too_early() {
     let world = bramble().nodes(2);
     let memory = heard(&world, &[(1, vec![])]);
-    let early = |memory| match meaning(&world.state, memory, "ghcr.io/x/y", at()) {
+    let early = |memory: &LeaderMemory| match meaning(&world.state, &memory.reports, "ghcr.io/x/y", at()) {
         Meaning::Ask { early, .. } => early,
         other => panic!("{other:?}"),
     };
@@ -104,12 +109,12 @@ fn what_was_sent_to_the_bramble_goes_before_everything_else() {
     let own = held(6, -999, &["team/hello:1"]);
     let memory = heard(&world, &[(1, vec![own.clone()]), (2, vec![sent])]);
     assert_eq!(
-        found(meaning(&world.state, &memory, "team/hello:1", at())).digest,
+        found(meaning(&world.state, &memory.reports, "team/hello:1", at())).digest,
         "sha256:5"
     );
 
     let memory = heard(&world, &[(1, vec![own]), (2, vec![])]);
-    let Meaning::Nothing(words) = meaning(&world.state, &memory, "team/hello:1", at()) else {
+    let Meaning::Nothing(words) = meaning(&world.state, &memory.reports, "team/hello:1", at()) else {
         panic!()
     };
     assert!(
@@ -138,7 +143,7 @@ fn what_was_built_on_a_node_after_an_image_was_sent_is_meant_by_their_name() {
     });
     let meant = |first: Vec<HeldImage>, second: Vec<HeldImage>| {
         let memory = heard(&world, &[(1, first), (2, second)]);
-        found(meaning(&world.state, &memory, "hello:1", at())).digest
+        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest
     };
     let built = |created| vec![held(6, created, &["hello:1"])];
     assert_eq!(meant(vec![sent.clone()], built(49)), "sha256:5");
@@ -159,12 +164,12 @@ fn a_node_that_is_asked_again_is_believed() {
         version: 8,
         images: Some(vec![held(2, 1, &["hello:1"])]),
     };
-    memory.record_images(pi(1), news);
+    memory.reports.record_images(pi(1), news);
     assert_eq!(
-        found(meaning(&world.state, &memory, "hello:1", at())).digest,
+        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest,
         "sha256:2"
     );
-    assert_eq!(memory.holdings_version(pi(1)), Some(8));
+    assert_eq!(memory.reports.holdings_version(pi(1)), Some(8));
 }
 
 #[test]
@@ -213,15 +218,15 @@ fn holders_are_told_by_content_where_their_engines_call_it_differently() {
         .unwrap();
     let arm64 = "linux/arm64".parse().unwrap();
     assert_eq!(
-        holders(&world.state, &memory, &facts, &arm64),
+        holders(&world.state, &memory.reports, &facts, &arm64),
         [pi(1), pi(2)].into()
     );
     let world = world.down(1);
     assert!(
-        holders(&world.state, &memory, &facts, &arm64).is_empty(),
+        holders(&world.state, &memory.reports, &facts, &arm64).is_empty(),
         "nothing ties the copy to it"
     );
-    let learned = learned(&world.state, &memory);
+    let learned = learned(&world.state, &memory.reports);
     assert!(learned.is_empty());
 }
 
@@ -238,10 +243,10 @@ fn what_a_node_found_out_is_pinned_so_that_copies_outlive_the_first_holder() {
         ..held(1, 0, &[])
     };
     let memory = heard(&world, &[(1, vec![first]), (2, vec![copy])]);
-    let actions = learned(&world.state, &memory);
+    let actions = learned(&world.state, &memory.reports);
     assert_eq!(actions.len(), 1);
     let world = world.does(actions[0].clone()).down(1);
-    assert!(learned(&world.state, &memory).is_empty(), "written once");
+    assert!(learned(&world.state, &memory.reports).is_empty(), "written once");
     let facts = world
         .state
         .function(&name("figlet"))
@@ -250,7 +255,10 @@ fn what_a_node_found_out_is_pinned_so_that_copies_outlive_the_first_holder() {
         .clone()
         .unwrap();
     let arm64 = "linux/arm64".parse().unwrap();
-    assert_eq!(holders(&world.state, &memory, &facts, &arm64), [pi(2)].into());
+    assert_eq!(
+        holders(&world.state, &memory.reports, &facts, &arm64),
+        [pi(2)].into()
+    );
 }
 
 #[test]
@@ -267,7 +275,7 @@ fn orders_name_the_holders_of_what_a_node_lacks_and_nothing_else() {
         let memory = heard(&world, holdings);
         let request = report(&world.state, 1);
         let mut orders = crate::leader::sync::orders_now(&world.state, pi(1), &request).unwrap();
-        add_image_holders(&mut orders, &world.state, &memory, pi(1));
+        add_image_holders(&mut orders, &world.state, &memory.reports, pi(1));
         assert_eq!(orders.holdings, Some(7));
         orders.holders
     };
@@ -283,8 +291,8 @@ fn holdings_are_remembered_until_other_ones_come() {
     let mut request = report(&world.state, 1);
     request.holdings.version = 7;
     says(&world, &mut memory, 1, &request);
-    assert_eq!(memory.held(pi(1)).unwrap().len(), 1);
-    assert_eq!(memory.holdings_version(pi(1)), Some(7));
+    assert_eq!(memory.reports.held(pi(1)).unwrap().len(), 1);
+    assert_eq!(memory.reports.holdings_version(pi(1)), Some(7));
 }
 
 #[test]
@@ -359,7 +367,7 @@ fn the_list_shows_names_holders_and_users() {
             (2, vec![figlet]),
         ],
     );
-    let images = list(&world.state, &memory);
+    let images = list(&world.state, &memory.reports);
     let names: Vec<_> = images.iter().map(|image| image.name.as_str()).collect();
     assert_eq!(names, ["bramble/env:latest", "ghcr.io/x/figlet:1", "sha256:3"]);
     assert!(
@@ -381,14 +389,14 @@ fn an_image_goes_where_there_is_the_most_room_and_nowhere_where_there_is_none() 
         request.vitals.disk_free_bytes = free;
         says(&world, &mut memory, number, &request);
     }
-    assert_eq!(place_for(&world.state, &memory, Some(100)), Ok(pi(2)));
-    let words = place_for(&world.state, &memory, Some(1_000_000_000)).unwrap_err();
+    assert_eq!(place_for(&world.state, &memory.reports, Some(100)), Ok(pi(2)));
+    let words = place_for(&world.state, &memory.reports, Some(1_000_000_000)).unwrap_err();
     assert!(
         words.contains("pi-3b-plus-0002") && words.contains("2000 MB"),
         "{words}"
     );
     let world = world.cordoned(2);
-    assert_eq!(place_for(&world.state, &memory, None), Ok(pi(1)));
+    assert_eq!(place_for(&world.state, &memory.reports, None), Ok(pi(1)));
 }
 
 #[test]
@@ -417,7 +425,7 @@ fn a_function_uses_what_its_image_meant_when_it_was_deployed() {
         brought: Some(ImageOrigin::Copied),
         ..old
     };
-    let images = list(&world.state, &heard(&world, &[(1, vec![nameless, new])]));
+    let images = list(&world.state, &heard(&world, &[(1, vec![nameless, new])]).reports);
     let used: Vec<_> = images
         .iter()
         .map(|image| (image.name.as_str(), image.used_by.join(" ")))

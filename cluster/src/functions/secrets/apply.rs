@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use api::NodeId;
 
-use crate::state::apply::Change;
 use crate::{
-    functions::secrets::{Keyring, Sealed, Secret, SecretName},
-    state::{command::Expect, outcome::Refusal},
+    functions::secrets::{Keyring, Secret, SecretName},
+    sealed::Sealed,
+    state::{apply::Change, command::Expect, outcome::Refusal},
 };
 
 impl Change<'_> {
@@ -58,18 +58,14 @@ impl Change<'_> {
 
     /// Notifies the nodes that run a function which uses the secret.
     pub(crate) fn secret_changed(&mut self, name: &SecretName) {
-        let names_it = |replica: &crate::state::Replica| {
+        let users = self.state.replicas.values().filter(|replica| {
             let function = self.state.function(&replica.function);
             let spec = function.and_then(|function| function.spec_of(replica.version));
             spec.is_some_and(|spec| {
                 spec.name.namespace() == name.namespace() && spec.secrets.contains(name.name())
             })
-        };
-        let replicas = self.state.replicas.values();
-        let nodes: Vec<NodeId> = replicas
-            .filter(|r| names_it(r))
-            .map(|replica| replica.node)
-            .collect();
+        });
+        let nodes: Vec<NodeId> = users.map(|replica| replica.node).collect();
         for node in nodes {
             self.desired_changed(node);
         }

@@ -1,6 +1,7 @@
 use crate::{
     Action, Outcome, Refusal, State,
-    functions::secrets::{Sealed, SecretName},
+    functions::secrets::SecretName,
+    sealed::Sealed,
     state::command::Expect,
     testing::{bramble, name, pi, spec},
 };

@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use api::{FunctionName, FunctionSpec, NodeId, source::Source};
 
-use crate::state::apply::{Change, Limits, QUIET};
 use crate::{
     access::shares::{Exhausted, Resource},
     functions::source::{MAX_BYTES, SourceVersion, bytes, kept_beside},
-    state::{Event, command::Expect, outcome::Refusal},
+    state::{
+        activity::{Event, QUIET},
+        apply::{Change, Limits},
+        command::Expect,
+        outcome::Refusal,
+    },
 };
 
 impl Change<'_> {
@@ -83,7 +87,7 @@ impl Change<'_> {
         }
         let mut kept = function.map_or_else(Vec::new, |function| kept_beside(new, function));
         let others = self.state.functions().iter().filter(|(other, _)| *other != name);
-        let others: usize = others.map(|(_, function)| bytes(function.sources())).sum();
+        let others: usize = others.map(|(_, function)| function.source_bytes()).sum();
         let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());
         let room = room.ok_or(Refusal::NoRoomForSource)?;
         while bytes(&kept) > room {
@@ -124,7 +128,7 @@ impl Change<'_> {
         let mut functions: Vec<_> = functions
             .filter_map(|(name, function)| (name.namespace() == namespace).then_some(function))
             .collect();
-        let mut used: usize = functions.iter().map(|function| bytes(function.sources())).sum();
+        let mut used: usize = functions.iter().map(|function| function.source_bytes()).sum();
         while used as u64 > budget {
             let with_history = functions
                 .iter_mut()

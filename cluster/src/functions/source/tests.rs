@@ -198,7 +198,7 @@ fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() 
         assert!(world.apply(write(function, 5)).into_result().is_ok());
     }
     let functions = world.state.functions().values();
-    assert!(functions.map(|function| bytes(function.sources())).sum::<usize>() <= MAX_BYTES);
+    assert!(functions.map(|function| function.source_bytes()).sum::<usize>() <= MAX_BYTES);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Settings and requests for the status lights.
 
-use api::{NodeId, Timestamp, light::LightSettings};
+use api::{NodeId, Timestamp};
 
 use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
@@ -23,21 +23,5 @@ impl Change<'_> {
             }
         }
         Ok(())
-    }
-
-    pub(crate) fn set_lights(&mut self, settings: LightSettings) {
-        let settings = LightSettings {
-            brightness: settings.brightness.min(100),
-            ..settings
-        };
-        if self.state.lights == settings {
-            return;
-        }
-        self.state.lights = settings;
-        let mut text = format!("Lights shine at {} %", settings.brightness);
-        if let Some(quiet) = settings.quiet {
-            text.push_str(&format!(", and not at all from {quiet}"));
-        }
-        self.record(None, None, text + ".");
     }
 }

@@ -75,8 +75,8 @@ mod tests {
     use super::*;
     use crate::{
         Action,
-        functions::secrets::Sealed,
-        state::NodePhase,
+        nodes::NodePhase,
+        sealed::Sealed,
         testing::{World, bramble, pi},
     };
 

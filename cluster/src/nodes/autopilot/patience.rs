@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::NodeId;
 
 use super::{GONE, Membership};
-use crate::nodes::liveness::Moment;
+use crate::time::Moment;
 
 /// How long a learner may go without progress.
 pub const LEARNING: Duration = Duration::from_secs(120);

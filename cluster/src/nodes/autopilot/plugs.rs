@@ -8,7 +8,7 @@ use super::{
     tests::{alone, carry_out, id, nodes},
     *,
 };
-use crate::nodes::liveness::Moment;
+use crate::time::Moment;
 
 /// Time between two looks of the leader's autopilot, in milliseconds.
 const LOOK: u64 = 250;

@@ -10,7 +10,7 @@ use api::{
     sensors::{Severity, Warning},
 };
 
-use crate::nodes::liveness::Moment;
+use crate::time::Moment;
 
 /// A controller that makes no progress for this long is reported. A card that is merely slow stalls for some seconds.
 const STUCK_AFTER: Duration = Duration::from_secs(30);

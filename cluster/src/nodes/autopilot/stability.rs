@@ -9,7 +9,7 @@ use super::{
     tests::{alone, carry_out, id, ids, node, nodes},
     *,
 };
-use crate::nodes::liveness::Moment;
+use crate::time::Moment;
 
 /// A leader that runs the autopilot once a second.
 struct Hours {

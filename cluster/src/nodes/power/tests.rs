@@ -1,59 +1,10 @@
 use super::*;
 use crate::{
+    LeaderMemory,
     leader::{candidates::candidates, sync::receive},
     nodes::autopilot::{Membership, Patience},
     testing::{World, bramble, moment, pi, report},
 };
-
-/// The nodes whose turn it is after so many seconds, in which nothing was heard of any.
-fn turn(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
-    let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
-    let due = departures.decide(&world.state, &world.plan(), &heard, pi(1), now);
-    let node = |action| match action {
-        Action::MarkNode {
-            id,
-            phase: NodePhase::Down,
-        } => id,
-        other => panic!("{other}"),
-    };
-    due.into_iter().map(node).collect()
-}
-
-#[test]
-fn a_node_goes_off_when_others_have_taken_over_its_replicas() {
-    let mut departures = Departures::default();
-    let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
-    let world = world.ordered_off(&[2]);
-    assert_eq!(turn(&world, &mut departures, 0), [], "another one is to start");
-    let world = world.planned();
-    assert_eq!(turn(&world, &mut departures, 1), [], "it starts");
-    let world = world.reported(Phase::Ready).planned();
-    assert_eq!(turn(&world, &mut departures, 2), [], "the old one ends its calls");
-    let world = world.reported(Phase::Ready);
-    assert_eq!(turn(&world, &mut departures, 3), [pi(2)]);
-    assert_eq!(world.spread("env"), [(1, 2)]);
-}
-
-#[test]
-fn a_replica_that_fits_nowhere_keeps_no_node_on() {
-    let large = r#"env,"requests":{"memory":"64Mi"}"#;
-    let world = bramble().node(1, 10).node(2, 500).deployed(large).settled();
-    let world = world.ordered_off(&[2]);
-    assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(2)]);
-}
-
-#[test]
-fn if_all_go_off_nothing_moves_and_the_controller_comes_last() {
-    let mut departures = Departures::default();
-    let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
-    let world = world.ordered_off(&[1, 2, 3]);
-    assert_eq!(world.plan().actions, []);
-    assert_eq!(turn(&world, &mut departures, 0), [pi(2), pi(3)]);
-    let world = world.down(2).down(3);
-    assert_eq!(world.plan().actions, []);
-    assert_eq!(turn(&world, &mut departures, 4), [], "they may still be there");
-    assert_eq!(turn(&world, &mut departures, 5), [pi(1)]);
-}
 
 #[test]
 fn a_leader_that_the_others_left_alone_goes_off_all_the_same() {
@@ -63,20 +14,6 @@ fn a_leader_that_the_others_left_alone_goes_off_all_the_same() {
     assert_eq!(left_over(&world, 2), None, "it was switched on again");
     let world = bramble().nodes(3).ordered_off(&[1, 2]);
     assert_eq!(left_over(&world, 1), None, "the third one is to take over");
-}
-
-#[test]
-fn a_controller_goes_off_when_it_is_none_any_more_and_after_five_minutes_in_any_case() {
-    let mut departures = Departures::default();
-    let world = bramble().nodes(2).ordered_off(&[1]);
-    assert_eq!(turn(&world, &mut departures, 0), []);
-    assert_eq!(turn(&world, &mut departures, 299), []);
-    assert_eq!(turn(&world, &mut departures, 300), [pi(1)]);
-    let world = world.does(Action::SetController {
-        id: pi(1),
-        controller: false,
-    });
-    assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(1)]);
 }
 
 #[test]
@@ -114,7 +51,8 @@ fn only_nodes_that_report_and_understand_it_are_told_to_go_off() {
         )
         .unwrap()
     };
-    let reboot = |memory: &LeaderMemory, node| order(&world.state, memory, node, PowerAction::Reboot);
+    let reboot =
+        |memory: &LeaderMemory, node| order(&world.state, &memory.reports, node, PowerAction::Reboot);
     let told = |nodes: &[u128]| {
         Ok(Action::Power {
             action: PowerAction::Reboot,

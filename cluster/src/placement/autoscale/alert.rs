@@ -1,7 +1,7 @@
 //! Scaling by an Alertmanager of Prometheus, which OpenFaaS's free edition needs for that. A bramble scales without one.
 
 use super::policy::MAX;
-use crate::state::Function;
+use crate::functions::Function;
 
 /// The part of the maximum by which each alert adds replicas, without a label, in percent.
 const FACTOR: u32 = 10;

@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
+    LeaderMemory,
     access::{namespaces::Namespace, permissions::Role},
     testing::{World, bramble, moment},
 };
@@ -15,7 +16,7 @@ fn answers(world: &World, user: &str, question: Value) -> Vec<Fit> {
     let memory = LeaderMemory::new(&world.state, moment(0));
     fit(
         &world.state,
-        &memory,
+        &memory.reports,
         user,
         &serde_json::from_value(question).unwrap(),
     )

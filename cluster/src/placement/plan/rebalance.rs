@@ -13,12 +13,13 @@ use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, sync::Phase};
 
 use super::rollout::{Replicas, assign, choose, placement};
 use crate::{
-    nodes::liveness::Moment,
+    functions::Function,
     placement::{
-        capacity,
+        Replica, capacity,
         schedule::{self, Draft, PlacementRequest},
     },
-    state::{Function, Replica, State, command::Action},
+    state::{State, command::Action},
+    time::Moment,
 };
 
 /// How long the routes must not have changed before the first move: a node with a loose cable comes and goes.
@@ -48,7 +49,7 @@ struct Move {
     function: FunctionName,
     version: u64,
     to: NodeId,
-    /// [`crate::state::Node::epoch`].
+    /// [`crate::nodes::Node::epoch`].
     epoch: u64,
 }
 

@@ -14,14 +14,13 @@ use std::{
 use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
 
 use crate::{
+    functions::Function,
+    nodes::NodePhase,
     placement::{
-        capacity,
+        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
         schedule::{self, Draft, PlacementRequest, Reason},
     },
-    state::{
-        Function, NodePhase, Replica,
-        command::{Action, FunctionPrecondition, NodePrecondition, Placement, Preconditions},
-    },
+    state::command::Action,
 };
 
 pub(super) type Replicas<'a> = Vec<(ReplicaId, &'a Replica)>;

@@ -2,10 +2,8 @@ use api::sync::Phase;
 
 use super::*;
 use crate::{
-    state::{
-        command::Preconditions,
-        outcome::{Outcome, Refusal, Stale},
-    },
+    placement::Preconditions,
+    state::outcome::{Outcome, Refusal, Stale},
     testing::{World, bramble, facts, name, pi},
 };
 
@@ -20,7 +18,7 @@ fn new_version_fails(world: World) -> World {
     let starting = world.state.replicas().iter().filter(|(_, r)| r.version == newest);
     let all: Vec<_> = starting.map(|(id, replica)| (*id, replica.node)).collect();
     all.into_iter().fold(world, |world, (id, node)| {
-        let change = crate::state::command::PhaseChange {
+        let change = crate::placement::PhaseChange {
             phase: Phase::Failing,
             reason: "exits with code 1 right after its start".to_owned(),
             restarts: 1,
@@ -478,7 +476,7 @@ fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
         "it goes on: the device may come back"
     );
     let id = *world.state.replicas().keys().next().unwrap();
-    let change = crate::state::command::PhaseChange {
+    let change = crate::placement::PhaseChange {
         phase: Phase::Failing,
         reason: String::new(),
         restarts: 1,

@@ -5,7 +5,8 @@ use api::v1::Trigger;
 use super::*;
 use crate::{
     Action, Command,
-    functions::secrets::{Sealed, SecretName},
+    functions::secrets::SecretName,
+    sealed::Sealed,
     state::command::Expect,
     testing::{bramble, name, spec},
 };

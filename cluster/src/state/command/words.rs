@@ -4,7 +4,8 @@ use std::fmt;
 
 use super::Action;
 use crate::{
-    nodes::autopilot::ControllerPreference, settings::https::HttpsChange, state::NodePhase,
+    nodes::{NodePhase, autopilot::ControllerPreference},
+    settings::https::HttpsChange,
     updates::UpdateChange,
 };
 

@@ -5,14 +5,12 @@ use std::sync::Arc;
 use api::{Revision, Timestamp, light::LightSettings};
 use cluster::{
     Action, Command, Outcome, State,
-    access::{
-        namespaces::{Lesson, Namespace},
-        permissions::Role,
-    },
-    backup::{Item, KeptFunction, StickBackups},
+    access::{namespaces::Namespace, permissions::Role, users::User},
+    backup::{Item, KeptFunction},
     functions::{secrets::SecretName, source::SourceVersion},
     kv::Value,
-    state::User,
+    lessons::Lesson,
+    settings::{SavedSetting, sticks::StickBackups},
 };
 
 use super::{deploy_source, id, matches_golden, sealed, set_gateway, source};
@@ -66,13 +64,13 @@ fn items() -> Vec<Item> {
         keys: [("visits".to_owned(), Value::from(&b"17"[..]))].into(),
     };
     vec![
-        Item::Gateway(settings),
-        Item::Lights(LightSettings {
+        Item::Setting(SavedSetting::Gateway(settings)),
+        Item::Setting(SavedSetting::Lights(LightSettings {
             brightness: 20,
             quiet: None,
-        }),
-        Item::Sleep(1800),
-        Item::Sticks(sticks()),
+        })),
+        Item::Setting(SavedSetting::Sleep(1800)),
+        Item::Setting(SavedSetting::Sticks(sticks())),
         Item::Namespace {
             name: "shop".to_owned(),
             namespace: Arc::new(namespace),

@@ -33,15 +33,13 @@ use api::{
 use cluster::{
     Action, Command, Outcome, Refusal, State,
     access::permissions::Role,
-    functions::secrets::{Sealed, SecretName},
+    functions::secrets::SecretName,
     kv::{KeyChanges, Value},
-    nodes::autopilot::ControllerPreference,
+    nodes::{NodePhase, autopilot::ControllerPreference},
+    placement::{FunctionPrecondition, NodePrecondition, PhaseChange, Placement, Preconditions},
     queue::QueuedCall,
-    state::{
-        NodePhase,
-        command::{Expect, FunctionPrecondition, NodePrecondition, PhaseChange, Placement, Preconditions},
-        outcome::Stale,
-    },
+    sealed::Sealed,
+    state::{command::Expect, outcome::Stale},
 };
 use fixtures::golden;
 

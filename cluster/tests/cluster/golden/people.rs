@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{Cpu, Memory, Quota, SessionId, Timestamp};
 use cluster::{
     Action, Command, Outcome, State,
-    access::{
-        namespaces::{Lesson, Namespace, Pupil},
-        permissions::Role,
-    },
-    state::{Token, User, command::Expect},
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
+    lessons::{Lesson, Pupil},
+    state::command::Expect,
 };
 
 use super::matches_golden;

@@ -18,9 +18,8 @@ use cluster::{
     Action, Refusal,
     access::{
         permissions::Role,
-        tokens::{self, Unusable},
+        tokens::{self, Token, Unusable},
     },
-    state::Token,
 };
 use http::{HeaderMap, Method};
 use raft::{ProposeError, Raft};

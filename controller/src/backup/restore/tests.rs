@@ -86,7 +86,7 @@ fn a_backup_is_refused_in_words_where_the_card_has_no_room_for_it() {
 
 #[test]
 fn a_large_backup_takes_several_commands_in_its_order() {
-    let item = Item::Sleep;
+    let item = |seconds| Item::Setting(SavedSetting::Sleep(seconds));
     let sizes = [PART / 2, PART / 2, 1, 3 * PART, 1];
     let items = (0..).zip(sizes).map(|(number, length)| (length, item(number)));
     let parts = parts(items.collect());
@@ -104,8 +104,11 @@ fn a_large_backup_takes_several_commands_in_its_order() {
 #[test]
 fn a_bramble_in_use_is_changed_only_after_its_people_know_what_happens() {
     let state = State::default();
-    let lights = Item::Lights(LightSettings::default());
-    let mut changes = backup::changes(&state, [&Item::Sleep(9), &lights].into_iter());
+    let lights = Item::Setting(SavedSetting::Lights(LightSettings::default()));
+    let mut changes = backup::changes(
+        &state,
+        [&Item::Setting(SavedSetting::Sleep(9)), &lights].into_iter(),
+    );
     assert_eq!(
         question(&changes),
         "This bramble is in use. Restoring adds 2 settings, and changes and removes nothing."

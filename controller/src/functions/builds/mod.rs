@@ -87,7 +87,11 @@ async fn build(
             names: &names,
             context_bytes: request.context.iter().map(|piece| piece.len() as u64).sum(),
         };
-        images::builders(&controller.state(), &controller.sync_server.memory(), build)?
+        images::builders(
+            &controller.state(),
+            &controller.sync_server.memory().reports,
+            build,
+        )?
     };
     for missing in request.platforms.iter().filter(|it| !builders.contains_key(*it)) {
         say(

@@ -10,7 +10,7 @@ use api::{
     sync::MAX_REQUEST_BYTES,
     versioned::decode,
 };
-use cluster::state::NodePhase;
+use cluster::nodes::NodePhase;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -43,7 +43,7 @@ impl Controller {
         };
         let record = asked.for_each(|(node, images)| {
             if let Some(images) = images {
-                self.sync_server.memory().record_images(node, images);
+                self.sync_server.memory().reports.record_images(node, images);
             }
             std::future::ready(())
         });

@@ -34,7 +34,7 @@ pub(crate) fn may_change_images(controller: &Controller, user: &str) -> Result<(
 pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Image>> {
     let state = controller.state();
     let memory = controller.sync_server.memory();
-    Json(images::list(&state, &memory))
+    Json(images::list(&state, &memory.reports))
 }
 
 /// POST: receives an archive of images, as `docker save` makes it, and passes it to a node.
@@ -50,7 +50,7 @@ pub(crate) async fn push(
         .and_then(|value| value.to_str().ok()?.parse().ok());
     let node = {
         let state = controller.state();
-        let place = images::place_for(&state, &controller.sync_server.memory(), length);
+        let place = images::place_for(&state, &controller.sync_server.memory().reports, length);
         place.map_err(|words| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, words))?
     };
     info!(%node, ?length, "takes an archive of images");
@@ -93,7 +93,7 @@ pub(crate) async fn remove(
     let state = controller.state();
     let (image, copies) = {
         let memory = controller.sync_server.memory();
-        let found = images::copies(&state, &memory, &name);
+        let found = images::copies(&state, &memory.reports, &name);
         found.ok_or_else(|| ApiError::not_found(format!("no node holds an image {name}")))?
     };
     if image.built_in {

@@ -161,7 +161,7 @@ impl Resolver {
         let mut actions = self.news(state);
         for (wanted, image) in lacking {
             let at = self.controller.clock.wall();
-            let found = meaning(state, &self.controller.sync_server.memory(), image, at);
+            let found = meaning(state, &self.controller.sync_server.memory().reports, image, at);
             match found {
                 Meaning::Found(facts) => actions.extend(pin(state, &wanted, facts)),
                 Meaning::Nothing(problem) => {
@@ -179,11 +179,11 @@ impl Resolver {
     /// Facts that nodes found out about images that are already pinned.
     fn news(&mut self, state: &State) -> Vec<Action> {
         let memory = self.controller.sync_server.memory();
-        let at = (state.revision().0, memory.holdings_heard());
+        let at = (state.revision().0, memory.reports.holdings_heard());
         if self.learned_at.replace(at) == Some(at) {
             return Vec::new();
         }
-        learned(state, &memory)
+        learned(state, &memory.reports)
     }
 
     /// Starts a look-up if one is due.

@@ -17,7 +17,7 @@ use axum::{
     extract::{RawQuery, State},
     response::{IntoResponse, Response},
 };
-use cluster::state::NodePhase;
+use cluster::nodes::NodePhase;
 use futures_util::{
     Stream, StreamExt, TryStreamExt,
     stream::{self, BoxStream, SelectAll},

@@ -8,8 +8,12 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use cluster::{
     Action,
-    access::permissions::Role::{self, Admin, Deployer, Invoker, Viewer},
-    state::{Token, User, command::Expect},
+    access::{
+        permissions::Role::{self, Admin, Deployer, Invoker, Viewer},
+        tokens::Token,
+        users::User,
+    },
+    state::command::Expect,
 };
 use gateway::{Gateway, GatewayConfig};
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};

@@ -99,7 +99,8 @@ async fn queue(controller: &Controller, function: FunctionName, message: &Messag
     }
     loop {
         // A schedule counts from the recorded time, so a message must not move it.
-        let has_schedule = |function: &cluster::state::Function| function.spec.written_schedule().is_some();
+        let has_schedule =
+            |function: &cluster::functions::Function| function.spec.written_schedule().is_some();
         let fired = match controller.state().function(&function).map(has_schedule) {
             Some(has_schedule) => (!has_schedule).then(|| clock.wall()),
             None => return,

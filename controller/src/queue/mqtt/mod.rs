@@ -225,7 +225,7 @@ impl Client<'_> {
         // A controller on trial may go back to a version that cannot read the first record.
         let is_too_early = state.mqtt().is_none() && {
             let (members, now) = (controller.raft.members(), controller.clock.now());
-            let update = updates::view(&state, &controller.sync_server.memory(), &members, now);
+            let update = updates::view(&state, &controller.sync_server.memory().reports, &members, now);
             update.phase == UpdatePhase::Running || !controllers_without(&state, &action).is_empty()
         };
         if !is_too_early

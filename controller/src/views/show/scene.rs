@@ -63,7 +63,7 @@ impl<'a> Scene<'a> {
             replicas.entry(replica.node).or_default().push((*id, replica));
         }
         let pi = |node: &'a v1::Node| {
-            let calls = memory.vitals(node.id).map(|vitals| &vitals.calls);
+            let calls = memory.reports.vitals(node.id).map(|vitals| &vitals.calls);
             let calls_of = |id| calls.and_then(|calls| calls.get(id)).copied().unwrap_or(0);
             let its = replicas.get(&node.id).map(Vec::as_slice).unwrap_or_default();
             let drawn = its.iter().take(MOST_REPLICAS).map(|(id, replica)| Replica {

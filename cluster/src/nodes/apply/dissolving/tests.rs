@@ -1,6 +1,10 @@
 use api::join::BrambleId;
 
-use super::*;
+use crate::{
+    Action, Command, Outcome,
+    state::{command::Expect, outcome::Refusal},
+    testing::{World, bramble, pi, put},
+};
 
 fn dissolve(give_up: bool) -> Action {
     Action::Dissolve {

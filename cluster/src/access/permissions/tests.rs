@@ -4,10 +4,12 @@ use api::{SessionId, Timestamp, images::ImageFacts};
 
 use super::*;
 use crate::{
-    access::namespaces::{Lesson, Namespace, Pupil},
-    functions::secrets::{Sealed, SecretName},
+    access::{namespaces::Namespace, tokens::Token},
+    functions::secrets::SecretName,
+    lessons::{Lesson, Pupil},
     queue::QueuedCall,
-    state::{Token, command::Expect},
+    sealed::Sealed,
+    state::command::Expect,
     testing::{World, bramble, name, pi, spec},
 };
 

@@ -1,32 +1,21 @@
 use api::sync::Phase;
 
-use super::changed;
 use crate::{
-    Action, Outcome, Refusal,
-    state::NodePhase,
-    testing::{World, bramble, facts, ids, pi},
+    Action, Outcome,
+    nodes::NodePhase,
+    state::outcome::Refusal,
+    testing::{World, bramble, facts, pi},
 };
 
 #[test]
-fn a_node_speaks_only_for_its_own_replicas() {
-    let world = bramble().nodes(2).deployed("env").planned();
-    let before = world.state.replicas().clone();
-    let world = world.does(changed(1, 2, Phase::Ready));
-    assert_eq!(*world.state.replicas(), before);
-}
-
-#[test]
-fn a_node_cannot_let_go_of_a_replica_that_is_wanted() {
-    let world = bramble()
-        .nodes(1)
-        .deployed("env")
-        .settled()
-        .does(Action::ReplicaPhases {
-            node: pi(1),
-            changes: [].into(),
-            gone: ids([1]),
-        });
-    assert_eq!(world.state.replicas().len(), 1);
+fn a_bramble_is_founded_once() {
+    let mut world = bramble();
+    assert!(world.state.is_founded());
+    let again = world.apply(Action::Found {
+        name: "other".to_owned(),
+    });
+    assert_eq!(again, Outcome::Refused(Refusal::AlreadyFounded));
+    assert_eq!(world.state.name(), "bramble");
 }
 
 #[test]
@@ -62,19 +51,6 @@ fn a_removed_node_takes_its_replicas_along_and_is_remembered() {
     assert!(world.state.replicas().is_empty() && world.state.is_removed(pi(1)));
     let world = world.node(1, 700);
     assert!(!world.state.is_removed(pi(1)), "until someone admits it again");
-}
-
-#[test]
-fn the_generation_of_a_node_changes_exactly_with_what_it_should_run() {
-    let world = bramble().nodes(2).deployed("env").planned();
-    let generation = |world: &World| world.state.generation(pi(1)).unwrap().number;
-    let placed = generation(&world);
-    let world = world.reported(Phase::Ready).deployed("other").down(2);
-    assert_eq!(generation(&world), placed);
-    let world = world.scaled("env", 0).planned();
-    let drained = generation(&world);
-    assert!(drained > placed);
-    assert_eq!(generation(&world.reported(Phase::Ready)), drained);
 }
 
 #[test]

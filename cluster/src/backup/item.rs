@@ -1,0 +1,131 @@
+//! The items that a backup consists of, and their stored form.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, LazyLock},
+};
+
+use api::FunctionSpec;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::{
+    access::{namespaces::Namespace, users::User},
+    functions::{secrets::SecretName, source::SourceVersion},
+    kv::Value,
+    lessons::Lesson,
+    sealed::Sealed,
+    settings::SavedSetting,
+    state::flat_enum::{self, FlatEnum, variants},
+};
+
+/// One entry of a backup, as the state stores it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+// `remote` turns the derived code into inherent functions, which the trait implementations below call.
+#[serde(remote = "Self", rename_all = "snake_case")]
+pub enum Item {
+    /// A setting. It is stored under the setting's own name.
+    #[serde(skip)]
+    Setting(SavedSetting),
+    /// A namespace.
+    Namespace {
+        /// Its name.
+        name: String,
+        /// The namespace.
+        namespace: Arc<Namespace>,
+    },
+    /// A lesson.
+    Lesson {
+        /// Its code.
+        code: String,
+        /// The lesson.
+        lesson: Arc<Lesson>,
+    },
+    /// A user.
+    User {
+        /// The name.
+        name: String,
+        /// The user.
+        user: User,
+    },
+    /// A secret.
+    Secret {
+        /// Namespace and name.
+        name: SecretName,
+        /// The value, sealed with the bramble's key.
+        value: Sealed,
+    },
+    /// A function.
+    Function(Box<KeptFunction>),
+}
+
+/// A function, with all that belongs to it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct KeptFunction {
+    /// Its spec.
+    pub spec: Arc<FunctionSpec>,
+    /// How many replicas it has.
+    pub wanted: u32,
+    /// Its source code, if it has that in place of an image of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Arc<SourceVersion>>,
+    /// Earlier versions of the source code, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_sources: Vec<Arc<SourceVersion>>,
+    /// What it keeps in the key-value store.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub keys: BTreeMap<String, Value>,
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Setting(setting) => setting.fmt(f),
+            Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
+            Self::Lesson { lesson, .. } => write!(f, "the lesson {}", lesson.title),
+            Self::User { name, .. } => write!(f, "the user {name}"),
+            Self::Secret { name, .. } => write!(f, "the secret {name}"),
+            Self::Function(function) => write!(f, "the function {}", function.spec.name),
+        }
+    }
+}
+
+impl Serialize for Item {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Setting(setting) => setting.serialize(output),
+            _ => Self::serialize(self, output),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Item {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        flat_enum::deserialize(input)
+    }
+}
+
+/// Returns the stored names of the settings, and those of the other items.
+fn name_lists() -> [&'static [&'static str]; 2] {
+    [
+        variants(|probe| SavedSetting::deserialize(probe)),
+        variants(|probe| Item::deserialize(probe)),
+    ]
+}
+
+impl FlatEnum for Item {
+    const NAME: &'static str = "Item";
+
+    fn names() -> &'static [&'static str] {
+        static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| name_lists().concat());
+        &NAMES
+    }
+
+    fn dispatch<'de, D: Deserializer<'de>>(name: &str, input: D) -> Option<Result<Self, D::Error>> {
+        let [settings, others] = name_lists();
+        if settings.contains(&name) {
+            return Some(SavedSetting::deserialize(input).map(Self::Setting));
+        }
+        others.contains(&name).then(|| Self::deserialize(input))
+    }
+}

@@ -1,0 +1,145 @@
+use api::{sync::Phase, totals::FunctionTotals};
+
+use crate::{
+    Action, Outcome,
+    access::permissions::Role,
+    placement::FunctionPrecondition,
+    state::{
+        command::Expect,
+        outcome::{Refusal, Stale},
+    },
+    testing::{World, bramble, name, put},
+};
+
+fn wanted(world: &World) -> u32 {
+    world.state.function(&name("env")).unwrap().wanted
+}
+
+fn min_max(min: u32, max: u32) -> String {
+    format!(r#"env,"labels":{{"com.openfaas.scale.min":"{min}","com.openfaas.scale.max":"{max}"}}"#)
+}
+
+#[test]
+fn a_function_is_created_only_where_there_is_none_and_updated_only_where_there_is_one() {
+    let mut world = bramble();
+    let missing = Outcome::Refused(Refusal::NoSuchFunction(name("env")));
+    assert_eq!(world.apply(put("env", Expect::Present)), missing);
+    world = world
+        .does(put("env", Expect::Absent))
+        .does(put("env", Expect::Present));
+    let there = Outcome::Refused(Refusal::AlreadyExists(name("env")));
+    assert_eq!(world.apply(put("env", Expect::Absent)), there);
+    assert_eq!(
+        world.apply(Action::ScaleFunction {
+            name: name("sleep"),
+            replicas: 1,
+            reason: String::new(),
+        }),
+        Outcome::Refused(Refusal::NoSuchFunction(name("sleep")))
+    );
+}
+
+#[test]
+fn an_update_replaces_labels_and_environment_whole() {
+    let world = bramble()
+        .deployed(r#"env,"envVars":{"A":"1"},"labels":{"x":"y"}"#)
+        .deployed("env");
+    let function = world.state.function(&name("env")).unwrap();
+    assert!(function.spec.env.is_empty() && function.spec.labels.is_empty());
+}
+
+#[test]
+fn an_update_keeps_the_scale_unless_its_label_says_otherwise() {
+    let world = bramble().deployed("env").scaled("env", 4).deployed("env");
+    assert_eq!(wanted(&world), 4);
+    let world = world.deployed(&min_max(2, 9));
+    assert_eq!(wanted(&world), 2);
+}
+
+#[test]
+fn scaling_stays_within_the_labels_and_zero_is_allowed() {
+    let world = bramble().deployed(&min_max(2, 5)).scaled("env", 9);
+    assert_eq!(wanted(&world), 5);
+    let world = world.scaled("env", 1);
+    assert_eq!(wanted(&world), 2);
+    let world = world.scaled("env", 0);
+    assert_eq!(wanted(&world), 0);
+}
+
+#[test]
+fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
+    let decided = |world: &World, replicas| {
+        let function = world.state.function(&name("env")).unwrap();
+        Action::Rescale {
+            name: name("env"),
+            relies_on: FunctionPrecondition::of(function),
+            scaled_by_load: function.scaled_by_load,
+            replicas,
+            reason: "9 requests in flight, 3 for each replica".to_owned(),
+        }
+    };
+    let mut world = bramble().deployed("env").scaled("env", 3);
+    let late = decided(&world, 1);
+    assert!(matches!(world.apply(decided(&world, 5)), Outcome::Applied(_)));
+    assert_eq!(wanted(&world), 5);
+    let stale = Outcome::Refused(Refusal::Stale(Stale::Function(name("env"))));
+    assert_eq!(world.apply(late), stale);
+    // The same number as before, but now a user wants it.
+    let late = decided(&world, 1);
+    world = world.scaled("env", 5);
+    assert_eq!(world.apply(late), stale);
+    assert_eq!(wanted(&world), 5);
+}
+
+#[test]
+fn a_function_that_is_removed_and_deployed_again_has_another_version() {
+    let world = bramble().deployed("env");
+    let first = world.state.function(&name("env")).unwrap().version;
+    let world = world
+        .does(Action::RemoveFunction { name: name("env") })
+        .deployed("env");
+    assert!(world.state.function(&name("env")).unwrap().version > first);
+}
+
+#[test]
+fn removing_a_function_drains_its_replicas_until_their_nodes_let_go() {
+    let world = bramble()
+        .nodes(1)
+        .deployed("env")
+        .settled()
+        .does(Action::RemoveFunction { name: name("env") });
+    assert!(
+        world
+            .state
+            .replicas()
+            .values()
+            .all(|replica| replica.is_draining())
+    );
+    assert_eq!(world.state.replicas().len(), 1);
+    assert_eq!(world.reported(Phase::Ready).state.replicas().len(), 0);
+}
+
+#[test]
+fn users_are_kept_and_totals_only_for_functions_that_exist() {
+    let world = bramble().deployed("env").does(Action::PutUser {
+        name: "admin".to_owned(),
+        password_hash: "$argon2id$…".to_owned(),
+        role: Role::Admin,
+    });
+    assert_eq!(world.state.users()["admin"].role, Role::Admin);
+    let totals = FunctionTotals {
+        base: 7,
+        ..FunctionTotals::default()
+    };
+    let world = world.does(Action::CheckpointTotals {
+        totals: [(name("env"), totals.clone()), (name("gone"), totals)].into(),
+    });
+    assert_eq!(world.state.totals().len(), 1);
+    assert!(
+        world
+            .does(Action::RemoveFunction { name: name("env") })
+            .state
+            .totals()
+            .is_empty()
+    );
+}

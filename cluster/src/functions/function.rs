@@ -1,0 +1,154 @@
+//! The desired state of a function, and the queries on it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{
+    Egress, FunctionName, FunctionSpec, Timestamp,
+    images::{ImageFacts, built_in},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{functions::source::SourceVersion, state::State};
+
+/// The desired state of one function.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Function {
+    /// The current spec.
+    pub spec: Arc<FunctionSpec>,
+    /// Version of `spec`: the revision at which it was deployed, so that a function that is removed and deployed
+    /// again never has an earlier version's number.
+    pub version: u64,
+    /// Wanted number of replicas.
+    pub wanted: u32,
+    /// Whether `wanted` follows the load: then it becomes smaller again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_by_load: bool,
+    /// When it was deployed first.
+    pub created: Timestamp,
+    /// When it was deployed last.
+    pub updated: Timestamp,
+    /// The image that its name refers to for this version; `None` until it was looked up, and for built-in images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<Arc<ImageFacts>>,
+    /// Specs of older versions that still have replicas which are not draining.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub older: BTreeMap<u64, Arc<FunctionSpec>>,
+    /// The image that the name refers to for each of these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub older_images: BTreeMap<u64, Arc<ImageFacts>>,
+    /// Its source code, if it has that in place of an image of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Arc<SourceVersion>>,
+    /// Earlier versions of the source code, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_sources: Vec<Arc<SourceVersion>>,
+    /// The source code for each of `older` that has any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
+    /// What replicas of `older` versions reach because they did when their namespace changed that. Controllers before version
+    /// 0.5 do not know it, and order the change for all replicas at once.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub older_egress: BTreeMap<u64, Egress>,
+}
+
+impl Function {
+    /// Drops what belongs to older versions that are not `used`.
+    pub(crate) fn keep_older(&mut self, used: impl Fn(u64) -> bool) {
+        self.older.retain(|version, _| used(*version));
+        self.older_images.retain(|version, _| used(*version));
+        self.older_sources.retain(|version, _| used(*version));
+        self.older_egress.retain(|version, _| used(*version));
+    }
+
+    /// The spec of `version`, while any replica runs it.
+    pub fn spec_of(&self, version: u64) -> Option<&Arc<FunctionSpec>> {
+        if version == self.version {
+            Some(&self.spec)
+        } else {
+            self.older.get(&version)
+        }
+    }
+
+    /// The image of `version`, where known.
+    pub fn image_of(&self, version: u64) -> Option<&Arc<ImageFacts>> {
+        if version == self.version {
+            self.image.as_ref()
+        } else {
+            self.older_images.get(&version)
+        }
+    }
+
+    /// The source code of `version`, if it has any.
+    pub fn source_of(&self, version: u64) -> Option<&Arc<SourceVersion>> {
+        if version == self.version {
+            self.source.as_ref()
+        } else {
+            self.older_sources.get(&version)
+        }
+    }
+
+    /// All versions of its source code that are kept, the oldest first.
+    pub fn sources(&self) -> impl DoubleEndedIterator<Item = &Arc<SourceVersion>> {
+        self.earlier_sources.iter().chain(&self.source)
+    }
+
+    /// Returns the size of all stored versions of the source code.
+    pub(crate) fn source_bytes(&self) -> usize {
+        super::source::bytes(self.sources())
+    }
+
+    /// How many replicas a call starts if there are none.
+    pub(crate) fn replicas_when_woken(&self) -> u32 {
+        self.spec.scale_min().unwrap_or(1).max(1)
+    }
+
+    /// Whether its image has to be looked up before a replica can be placed.
+    pub fn lacks_image(&self) -> bool {
+        let found = |facts: &Arc<ImageFacts>| facts.problem.is_none();
+        built_in(&self.spec.image).is_none() && !self.image.as_ref().is_some_and(found)
+    }
+}
+
+impl State {
+    /// All functions.
+    pub fn functions(&self) -> &BTreeMap<FunctionName, Arc<Function>> {
+        &self.functions
+    }
+
+    /// The function `name`.
+    pub fn function(&self, name: &FunctionName) -> Option<&Function> {
+        self.functions.get(name).map(Arc::as_ref)
+    }
+
+    /// Images that were pushed to this bramble, by name as users write it.
+    pub fn pushed_images(&self) -> &BTreeMap<String, Arc<ImageFacts>> {
+        &self.pushed
+    }
+
+    /// How many replicas `function` has while nothing is in their way: none while its lesson is paused.
+    pub fn wanted(&self, function: &Function) -> u32 {
+        match self.paused_lesson(function.spec.name.namespace()) {
+            Some(_) => 0,
+            None => function.wanted,
+        }
+    }
+
+    /// Why no call starts a replica of `function`, whatever room the nodes have; `None` where one does.
+    pub(crate) fn held_back(&self, function: &Function) -> Option<String> {
+        if let Some(lesson) = self.paused_lesson(function.spec.name.namespace()) {
+            return Some(format!("the lesson {} is paused", lesson.title));
+        }
+        let sleeps = function.wanted == 0;
+        sleeps
+            .then(|| self.exceeded(&function.spec, function.replicas_when_woken()))
+            .flatten()
+    }
+
+    /// What replicas of `function` reach that run this version of it, besides the gateway; `None` is everything.
+    pub(crate) fn egress_of(&self, function: &Function, version: u64) -> Option<Egress> {
+        match function.older_egress.get(&version) {
+            Some(egress) => (!egress.is_all()).then(|| egress.clone()),
+            None => self.egress(function.spec_of(version)?),
+        }
+    }
+}

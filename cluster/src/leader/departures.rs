@@ -1,0 +1,162 @@
+//! Decides when each node that was told to shut down or reboot may do so. See [`crate::nodes::power`] for the sequence.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    FunctionName, NodeId,
+    sync::{Phase, SILENCE},
+};
+
+use crate::{
+    Action, Plan,
+    nodes::{Node, NodePhase, liveness::Liveness, power::has_heir},
+    placement::Replica,
+    state::State,
+    time::Moment,
+};
+
+/// How long a node may take to hand over its work: large images are slow on Wi-Fi. Then it goes off all the same.
+pub const PATIENCE: Duration = Duration::from_secs(300);
+
+/// The leader's record of nodes that hand over their work. A new leader gives them their whole time again.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Departures {
+    since: BTreeMap<NodeId, Moment>,
+}
+
+impl Departures {
+    /// Marks the nodes as down whose turn it is to go off, the leader last. `plan` is the next one.
+    pub(crate) fn decide(
+        &mut self,
+        state: &State,
+        plan: &Plan,
+        liveness: &Liveness,
+        leader: NodeId,
+        now: Moment,
+    ) -> Vec<Action> {
+        self.since
+            .retain(|id, _| state.node(*id).is_some_and(Node::is_leaving));
+        let leaving: Vec<(NodeId, &Node)> = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.is_leaving())
+            .map(|(id, node)| (*id, node.as_ref()))
+            .collect();
+        if leaving.is_empty() {
+            return Vec::new();
+        }
+        let (busy, has_heir) = (busy(state, plan), has_heir(state));
+        let others_go_first = state.nodes().iter().any(|(id, node)| {
+            let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
+            !node.controller && node.power.is_some() && is_on
+        });
+        let mut due: Vec<NodeId> = Vec::new();
+        for (id, node) in leaving {
+            let since = *self.since.entry(id).or_insert(now);
+            let waits = busy.contains(&id) || (node.controller && (has_heir || others_go_first));
+            if !waits || now.since(since) >= PATIENCE {
+                due.push(id);
+            }
+        }
+        due.sort_by_key(|id| *id == leader);
+        let mark = |id| Action::MarkNode {
+            id,
+            phase: NodePhase::Down,
+        };
+        due.into_iter().map(mark).collect()
+    }
+}
+
+/// The nodes with replicas that others are about to take over, or that finish their invocations.
+fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
+    let planned = plan.actions.iter().filter_map(|action| match action {
+        Action::Assign { relies_on, .. } => Some(relies_on.functions.keys()),
+        _ => None,
+    });
+    let replicas = || state.replicas().values();
+    let is_arriving = |replica: &&Arc<Replica>| {
+        let node = state.node(replica.node);
+        replica.phase == Phase::Starting
+            && node.is_some_and(|node| node.phase == NodePhase::Up && !node.is_emptied())
+    };
+    let arriving = replicas().filter(is_arriving).map(|replica| &replica.function);
+    let moving: BTreeSet<&FunctionName> = planned.flatten().chain(arriving).collect();
+    replicas()
+        .filter(|replica| replica.is_draining() || moving.contains(&replica.function))
+        .map(|replica| replica.node)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{World, bramble, moment, pi};
+
+    /// The nodes whose turn it is after so many seconds, in which nothing was heard of any.
+    fn turn(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
+        let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
+        let due = departures.decide(&world.state, &world.plan(), &heard, pi(1), now);
+        let node = |action| match action {
+            Action::MarkNode {
+                id,
+                phase: NodePhase::Down,
+            } => id,
+            other => panic!("{other}"),
+        };
+        due.into_iter().map(node).collect()
+    }
+
+    #[test]
+    fn a_node_goes_off_when_others_have_taken_over_its_replicas() {
+        let mut departures = Departures::default();
+        let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
+        let world = world.ordered_off(&[2]);
+        assert_eq!(turn(&world, &mut departures, 0), [], "another one is to start");
+        let world = world.planned();
+        assert_eq!(turn(&world, &mut departures, 1), [], "it starts");
+        let world = world.reported(Phase::Ready).planned();
+        assert_eq!(turn(&world, &mut departures, 2), [], "the old one ends its calls");
+        let world = world.reported(Phase::Ready);
+        assert_eq!(turn(&world, &mut departures, 3), [pi(2)]);
+        assert_eq!(world.spread("env"), [(1, 2)]);
+    }
+
+    #[test]
+    fn a_replica_that_fits_nowhere_keeps_no_node_on() {
+        let large = r#"env,"requests":{"memory":"64Mi"}"#;
+        let world = bramble().node(1, 10).node(2, 500).deployed(large).settled();
+        let world = world.ordered_off(&[2]);
+        assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(2)]);
+    }
+
+    #[test]
+    fn if_all_go_off_nothing_moves_and_the_controller_comes_last() {
+        let mut departures = Departures::default();
+        let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
+        let world = world.ordered_off(&[1, 2, 3]);
+        assert_eq!(world.plan().actions, []);
+        assert_eq!(turn(&world, &mut departures, 0), [pi(2), pi(3)]);
+        let world = world.down(2).down(3);
+        assert_eq!(world.plan().actions, []);
+        assert_eq!(turn(&world, &mut departures, 4), [], "they may still be there");
+        assert_eq!(turn(&world, &mut departures, 5), [pi(1)]);
+    }
+
+    #[test]
+    fn a_controller_goes_off_when_it_is_none_any_more_and_after_five_minutes_in_any_case() {
+        let mut departures = Departures::default();
+        let world = bramble().nodes(2).ordered_off(&[1]);
+        assert_eq!(turn(&world, &mut departures, 0), []);
+        assert_eq!(turn(&world, &mut departures, 299), []);
+        assert_eq!(turn(&world, &mut departures, 300), [pi(1)]);
+        let world = world.does(Action::SetController {
+            id: pi(1),
+            controller: false,
+        });
+        assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(1)]);
+    }
+}

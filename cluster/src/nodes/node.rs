@@ -1,0 +1,151 @@
+//! The replicated data about nodes, and the queries on it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use api::{Devices, Generation, NodeFacts, NodeId, Timestamp, join::BrambleId};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    nodes::{autopilot::ControllerPreference, power::PowerOrder},
+    sealed::Sealed,
+    state::State,
+};
+
+/// One node, as the bramble knows it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Node {
+    /// The facts it reports about itself.
+    pub facts: NodeFacts,
+    /// Whether it reports to the leader.
+    pub phase: NodePhase,
+    /// Whether it has never reported: admitted, and [`NodePhase::Down`] until its agent does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaited: bool,
+    /// Whether it takes no new replicas. It keeps those that it has, unless it is drained, too.
+    pub cordoned: bool,
+    /// Whether a user drains it: only while it is cordoned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
+    /// The order to its machine, if there is one. While the node is up, others take over its work; it goes off when it is marked
+    /// as down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power: Option<PowerOrder>,
+    /// Whether it runs a controller.
+    pub controller: bool,
+    /// The name that a user gave it, which replaces its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_name: Option<String>,
+    /// The user's preference for it as a controller.
+    #[serde(default, skip_serializing_if = "ControllerPreference::is_none")]
+    pub wish: ControllerPreference,
+    /// Devices that an admin permitted functions to use on it, whether it has them or not.
+    #[serde(default, skip_serializing_if = "Devices::is_empty")]
+    pub devices_allowed: Devices,
+    /// When it was admitted.
+    pub joined: Timestamp,
+    /// Revision at which its desired set changed last: the number of its [`Generation`].
+    pub generation: u64,
+    /// Revision at which its ability to take replicas last changed: phase, cordon, memory, cores, platforms, engine,
+    /// devices. A placement planned at another epoch is stale.
+    pub epoch: u64,
+}
+
+impl Node {
+    /// Whether its replicas move to other nodes, as far as these have room.
+    pub fn is_emptied(&self) -> bool {
+        self.drained || self.power.is_some()
+    }
+
+    /// Whether its machine is to go off, and its turn has not come yet.
+    pub fn is_leaving(&self) -> bool {
+        self.power.is_some() && self.phase == NodePhase::Up
+    }
+}
+
+/// Whether a node reports to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodePhase {
+    /// Its agent reports to the leader.
+    Up,
+    /// Silent for longer than [`api::sync::SILENCE`]: its replicas run elsewhere.
+    Down,
+}
+
+/// The authority that issues certificates to nodes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Authority {
+    /// The certificate, PEM. Nodes recognise their bramble by it.
+    pub certificate: String,
+    /// The key, sealed with the bramble's key.
+    pub key: Sealed,
+}
+
+impl State {
+    /// The present leader, or the last one.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+
+    /// All admitted nodes.
+    pub fn nodes(&self) -> &BTreeMap<NodeId, Arc<Node>> {
+        &self.nodes
+    }
+
+    /// The admitted node `id`.
+    pub fn node(&self, id: NodeId) -> Option<&Node> {
+        self.nodes.get(&id).map(Arc::as_ref)
+    }
+
+    /// Name of the node `id`; its id where it is not known.
+    pub fn node_name(&self, id: NodeId) -> String {
+        self.node(id)
+            .map_or_else(|| id.to_string(), |node| node.facts.name.clone())
+    }
+
+    /// Whether the node `id` was removed: it stays out until someone admits it again.
+    pub fn is_removed(&self, id: NodeId) -> bool {
+        self.removed.contains(&id)
+    }
+
+    /// All nodes that were removed and not admitted again.
+    pub fn removed(&self) -> &BTreeSet<NodeId> {
+        &self.removed
+    }
+
+    /// Whether a user refused to admit the node `id`.
+    pub fn is_refused(&self, id: NodeId) -> bool {
+        self.refused.contains(&id)
+    }
+
+    /// The number of controllers set by a user; `None` chooses it by the number of nodes.
+    pub fn controllers_wanted(&self) -> Option<u8> {
+        self.controllers_wanted
+    }
+
+    /// The authority that issues certificates, once the bramble has one.
+    pub fn authority(&self) -> Option<&Authority> {
+        self.authority.as_ref()
+    }
+
+    /// The bramble that this one has dissolved into: every node moves to it.
+    pub fn dissolved(&self) -> Option<BrambleId> {
+        self.dissolved
+    }
+
+    /// Until when the node `id` identifies itself, if a user asked it to.
+    pub fn identify_until(&self, id: NodeId) -> Option<Timestamp> {
+        self.identify.get(&id).copied()
+    }
+
+    /// Version of the desired set of `node`.
+    pub fn generation(&self, node: NodeId) -> Option<Generation> {
+        self.node(node).map(|node| Generation {
+            epoch: self.epoch,
+            number: node.generation,
+        })
+    }
+}

@@ -1,0 +1,169 @@
+//! The latest report that the leader has received about each node's machine. Reports are not replicated.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    NodeId, NodeVitals,
+    images::{HeldImage, Holdings},
+    node::Shortage,
+    sensors::{CARD_READ_ONLY, Sensors},
+    sync::SyncRequest,
+    updates::{UpdateReport, Version},
+};
+
+use crate::{state::State, time::Moment};
+
+/// How long a node still counts as strained after it was undervolted or too hot: it may be so again.
+const STRAINED: Duration = Duration::from_secs(600);
+
+/// The latest report of each node.
+#[derive(Clone, Debug)]
+pub struct Reports {
+    /// The start of this leader's term.
+    pub(crate) began: Moment,
+    heard: BTreeMap<NodeId, NodeReport>,
+    holdings_heard: u64,
+    /// The last time that each node was undervolted or too hot.
+    strained: BTreeMap<NodeId, Moment>,
+}
+
+#[derive(Clone, Debug)]
+struct NodeReport {
+    incarnation: u64,
+    /// The time of this incarnation's first report.
+    since: Moment,
+    vitals: NodeVitals,
+    /// The version of the node's image list, and the list.
+    holdings: Option<(u64, Arc<[HeldImage]>)>,
+    update: Option<UpdateReport>,
+    /// The newest version on the node's USB sticks.
+    update_on_stick: Option<Version>,
+}
+
+impl Reports {
+    pub(crate) fn new(now: Moment) -> Self {
+        Self {
+            began: now,
+            heard: BTreeMap::new(),
+            holdings_heard: 0,
+            strained: BTreeMap::new(),
+        }
+    }
+
+    /// Stores the report of the node `from`.
+    pub(crate) fn record(&mut self, from: NodeId, request: &SyncRequest, now: Moment) {
+        let known = self.heard.get(&from);
+        let same_start = known.filter(|heard| heard.incarnation == request.incarnation);
+        let holdings = match &request.holdings.images {
+            Some(images) => {
+                self.holdings_heard += 1;
+                Some((request.holdings.version, images.as_slice().into()))
+            }
+            None => known.and_then(|heard| heard.holdings.clone()),
+        };
+        let on_stick = request.update_on_stick.as_ref();
+        let heard = NodeReport {
+            incarnation: request.incarnation,
+            since: same_start.map_or(now, |heard| heard.since),
+            vitals: request.vitals.clone(),
+            holdings,
+            update: request.update.clone(),
+            update_on_stick: on_stick.and_then(|version| version.parse().ok()),
+        };
+        self.heard.insert(from, heard);
+        if is_strained(&request.vitals.sensors) {
+            self.strained.insert(from, now);
+        }
+    }
+
+    /// Drops the reports of nodes that were removed.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        self.heard.retain(|id, _| state.node(*id).is_some());
+        self.strained.retain(|id, _| state.node(*id).is_some());
+    }
+
+    /// Stores the images that `node` listed when it was asked for them.
+    pub fn record_images(&mut self, node: NodeId, holdings: Holdings) {
+        if let (Some(heard), Some(images)) = (self.heard.get_mut(&node), holdings.images) {
+            heard.holdings = Some((holdings.version, images.into()));
+            self.holdings_heard += 1;
+        }
+    }
+
+    /// The start of the program of `node` that last reported: [`SyncRequest::incarnation`].
+    pub fn incarnation(&self, node: NodeId) -> Option<u64> {
+        self.heard.get(&node).map(|heard| heard.incarnation)
+    }
+
+    /// Since when the program of `node` reports that does so now; if none has yet, since this leader leads.
+    pub(crate) fn reports_since(&self, node: NodeId) -> Moment {
+        self.heard.get(&node).map_or(self.began, |heard| heard.since)
+    }
+
+    /// The vitals from the last report of `node`.
+    pub fn vitals(&self, node: NodeId) -> Option<&NodeVitals> {
+        self.heard.get(&node).map(|heard| &heard.vitals)
+    }
+
+    /// What `node` last reported on an update.
+    pub(crate) fn update_report(&self, node: NodeId) -> Option<&UpdateReport> {
+        self.heard.get(&node)?.update.as_ref()
+    }
+
+    /// The newest version in an update file on the USB sticks in `node`.
+    pub(crate) fn update_on_stick(&self, node: NodeId) -> Option<Version> {
+        self.heard.get(&node)?.update_on_stick
+    }
+
+    /// The nodes that take no new replicas because they are short of memory.
+    pub fn short_of_memory(&self) -> BTreeSet<NodeId> {
+        let heard = self.heard.iter();
+        heard
+            .filter(|(_, heard)| heard.vitals.shortage == Shortage::Lasting)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// The nodes that report that nothing can be written to their cards any more.
+    pub fn failed_cards(&self) -> BTreeSet<NodeId> {
+        let has_failed = |heard: &NodeReport| {
+            let mut problems = heard.vitals.problems.iter();
+            problems.any(|problem| problem.code == CARD_READ_ONLY)
+        };
+        let heard = self.heard.iter();
+        heard
+            .filter(|(_, heard)| has_failed(heard))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Whether `node` is undervolted or too hot, or was so shortly before `now`.
+    pub fn was_strained(&self, node: NodeId, now: Moment) -> bool {
+        let strained = self.strained.get(&node);
+        strained.is_some_and(|strained| now.since(*strained) < STRAINED)
+    }
+
+    /// Version of the image list of `node`, as far as this leader knows.
+    pub fn holdings_version(&self, node: NodeId) -> Option<u64> {
+        Some(self.heard.get(&node)?.holdings.as_ref()?.0)
+    }
+
+    /// How often nodes reported a changed image list.
+    pub fn holdings_heard(&self) -> u64 {
+        self.holdings_heard
+    }
+
+    /// The images on `node`; `None` until it has reported them.
+    pub fn held(&self, node: NodeId) -> Option<&[HeldImage]> {
+        Some(&self.heard.get(&node)?.holdings.as_ref()?.1)
+    }
+}
+
+/// Whether a machine is undervolted or too hot at this moment.
+fn is_strained(sensors: &Sensors) -> bool {
+    sensors.throttled == Some(true) || sensors.under_voltage == Some(true)
+}

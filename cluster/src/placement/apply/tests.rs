@@ -1,0 +1,54 @@
+use api::sync::Phase;
+
+use crate::{
+    Action,
+    testing::{World, bramble, changed, ids, pi},
+};
+
+#[test]
+fn a_draining_replica_never_comes_back() {
+    let world = bramble()
+        .nodes(1)
+        .deployed("env")
+        .settled()
+        .scaled("env", 0)
+        .planned();
+    let before = world.state.replicas().clone();
+    let world = world.does(changed(1, 1, Phase::Ready));
+    assert_eq!(*world.state.replicas(), before);
+}
+
+#[test]
+fn a_node_speaks_only_for_its_own_replicas() {
+    let world = bramble().nodes(2).deployed("env").planned();
+    let before = world.state.replicas().clone();
+    let world = world.does(changed(1, 2, Phase::Ready));
+    assert_eq!(*world.state.replicas(), before);
+}
+
+#[test]
+fn a_node_cannot_let_go_of_a_replica_that_is_wanted() {
+    let world = bramble()
+        .nodes(1)
+        .deployed("env")
+        .settled()
+        .does(Action::ReplicaPhases {
+            node: pi(1),
+            changes: [].into(),
+            gone: ids([1]),
+        });
+    assert_eq!(world.state.replicas().len(), 1);
+}
+
+#[test]
+fn the_generation_of_a_node_changes_exactly_with_what_it_should_run() {
+    let world = bramble().nodes(2).deployed("env").planned();
+    let generation = |world: &World| world.state.generation(pi(1)).unwrap().number;
+    let placed = generation(&world);
+    let world = world.reported(Phase::Ready).deployed("other").down(2);
+    assert_eq!(generation(&world), placed);
+    let world = world.scaled("env", 0).planned();
+    let drained = generation(&world);
+    assert!(drained > placed);
+    assert_eq!(generation(&world.reported(Phase::Ready)), drained);
+}

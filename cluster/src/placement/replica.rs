@@ -1,0 +1,103 @@
+//! The replicated data about replicas, and the queries on it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{Cpu, FunctionName, Memory, NodeId, ReplicaId, Timestamp, sync::Phase};
+use serde::{Deserialize, Serialize};
+
+use crate::{nodes::NodePhase, state::State};
+
+/// One replica: its placement, and the last report of its node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Replica {
+    /// Its function.
+    pub function: FunctionName,
+    /// Version of the function that it runs.
+    pub version: u64,
+    /// Its node.
+    pub node: NodeId,
+    /// Memory reserved for it on its node.
+    pub memory: Memory,
+    /// CPU reserved for it on its node.
+    pub cpu: Cpu,
+    /// Its phase; [`Phase::Draining`] is final.
+    pub phase: Phase,
+    /// The reason, in a plain sentence; empty if the phase says it all.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// How often its node restarted it.
+    #[serde(default)]
+    pub restarts: u32,
+    /// When it entered its phase.
+    pub since: Timestamp,
+}
+
+impl Replica {
+    /// Whether it is draining: no longer desired, but its node has not yet reported it gone.
+    pub fn is_draining(&self) -> bool {
+        self.phase == Phase::Draining
+    }
+}
+
+/// One new replica. Its id is assigned when the command is applied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Placement {
+    /// Its function.
+    pub function: FunctionName,
+    /// Version of the function: the one in the preconditions.
+    pub version: u64,
+    /// Its node.
+    pub node: NodeId,
+    /// Memory reserved for it there.
+    pub memory: Memory,
+    /// CPU reserved for it there.
+    pub cpu: Cpu,
+}
+
+/// Change of a replica, as reported by its node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PhaseChange {
+    /// Its phase.
+    pub phase: Phase,
+    /// The reason, in a plain sentence; may be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// How often it was restarted after it died.
+    #[serde(default)]
+    pub restarts: u32,
+}
+
+impl State {
+    /// All replicas, also draining ones.
+    pub fn replicas(&self) -> &BTreeMap<ReplicaId, Arc<Replica>> {
+        &self.replicas
+    }
+
+    /// The replica `id`.
+    pub fn replica(&self, id: ReplicaId) -> Option<&Replica> {
+        self.replicas.get(&id).map(Arc::as_ref)
+    }
+
+    /// The replicas of `function`, also draining ones.
+    pub fn replicas_of<'a>(
+        &'a self,
+        function: &'a FunctionName,
+    ) -> impl Iterator<Item = (ReplicaId, &'a Replica)> {
+        let replicas = self.replicas.iter().map(|(id, replica)| (*id, replica.as_ref()));
+        replicas.filter(move |(_, replica)| replica.function == *function)
+    }
+
+    /// The replicas on `node`, also draining ones.
+    pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &Replica)> {
+        let replicas = self.replicas.iter().map(|(id, replica)| (*id, replica.as_ref()));
+        replicas.filter(move |(_, replica)| replica.node == node)
+    }
+
+    /// Whether `replica` can take invocations: ready, on a node that is up.
+    pub fn is_serving(&self, replica: &Replica) -> bool {
+        let up = self
+            .node(replica.node)
+            .is_some_and(|node| node.phase == NodePhase::Up);
+        up && replica.phase == Phase::Ready
+    }
+}

@@ -1,0 +1,88 @@
+//! The settings that a backup includes, and how they are restored.
+//!
+//! A backup omits the projector's link and the certificate authority, which belong to the original bramble. It also omits
+//! *HTTPS only*, which could lock out the user who restores it.
+
+use std::{fmt, mem::discriminant};
+
+use api::{gateway::GatewaySettings, light::LightSettings};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    settings::{
+        https::{HttpsChange, SealedChain},
+        sticks::StickBackups,
+    },
+    state::{State, apply::Change},
+};
+
+/// A setting in a backup.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SavedSetting {
+    /// The gateway settings.
+    Gateway(GatewaySettings),
+    /// The status light settings.
+    Lights(LightSettings),
+    /// The idle time, in seconds, after which functions without a sleep label go to sleep.
+    Sleep(u32),
+    /// The setting for backups to USB sticks.
+    Sticks(StickBackups),
+    /// The portal's name.
+    PortalName(String),
+    /// The time zone.
+    TimeZone(String),
+    /// The HTTPS certificate that a user uploaded.
+    Certificate(SealedChain),
+}
+
+impl SavedSetting {
+    /// Returns the settings that differ from their defaults, in the order in which they are restored.
+    pub(crate) fn all(state: &State) -> impl Iterator<Item = Self> {
+        let settings = state.settings.clone();
+        let all = [
+            (!settings.gateway.is_usual()).then_some(Self::Gateway(settings.gateway)),
+            (!super::is_default(&settings.lights)).then_some(Self::Lights(settings.lights)),
+            settings.sleep_after_s.map(Self::Sleep),
+            settings
+                .sticks
+                .map(|sticks| Self::Sticks(StickBackups { last: None, ..sticks })),
+            settings.portal_name.map(Self::PortalName),
+            settings.time_zone.map(Self::TimeZone),
+            settings.https.given.map(Self::Certificate),
+        ];
+        all.into_iter().flatten()
+    }
+
+    /// Whether `state` already has a value for this setting.
+    pub(crate) fn is_set_in(&self, state: &State) -> bool {
+        Self::all(state).any(|set| discriminant(&set) == discriminant(self))
+    }
+
+    /// Applies the saved value.
+    pub(crate) fn restore(self, change: &mut Change<'_>) {
+        match self {
+            Self::Gateway(settings) => change.set_gateway(settings),
+            Self::Lights(settings) => change.set_lights(settings),
+            Self::Sleep(after_s) => change.set_sleep(Some(after_s)),
+            Self::Sticks(sticks) => change.set_stick_backups(Some(sticks)),
+            Self::PortalName(name) => change.set_portal_name(Some(name)),
+            Self::TimeZone(zone) => change.set_time_zone(Some(zone)),
+            Self::Certificate(given) => change.change_https(HttpsChange::Given(Some(given))),
+        }
+    }
+}
+
+impl fmt::Display for SavedSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Gateway(_) => "the settings of the gateways",
+            Self::Lights(_) => "the settings of the lights",
+            Self::Sleep(_) => "the setting for sleep",
+            Self::Sticks(_) => "the setting for backups to USB sticks",
+            Self::PortalName(_) => "the name of the portal",
+            Self::TimeZone(_) => "the time zone",
+            Self::Certificate(_) => "the certificate for HTTPS",
+        })
+    }
+}

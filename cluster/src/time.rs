@@ -1,0 +1,30 @@
+//! Time as a value. This crate never reads a clock, so callers pass the time in.
+
+use std::{hash::Hash, time::Duration};
+
+use api::Timestamp;
+
+/// A clock that shows an earlier time was never set: a Pi has none that runs without power.
+pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
+
+/// A point on the caller's monotonic clock: the time since an arbitrary start, which never goes back. Moments compare
+/// only within one process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Moment(Duration);
+
+impl Moment {
+    /// `elapsed` after the arbitrary start.
+    pub const fn new(elapsed: Duration) -> Self {
+        Self(elapsed)
+    }
+
+    /// Time from `earlier` to this moment; zero if `earlier` is later.
+    pub const fn since(self, earlier: Self) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// The moment that is `wait` after this one.
+    pub const fn after(self, wait: Duration) -> Self {
+        Self(self.0.saturating_add(wait))
+    }
+}
