@@ -21,7 +21,7 @@ use api::{
     versioned::encode,
 };
 use cluster::{
-    Action, Command, LeaderMemory, Moment, State,
+    Action, Command, FunctionAction, LeaderMemory, Moment, NodeAction, State,
     leader::sync,
     placement::{capacity, routes::routes},
     state::command::Expect,
@@ -125,10 +125,10 @@ fn deployment(number: usize) -> Action {
         "labels": {"com.openfaas.scale.min": replicas, "com.openfaas.scale.max": replicas},
     });
     let spec = FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "").unwrap();
-    Action::PutFunction {
+    Action::Function(FunctionAction::PutFunction {
         spec: Arc::new(spec),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn main() {
@@ -140,9 +140,9 @@ fn main() {
         busy: Duration::ZERO,
     };
     leader.decide(|_, _, _| {
-        vec![Action::Found {
+        vec![Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
-        }]
+        })]
     });
     leader.second(NODES);
     leader.decide(|_, _, _| (0..FUNCTIONS).map(deployment).collect());

@@ -1,7 +1,8 @@
 //! Roles, and the permissions that each role has. Every feature uses them to declare who may perform its actions.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
+use api::FunctionSpec;
 use serde::{Deserialize, Serialize};
 
 /// A user's role in this bramble.
@@ -96,6 +97,41 @@ impl Role {
     }
 }
 
+/// The rights that a user needs for an action.
+#[derive(Debug)]
+pub(crate) struct Requirement<'a> {
+    pub(crate) permission: Permission,
+    /// The namespaces that the action changes, or `None` if it affects the whole bramble.
+    pub(crate) namespaces: Option<BTreeSet<&'a str>>,
+    /// The function that the action deploys. Pupils cannot deploy every kind of function.
+    pub(crate) deploys: Option<&'a FunctionSpec>,
+}
+
+impl<'a> Requirement<'a> {
+    /// Requires `permission` for the whole bramble.
+    pub(crate) fn global(permission: Permission) -> Self {
+        Self {
+            permission,
+            namespaces: None,
+            deploys: None,
+        }
+    }
+
+    /// Requires the right to change functions in each of `namespaces`.
+    pub(crate) fn functions_in(namespaces: impl IntoIterator<Item = &'a str>) -> Self {
+        Self {
+            namespaces: Some(namespaces.into_iter().collect()),
+            ..Self::global(Permission::ChangeFunctions)
+        }
+    }
+
+    pub(crate) fn deploying(self, spec: &'a FunctionSpec) -> Self {
+        Self {
+            deploys: Some(spec),
+            ..self
+        }
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,7 +15,8 @@ use api::{
 };
 
 use crate::{
-    Action, Command, Observed, Outcome, Plan, State,
+    AccessAction, Action, Command, FunctionAction, NodeAction, Observed, Outcome, PlacementAction, Plan,
+    State,
     access::{namespaces::Namespace, permissions::Role, users::User},
     nodes::NodePhase,
     placement::{PhaseChange, Preconditions, occupancy::Occupancy, plan::plan},
@@ -84,13 +85,13 @@ pub(crate) fn bramble() -> World {
         failed_cards: BTreeSet::new(),
         occupancy: BTreeMap::new(),
     };
-    world.does(Action::Found {
+    world.does(NodeAction::Found {
         name: "bramble".to_owned(),
     })
 }
 
 impl World {
-    pub(crate) fn apply(&mut self, action: Action) -> Outcome {
+    pub(crate) fn apply(&mut self, action: impl Into<Action>) -> Outcome {
         self.clock += 1_000;
         self.state
             .apply(Command::by_bramble(Timestamp::from_millis(self.clock), action))
@@ -100,7 +101,7 @@ impl World {
         self.clock += ms;
     }
 
-    pub(crate) fn does(mut self, action: Action) -> Self {
+    pub(crate) fn does(mut self, action: impl Into<Action>) -> Self {
         let outcome = self.apply(action);
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
         self
@@ -109,7 +110,7 @@ impl World {
     pub(crate) fn node_with(self, number: u128, mib: u32, change: impl FnOnce(&mut NodeFacts)) -> Self {
         let mut facts = facts(number, mib);
         change(&mut facts);
-        self.does(Action::AdmitNode {
+        self.does(NodeAction::AdmitNode {
             id: pi(number),
             facts: Box::new(facts),
             controller: number == 1,
@@ -126,7 +127,7 @@ impl World {
 
     /// Creates or changes a namespace.
     pub(crate) fn namespace(self, name: &str, namespace: Namespace) -> Self {
-        self.does(Action::PutNamespace {
+        self.does(AccessAction::PutNamespace {
             name: name.to_owned(),
             namespace,
             expect: Expect::Any,
@@ -140,7 +141,7 @@ impl World {
             role,
             namespaces: namespace.map(|namespace| BTreeSet::from([namespace.to_owned()])),
         };
-        self.does(Action::SaveUser {
+        self.does(AccessAction::SaveUser {
             name: name.to_owned(),
             user,
             expect: Expect::Any,
@@ -167,26 +168,26 @@ impl World {
     }
 
     fn marked(self, number: u128, phase: NodePhase) -> Self {
-        self.does(Action::MarkNode {
+        self.does(NodeAction::MarkNode {
             id: pi(number),
             phase,
         })
     }
 
     pub(crate) fn cordoned(self, number: u128) -> Self {
-        self.does(Action::Cordon {
+        self.does(NodeAction::Cordon {
             id: pi(number),
             cordoned: true,
         })
     }
 
     pub(crate) fn drained(self, number: u128) -> Self {
-        self.does(Action::DrainNode { id: pi(number) })
+        self.does(NodeAction::DrainNode { id: pi(number) })
     }
 
     /// The machines of these Pis are to shut down; their programs have the incarnation of [`report`].
     pub(crate) fn ordered_off(self, numbers: &[u128]) -> Self {
-        self.does(Action::Power {
+        self.does(NodeAction::Power {
             action: PowerAction::Shutdown,
             nodes: numbers.iter().map(|number| (pi(*number), 1)).collect(),
         })
@@ -194,14 +195,14 @@ impl World {
 
     /// Permits functions to use `devices` of Pi `number`: names separated by commas.
     pub(crate) fn allowed(self, number: u128, devices: &str) -> Self {
-        self.does(Action::AllowDevices {
+        self.does(NodeAction::AllowDevices {
             id: pi(number),
             devices: devices.parse().unwrap(),
         })
     }
 
     pub(crate) fn deployed(self, text: &str) -> Self {
-        self.does(Action::PutFunction {
+        self.does(FunctionAction::PutFunction {
             spec: spec(text),
             expect: Expect::Any,
         })
@@ -244,7 +245,7 @@ impl World {
 
     pub(crate) fn image_pinned(self, function: &str, facts: ImageFacts) -> Self {
         let version = self.state.function(&name(function)).unwrap().version;
-        self.does(Action::PinImage {
+        self.does(FunctionAction::PinImage {
             function: name(function),
             version,
             facts: Arc::new(facts),
@@ -252,7 +253,7 @@ impl World {
     }
 
     pub(crate) fn scaled(self, function: &str, replicas: u32) -> Self {
-        self.does(Action::ScaleFunction {
+        self.does(PlacementAction::ScaleFunction {
             name: name(function),
             replicas,
             reason: String::new(),
@@ -313,7 +314,8 @@ impl World {
     pub(crate) fn planned_only(mut self, function: &str) -> Self {
         for action in self.plan().actions {
             let its = |relies_on: &Preconditions| relies_on.functions.contains_key(&name(function));
-            if matches!(&action, Action::Assign { relies_on, .. } if its(relies_on)) {
+            if matches!(&action, Action::Placement(PlacementAction::Assign { relies_on, .. }) if its(relies_on))
+            {
                 self = self.does(action);
             }
         }
@@ -339,7 +341,11 @@ impl World {
                 .filter(|(_, replica)| replica.is_draining())
                 .map(|(id, _)| id)
                 .collect();
-            self.apply(Action::ReplicaPhases { node, changes, gone });
+            self.apply(Action::Placement(PlacementAction::ReplicaPhases {
+                node,
+                changes,
+                gone,
+            }));
         }
         self
     }
@@ -459,10 +465,10 @@ pub(crate) fn held(number: u32, created: i64, names: &[&str]) -> HeldImage {
 }
 
 pub(crate) fn put(text: &str, expect: Expect) -> Action {
-    Action::PutFunction {
+    Action::Function(FunctionAction::PutFunction {
         spec: spec(text),
         expect,
-    }
+    })
 }
 
 pub(crate) fn changed(id: u64, node: u128, phase: Phase) -> Action {
@@ -471,14 +477,14 @@ pub(crate) fn changed(id: u64, node: u128, phase: Phase) -> Action {
         reason: String::new(),
         restarts: 0,
     };
-    Action::ReplicaPhases {
+    Action::Placement(PlacementAction::ReplicaPhases {
         node: pi(node),
         changes: [(ReplicaId(id), change)].into(),
         gone: ids([]),
-    }
+    })
 }
 
-pub(crate) fn refused(world: &mut World, action: Action) -> Refusal {
+pub(crate) fn refused(world: &mut World, action: impl Into<Action>) -> Refusal {
     match world.apply(action) {
         Outcome::Refused(refusal) => refusal,
         Outcome::Applied(_) => panic!("it was applied"),

@@ -303,7 +303,7 @@ impl Controller {
         ended
     }
 
-    pub(crate) fn command(&self, action: Action) -> Command {
+    pub(crate) fn command(&self, action: impl Into<Action>) -> Command {
         Command::by_bramble(self.clock.wall(), action)
     }
 

@@ -76,7 +76,7 @@ mod tests {
 
     use api::Timestamp;
     use cluster::{
-        Action, Command,
+        AccessAction, Action, Command,
         access::{namespaces::Namespace, permissions::Role},
         state::command::Expect,
     };
@@ -86,13 +86,13 @@ mod tests {
     /// A bramble with the namespace `garden`, and a user `zoe`.
     fn state(role: Role, namespaces: Option<&[&str]>) -> State {
         let mut state = State::default();
-        let garden = Action::PutNamespace {
+        let garden = Action::Access(AccessAction::PutNamespace {
             name: "garden".to_owned(),
             namespace: Namespace::default(),
             expect: Expect::Absent,
-        };
+        });
         let own = |all: &[&str]| -> BTreeSet<String> { all.iter().map(|name| (*name).to_owned()).collect() };
-        let zoe = Action::SaveUser {
+        let zoe = Action::Access(AccessAction::SaveUser {
             name: "zoe".to_owned(),
             user: User {
                 password_hash: "hash".to_owned(),
@@ -100,7 +100,7 @@ mod tests {
                 namespaces: namespaces.map(own),
             },
             expect: Expect::Absent,
-        };
+        });
         for action in [garden, zoe] {
             let applied = state.apply(Command::by_bramble(Timestamp::default(), action));
             applied.into_result().unwrap();

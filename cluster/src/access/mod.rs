@@ -1,5 +1,6 @@
 //! Users, their sessions and tokens, namespaces, and the permissions and limits that apply to them.
 
+mod action;
 pub(crate) mod apply;
 pub mod namespaces;
 pub mod permissions;
@@ -8,3 +9,5 @@ pub mod sessions;
 pub mod shares;
 pub mod tokens;
 pub mod users;
+
+pub use action::AccessAction;

@@ -7,8 +7,8 @@ use api::FunctionSpec;
 pub use crate::roles::{Permission, Role};
 use crate::{
     access::users::User,
-    functions::secrets::is_for_all,
-    state::{State, command::Action},
+    roles::Requirement,
+    state::{State, action::Action},
 };
 
 /// Why a user may not change something: what is missing, and who can help.
@@ -90,10 +90,14 @@ impl std::error::Error for Denied {}
 /// [`Denied`] if not.
 pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
     let who = known(state, user)?;
-    if is_own(state, user, who, action) {
+    if matches!(action, Action::Access(action) if action.is_own(state, user, who)) {
         return Ok(());
     }
-    let (permission, namespaces) = needed(state, action);
+    let Requirement {
+        permission,
+        namespaces,
+        deploys,
+    } = action.requirement(state);
     let allowed = match namespaces {
         None => allows(state, user, permission, None),
         Some(namespaces) if namespaces.is_empty() => has_role(who, permission),
@@ -102,12 +106,9 @@ pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
             .try_for_each(|namespace| allows(state, user, permission, Some(namespace))),
     };
     allowed?;
-    match action {
-        Action::PutFunction { spec, .. } | Action::DeploySource { spec, .. } if who.namespaces.is_some() => {
-            stays_in_lesson(state, spec)
-        }
-        _ => Ok(()),
-    }
+    deploys
+        .filter(|_| who.namespaces.is_some())
+        .map_or(Ok(()), |spec| stays_in_lesson(state, spec))
 }
 
 /// Refuses pupils' functions that people elsewhere, machines or wires would meet, unless a teacher has made them so: whoever knows the
@@ -172,136 +173,6 @@ fn has_role(who: &User, permission: Permission) -> Result<(), Denied> {
         needed: permission.roles(),
     };
     who.role.may(permission).then_some(()).ok_or(denied)
-}
-
-/// Whether it concerns nobody but the user: everybody changes their own password, and ends their own sessions and tokens.
-fn is_own(state: &State, name: &str, who: &User, action: &Action) -> bool {
-    match action {
-        Action::SaveUser {
-            name: other, user, ..
-        } => other == name && (user.role, &user.namespaces) == (who.role, &who.namespaces),
-        Action::OpenSession { user, .. } => user == name,
-        Action::CloseSessions { ids } => {
-            let mut sessions = ids.iter().filter_map(|id| state.sessions().get(id));
-            sessions.all(|session| session.user == name)
-        }
-        Action::PutToken { token, .. } => token.user == name,
-        Action::RemoveTokens { ids } => {
-            let mut tokens = ids.iter().filter_map(|id| state.tokens().get(id));
-            tokens.all(|token| token.user == name)
-        }
-        _ => false,
-    }
-}
-
-/// What a change of the queued calls with these numbers needs.
-fn of_calls<'a, 'b>(
-    state: &'a State,
-    numbers: impl Iterator<Item = &'b u64>,
-) -> (Permission, Option<BTreeSet<&'a str>>) {
-    let calls = numbers.filter_map(|number| state.queue().call(*number));
-    let namespaces = calls.map(|(call, ..)| call.function.namespace());
-    (Permission::ChangeFunctions, Some(namespaces.collect()))
-}
-
-/// The namespace that somebody changes who decides what functions with `spec` do; `None` if these read secrets that count for the
-/// whole bramble.
-fn place_of(spec: &FunctionSpec) -> Option<BTreeSet<&str>> {
-    let namespace = spec.name.namespace();
-    let is_for_all = spec.secrets.iter().any(|secret| is_for_all(namespace, secret));
-    (!is_for_all).then(|| BTreeSet::from([namespace]))
-}
-
-/// The permission that `action` needs, and the namespaces that it changes; `None` if it concerns the whole bramble.
-fn needed<'a>(state: &'a State, action: &'a Action) -> (Permission, Option<BTreeSet<&'a str>>) {
-    let in_one = |namespace: &'a str| (Permission::ChangeFunctions, Some(BTreeSet::from([namespace])));
-    match action {
-        Action::PutFunction { spec, .. } | Action::DeploySource { spec, .. } => {
-            (Permission::ChangeFunctions, place_of(spec))
-        }
-        Action::ChangeSource { name, .. } => match state.function(name) {
-            Some(function) => (Permission::ChangeFunctions, place_of(&function.spec)),
-            None => in_one(name.namespace()),
-        },
-        Action::RemoveFunction { name }
-        | Action::ScaleFunction { name, .. }
-        | Action::Rescale { name, .. }
-        | Action::PinImage { function: name, .. }
-        | Action::DeleteKeys { name, .. } => in_one(name.namespace()),
-        Action::PutSecret { name, .. } | Action::RemoveSecret { name } => {
-            match is_for_all(name.namespace(), name.name()) {
-                true => (Permission::ChangeFunctions, None),
-                false => in_one(name.namespace()),
-            }
-        }
-        Action::Admitted { action, .. } => needed(state, action),
-        Action::SettleCalls { done, failed } => of_calls(state, done.iter().chain(failed.keys())),
-        Action::RetryCalls { calls } => of_calls(state, calls.iter()),
-        Action::QueueCalls { calls, .. } => {
-            let namespaces = calls.iter().map(|call| call.function.namespace());
-            (Permission::ChangeFunctions, Some(namespaces.collect()))
-        }
-        Action::WriteKeys { functions } => {
-            let namespaces = functions.keys().map(|function| function.namespace());
-            (Permission::ChangeFunctions, Some(namespaces.collect()))
-        }
-        Action::PutImage { .. }
-        | Action::RemoveImage { .. }
-        | Action::PutImageFacts { .. }
-        | Action::SetSleep { .. } => (Permission::ChangeFunctions, None),
-        Action::PutUser { .. }
-        | Action::SaveUser { .. }
-        | Action::TakeCardPassword { .. }
-        | Action::RemoveUser { .. }
-        | Action::OpenSession { .. }
-        | Action::CloseSessions { .. }
-        | Action::PutToken { .. }
-        | Action::RemoveTokens { .. } => (Permission::ChangeUsers, None),
-        Action::PutNamespace { .. } | Action::ChangeNamespace { .. } | Action::RemoveNamespace { .. } => {
-            (Permission::ChangeNamespaces, None)
-        }
-        Action::StartLesson { .. }
-        | Action::JoinLesson { .. }
-        | Action::PauseLesson { .. }
-        | Action::SetShowCode { .. }
-        | Action::EndLesson { .. } => (Permission::Teach, None),
-        Action::Found { .. }
-        | Action::AdmitNode { .. }
-        | Action::RefuseNode { .. }
-        | Action::NoteAttempt { .. }
-        | Action::SetController { .. }
-        | Action::WishController { .. }
-        | Action::WantControllers { .. }
-        | Action::NameNode { .. }
-        | Action::UpdateFacts { .. }
-        | Action::MarkNode { .. }
-        | Action::Cordon { .. }
-        | Action::DrainNode { .. }
-        | Action::Power { .. }
-        | Action::AllowDevices { .. }
-        | Action::RemoveNode { .. }
-        | Action::ReplaceNode { .. }
-        | Action::Lead { .. }
-        | Action::Assign { .. }
-        | Action::ReplicaPhases { .. }
-        | Action::CleanImages { .. }
-        | Action::PutKey { .. }
-        | Action::PutAuthority { .. }
-        | Action::PutFirstVisitCode { .. }
-        | Action::Identify { .. }
-        | Action::SetLights { .. }
-        | Action::SetGateway { .. }
-        | Action::ChangeUpdate { .. }
-        | Action::Dissolve { .. }
-        | Action::CheckpointTotals { .. }
-        | Action::RecordMqtt { .. }
-        | Action::Restore { .. }
-        | Action::SetStickBackups { .. }
-        | Action::SetPortalName { .. }
-        | Action::SetTimeZone { .. }
-        | Action::ChangeHttps { .. }
-        | Action::NoteBackup { .. } => (Permission::ChangeNodes, None),
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use api::{Cpu, FunctionSpec, Memory, Quota, spec::Resources};
 
-use crate::state::{State, command::Action};
+use crate::state::State;
 
 /// What functions take together: their number, their replicas, the memory and the CPU that these request.
 type Taken = [u64; 4];
@@ -79,22 +79,6 @@ impl State {
             replicas: count(replicas),
             memory: Some(Memory::from_bytes(memory)),
             cpu: Some(cpu(millis)),
-        }
-    }
-
-    /// The same deployment, if it is one, with amounts that count: see [`Self::bounded`]. The leader proposes this one.
-    pub fn counted(&self, action: Action) -> Action {
-        match action {
-            Action::PutFunction { spec, expect } => Action::PutFunction {
-                spec: self.bounded(spec),
-                expect,
-            },
-            Action::DeploySource { spec, source, expect } => Action::DeploySource {
-                spec: self.bounded(spec),
-                source,
-                expect,
-            },
-            other => other,
         }
     }
 

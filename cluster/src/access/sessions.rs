@@ -113,8 +113,8 @@ impl Uses {
 mod tests {
     use super::*;
     use crate::{
+        AccessAction,
         access::permissions::Role,
-        state::command::Action,
         testing::{World, bramble},
     };
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     fn open(world: World, token: &str) -> World {
-        world.does(Action::OpenSession {
+        world.does(AccessAction::OpenSession {
             id: id(token),
             user: "admin".to_owned(),
             client: None,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     fn world() -> World {
-        let world = bramble().does(Action::PutUser {
+        let world = bramble().does(AccessAction::PutUser {
             name: "admin".to_owned(),
             password_hash: "hash".to_owned(),
             role: Role::Admin,
@@ -149,7 +149,7 @@ mod tests {
         let mut uses = Uses::new(hour(0));
         assert_eq!(uses.user(&world.state, id("token"), hour(0)), Some("admin"));
         assert_eq!(uses.user(&world.state, id("made-up"), hour(0)), None);
-        let world = world.does(Action::CloseSessions {
+        let world = world.does(AccessAction::CloseSessions {
             ids: [id("token")].into(),
         });
         assert_eq!(uses.user(&world.state, id("token"), hour(0)), None);
@@ -209,7 +209,7 @@ mod tests {
         let mut world = world().user("zoe", Role::Viewer, None);
         let mut uses = Uses::new(hour(0));
         for number in 1..MAX_SESSIONS {
-            world = world.does(Action::OpenSession {
+            world = world.does(AccessAction::OpenSession {
                 id: id(&number.to_string()),
                 user: "zoe".to_owned(),
                 client: None,

@@ -16,7 +16,10 @@ use crate::{
     lessons::Lesson,
     sealed::Sealed,
     settings::SavedSetting,
-    state::flat_enum::{self, FlatEnum, variants},
+    state::{
+        flat_enum::{self, FlatEnum, variants},
+        versions::Release,
+    },
 };
 
 /// One entry of a backup, as the state stores it.
@@ -86,6 +89,25 @@ impl fmt::Display for Item {
             Self::User { name, .. } => write!(f, "the user {name}"),
             Self::Secret { name, .. } => write!(f, "the secret {name}"),
             Self::Function(function) => write!(f, "the function {}", function.spec.name),
+        }
+    }
+}
+
+impl Item {
+    /// Returns the first release that can restore this kind of item.
+    pub(super) fn first_release(&self) -> Release {
+        match self {
+            Self::Setting(setting) => setting.first_release(),
+            _ => Release::V0_6,
+        }
+    }
+
+    /// See [`crate::Action::needs_version_2`].
+    pub(super) fn needs_version_2(&self) -> bool {
+        match self {
+            Self::Namespace { namespace, .. } => !namespace.shares.is_empty(),
+            Self::Function(function) => function.spec.standalone_schedule,
+            _ => false,
         }
     }
 }

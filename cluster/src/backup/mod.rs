@@ -8,6 +8,7 @@
 //!
 //! Not here: the file, the values of secrets, and queued calls (`controller::backup`).
 
+mod action;
 pub(crate) mod apply;
 mod item;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{FunctionName, Revision, images::ImageSource};
 
+pub use action::BackupAction;
 pub use item::{Item, KeptFunction};
 
 use crate::{settings::SavedSetting, state::State};

@@ -8,7 +8,7 @@ use api::{
 
 use super::*;
 use crate::{
-    Action, Outcome, Refusal,
+    AccessAction, Action, FunctionAction, KvAction, LessonAction, Outcome, Refusal, SettingsAction,
     access::{
         namespaces::Namespace,
         permissions::Role,
@@ -31,20 +31,20 @@ fn code(text: &str) -> Arc<Source> {
 }
 
 fn change(text: &str) -> Action {
-    Action::ChangeSource {
+    Action::Function(FunctionAction::ChangeSource {
         name: name("dice"),
         source: code(text),
         based_on: None,
-    }
+    })
 }
 
 /// An admin whose password has this hash.
 fn admin(hash: &str) -> Action {
-    Action::PutUser {
+    Action::Access(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: hash.to_owned(),
         role: Role::Admin,
-    }
+    })
 }
 
 fn full() -> World {
@@ -65,11 +65,11 @@ fn full() -> World {
         .does(admin("old hash"))
         .namespace("shop", Namespace::default())
         .user("vera", Role::Deployer, Some("shop"))
-        .does(Action::StartLesson {
+        .does(LessonAction::StartLesson {
             code: "silver-otter".to_owned(),
             lesson,
         })
-        .does(Action::JoinLesson {
+        .does(LessonAction::JoinLesson {
             code: "silver-otter".to_owned(),
             namespace: "zoe".to_owned(),
             pupil: Pupil {
@@ -80,25 +80,25 @@ fn full() -> World {
             session: None,
             client: None,
         })
-        .does(Action::PutSecret {
+        .does(FunctionAction::PutSecret {
             name: SecretName::new("shop", "api-key"),
             value: Sealed("sealed".to_owned()),
             expect: Expect::Absent,
         })
         .deployed(r#"till.shop,"image":"team/till:1","secrets":["api-key"]"#)
         .scaled("till.shop", 2)
-        .does(Action::DeploySource {
+        .does(FunctionAction::DeploySource {
             spec: spec(r#"dice,"image":"bramble/python""#),
             source: code("one"),
             expect: Expect::Absent,
         })
         .does(change("two"))
         .does(change("three"))
-        .does(Action::WriteKeys {
+        .does(KvAction::WriteKeys {
             functions: [(name("dice"), visits)].into(),
         })
-        .does(Action::SetSleep { after_s: Some(1800) })
-        .does(Action::SetStickBackups {
+        .does(SettingsAction::SetSleep { after_s: Some(1800) })
+        .does(SettingsAction::SetStickBackups {
             sticks: Some(StickBackups {
                 salt: "00".to_owned(),
                 key: Sealed("sealed".to_owned()),
@@ -109,10 +109,10 @@ fn full() -> World {
 }
 
 fn restore(state: &State) -> Action {
-    Action::Restore {
+    Action::Backup(BackupAction::Restore {
         revision: state.revision(),
         items: items(state),
-    }
+    })
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn queued_calls_come_back_with_their_functions_also_after_a_restore_that_was_cut
     let other_backup = with_calls(&cut_off.state, Revision(1), all.iter());
     assert!(other_backup.is_empty(), "{other_backup:?}");
     let items = Vec::new();
-    let ended = cut_off.does(Action::Restore { revision, items });
+    let ended = cut_off.does(BackupAction::Restore { revision, items });
     assert!(due(&ended).is_empty());
 }
 
@@ -200,7 +200,7 @@ fn what_does_not_fit_is_refused_as_a_whole() {
     };
     let mut world = bramble();
     let before = world.state.clone();
-    let refused = world.apply(Action::Restore {
+    let refused = world.apply(BackupAction::Restore {
         revision: Revision(0),
         items: (0..=MAX_USERS).map(user).collect(),
     });
@@ -242,7 +242,7 @@ fn a_saved_backup_is_remembered_and_is_no_change() {
     let full = full();
     let before = items(&full.state);
     let node = *full.state.nodes().keys().next().unwrap();
-    let noted = full.does(Action::NoteBackup {
+    let noted = full.does(BackupAction::NoteBackup {
         text: "The USB stick can be taken out.".to_owned(),
         node: Some(node),
         saved: true,

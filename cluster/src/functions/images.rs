@@ -35,8 +35,9 @@ use api::{
 };
 
 use crate::{
+    FunctionAction,
     nodes::{Node, NodePhase, reports::Reports},
-    state::{State, command::Action},
+    state::{State, action::Action},
 };
 
 pub use building::{PlannedBuild, builders, built};
@@ -288,11 +289,11 @@ pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
             }
         }
         if known != **facts {
-            actions.push(Action::PinImage {
+            actions.push(Action::Function(FunctionAction::PinImage {
                 function: name.clone(),
                 version: function.version,
                 facts: Arc::new(known),
-            });
+            }));
         }
     }
     actions

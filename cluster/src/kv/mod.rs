@@ -9,6 +9,7 @@
 //!
 //! Not here: gathering the writes, and HTTP (`controller::kv`).
 
+mod action;
 mod allowance;
 pub(crate) mod apply;
 mod plan;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::state::State;
 
+pub use action::KvAction;
 pub use allowance::Allowances;
 pub use plan::{Change, Condition, Plan, Refused, Write, plan};
 
@@ -40,7 +42,7 @@ pub const MAX_VALUE: usize = 64 << 10;
 /// Most bytes that one function keeps, keys included.
 pub const MAX_OF_FUNCTION: usize = 1 << 20;
 
-/// Most bytes in the store after a plain [`crate::Action::Restore`]. Writes are limited by [`crate::access::shares`].
+/// Most bytes in the store after a plain [`crate::BackupAction::Restore`]. Writes are limited by [`crate::access::shares`].
 pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
 /// What an entry takes besides its key and value, so that a million empty values have a size, too.

@@ -92,7 +92,7 @@ impl Error for Refused {}
 /// What writes come to.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// What changes, for [`crate::Action::WriteKeys`]; empty if nothing does.
+    /// What changes, for [`crate::KvAction::WriteKeys`]; empty if nothing does.
     pub functions: BTreeMap<FunctionName, KeyChanges>,
     /// The answer to each write, once that is applied: the sum, if something was added.
     pub answers: Vec<Result<Option<i64>, Refused>>,

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
-    Action, Outcome,
+    Action, FunctionAction, Outcome,
     state::outcome::{Refusal, Stale},
     testing::{World, bramble, moment, name},
 };
@@ -37,7 +37,7 @@ fn world() -> World {
 fn make(world: &mut World, writes: &[Write]) -> Vec<Result<Option<i64>, Refused>> {
     let Plan { functions, answers } = plan(&world.state, &Allowances::default(), writes, moment(0));
     if !functions.is_empty() {
-        let outcome = world.apply(Action::WriteKeys { functions });
+        let outcome = world.apply(KvAction::WriteKeys { functions });
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
     }
     answers
@@ -61,7 +61,7 @@ fn each_function_has_keys_of_its_own_until_it_is_removed() {
     assert_eq!(kept(&world, "a"), [("x".to_owned(), "1".to_owned())].into());
     let mut world = world.deployed("b");
     assert_eq!(kept(&world, "b").len(), 2, "a redeployment keeps them");
-    world.apply(Action::RemoveFunction { name: name("b") });
+    world.apply(FunctionAction::RemoveFunction { name: name("b") });
     assert!(kept(&world.deployed("b"), "b").is_empty());
 }
 
@@ -127,7 +127,7 @@ fn a_plan_is_refused_once_somebody_else_has_written() {
     let planned = |world: &World| {
         let writes = [add("a", "x", 1), add("b", "x", 1)];
         let Plan { functions, .. } = plan(&world.state, &Allowances::default(), &writes, moment(0));
-        Action::WriteKeys { functions }
+        Action::Kv(KvAction::WriteKeys { functions })
     };
     let late = planned(&world);
     make(&mut world, &[add("b", "x", 1)]);
@@ -135,7 +135,7 @@ fn a_plan_is_refused_once_somebody_else_has_written() {
     assert_eq!(world.apply(late), stale);
     assert!(kept(&world, "a").is_empty());
     let late = planned(&world);
-    world.apply(Action::DeleteKeys {
+    world.apply(KvAction::DeleteKeys {
         name: name("b"),
         key: None,
     });
@@ -172,7 +172,7 @@ fn a_counter_may_be_written_all_day() {
         let plan = plan(&world.state, &allowances, &[add("a", "visits", 20)], moment(ms));
         assert!(plan.answers[0].is_ok(), "after {ms} ms");
         allowances.charge(&plan.functions, moment(ms));
-        world.apply(Action::WriteKeys {
+        world.apply(KvAction::WriteKeys {
             functions: plan.functions,
         });
     }
@@ -251,7 +251,7 @@ fn the_default_namespace_holds_eight_megabytes() {
             && bytes > MAX_OF_ALL - MAX_VALUE - 100,
         "{bytes}"
     );
-    world.apply(Action::RemoveFunction {
+    world.apply(FunctionAction::RemoveFunction {
         name: name(&functions[0]),
     });
     let again = [put(functions.last().unwrap(), "again", &value)];

@@ -3,7 +3,7 @@
 use api::{FunctionName, FunctionSpec, source::Source};
 
 use crate::{
-    Action, Command, Outcome,
+    Action, BackupAction, Command, FunctionAction, LeaderAction, Outcome,
     access::shares::{Exhausted, Resource, Usage, secret_bytes, settings_bytes, share},
     functions::source::{self, bytes, kept_beside},
     state::State,
@@ -20,7 +20,7 @@ pub struct Claim {
 /// A change that fits its namespace's shares.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Admission {
-    /// The action to propose. It is an [`Action::Admitted`] only if the plain action would give another result.
+    /// The action to propose. It is an [`crate::LeaderAction::Admitted`] only if the plain action would give another result.
     pub action: Action,
     /// What to count as `pending` until the action is applied.
     pub claims: Vec<Claim>,
@@ -38,23 +38,25 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
     };
     let mut source_bytes = None;
     match &action {
-        Action::PutSecret { name, value, .. } => {
+        Action::Function(FunctionAction::PutSecret { name, value, .. }) => {
             let before = state.secret(name).map_or(0, |secret| secret_bytes(&secret.value));
             check.grow(Resource::Secrets, name.namespace(), before, secret_bytes(value))?;
         }
-        Action::PutFunction { spec, .. } => check.settings(spec)?,
-        Action::DeploySource { spec, source, .. } => {
+        Action::Function(FunctionAction::PutFunction { spec, .. }) => check.settings(spec)?,
+        Action::Function(FunctionAction::DeploySource { spec, source, .. }) => {
             check.settings(spec)?;
             source_bytes = check.source(&spec.name, source)?;
         }
-        Action::ChangeSource { name, source, .. } => source_bytes = check.source(name, source)?,
+        Action::Function(FunctionAction::ChangeSource { name, source, .. }) => {
+            source_bytes = check.source(name, source)?
+        }
         _ => {}
     }
     let action = match source_bytes.is_some() || is_refused_restore(state, &action) {
-        true => Action::Admitted {
+        true => Action::Leader(LeaderAction::Admitted {
             action: Box::new(action),
             source_bytes,
-        },
+        }),
         false => action,
     };
     let claims = check.claims;
@@ -62,14 +64,14 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
 }
 
 /// Shares do not apply to a restore, because a backup must open without loss. But a backup may hold more than a plain
-/// [`Action::Restore`] accepts.
+/// [`crate::BackupAction::Restore`] accepts.
 fn is_refused_restore(state: &State, action: &Action) -> bool {
     let trial = || {
         state
             .clone()
             .apply(Command::by_bramble(Default::default(), action.clone()))
     };
-    matches!(action, Action::Restore { .. }) && matches!(trial(), Outcome::Refused(_))
+    matches!(action, Action::Backup(BackupAction::Restore { .. })) && matches!(trial(), Outcome::Refused(_))
 }
 
 struct Check<'a> {

@@ -14,10 +14,7 @@ use crate::{
         autopilot::{ControllerCandidate, ControllerPreference, Membership, Patience},
         power::{RETURN, has_heir},
     },
-    state::{
-        State,
-        versions::{SOURCE, is_before},
-    },
+    state::{State, versions::Release},
     time::Moment,
     updates,
 };
@@ -93,7 +90,7 @@ fn candidate(
         wish: node.wish,
         // An old version that could not read the log cannot do so later either.
         set_aside: patience.is_set_aside(id, now)
-            || patience.has_failed(id) && is_before(&node.facts.version, SOURCE),
+            || patience.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,
         returned: patience.has_just_returned(id, now) || vitals.is_none(),
         fails: vitals.is_some_and(|vitals| vitals.problems.iter().any(|it| it.code == CONTROLLER_STOPPED)),
     }
@@ -109,7 +106,7 @@ fn wired(sensors: &Sensors) -> Option<bool> {
 mod tests {
     use super::*;
     use crate::{
-        Action,
+        Action, UpdateAction,
         leader::sync::receive,
         testing::{World, bramble, moment, pi, report},
         updates::UpdateChange,
@@ -171,7 +168,7 @@ mod tests {
         assert_eq!(silent_for(&world, 30, 20), 0, "both were switched on");
         assert_eq!(silent_for(&world, 30, 70), 70);
 
-        let update = |change| Action::ChangeUpdate { change };
+        let update = |change| Action::Update(UpdateAction::ChangeUpdate { change });
         let world = world.does(update(UpdateChange::Start {
             version: "9.0.0".parse().unwrap(),
             source: pi(1),

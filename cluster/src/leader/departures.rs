@@ -12,7 +12,7 @@ use api::{
 };
 
 use crate::{
-    Action, Plan,
+    Action, NodeAction, PlacementAction, Plan,
     nodes::{Node, NodePhase, liveness::Liveness, power::has_heir},
     placement::Replica,
     state::State,
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How long a node may take to hand over its work: large images are slow on Wi-Fi. Then it goes off all the same.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// The leader's record of nodes that hand over their work. A new leader gives them their whole time again.
 #[derive(Clone, Debug, Default)]
@@ -63,9 +63,11 @@ impl Departures {
             }
         }
         due.sort_by_key(|id| *id == leader);
-        let mark = |id| Action::MarkNode {
-            id,
-            phase: NodePhase::Down,
+        let mark = |id| {
+            Action::Node(NodeAction::MarkNode {
+                id,
+                phase: NodePhase::Down,
+            })
         };
         due.into_iter().map(mark).collect()
     }
@@ -74,7 +76,7 @@ impl Departures {
 /// The nodes with replicas that others are about to take over, or that finish their invocations.
 fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
     let planned = plan.actions.iter().filter_map(|action| match action {
-        Action::Assign { relies_on, .. } => Some(relies_on.functions.keys()),
+        Action::Placement(PlacementAction::Assign { relies_on, .. }) => Some(relies_on.functions.keys()),
         _ => None,
     });
     let replicas = || state.replicas().values();
@@ -101,10 +103,10 @@ mod tests {
         let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
         let due = departures.decide(&world.state, &world.plan(), &heard, pi(1), now);
         let node = |action| match action {
-            Action::MarkNode {
+            Action::Node(NodeAction::MarkNode {
                 id,
                 phase: NodePhase::Down,
-            } => id,
+            }) => id,
             other => panic!("{other}"),
         };
         due.into_iter().map(node).collect()
@@ -153,7 +155,7 @@ mod tests {
         assert_eq!(turn(&world, &mut departures, 0), []);
         assert_eq!(turn(&world, &mut departures, 299), []);
         assert_eq!(turn(&world, &mut departures, 300), [pi(1)]);
-        let world = world.does(Action::SetController {
+        let world = world.does(NodeAction::SetController {
             id: pi(1),
             controller: false,
         });

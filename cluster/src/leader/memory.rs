@@ -9,7 +9,7 @@ use api::{
 };
 
 use crate::{
-    Action, Observed,
+    Action, Observed, PlacementAction,
     access::sessions::Uses,
     functions::{Function, images},
     leader::{
@@ -37,7 +37,7 @@ use crate::{
     },
     state::{
         State,
-        versions::{RESCALE, controllers_before},
+        versions::{Release, controllers_before},
     },
     time::Moment,
 };
@@ -378,26 +378,28 @@ impl LeaderMemory {
 
 /// Makes a change of a number of replicas depend on what it was decided by: a user may just have set another one.
 fn with_preconditions(state: &State, action: Action) -> Action {
-    let Action::ScaleFunction {
+    let Action::Placement(PlacementAction::ScaleFunction {
         name,
         replicas,
         reason,
-    } = action
+    }) = action
     else {
         return action;
     };
     match state.function(&name) {
-        Some(function) if controllers_before(state, RESCALE).is_empty() => Action::Rescale {
-            relies_on: FunctionPrecondition::of(function),
-            scaled_by_load: function.scaled_by_load,
+        Some(function) if controllers_before(state, Release::V0_6).is_empty() => {
+            Action::Placement(PlacementAction::Rescale {
+                relies_on: FunctionPrecondition::of(function),
+                scaled_by_load: function.scaled_by_load,
+                name,
+                replicas,
+                reason,
+            })
+        }
+        _ => Action::Placement(PlacementAction::ScaleFunction {
             name,
             replicas,
             reason,
-        },
-        _ => Action::ScaleFunction {
-            name,
-            replicas,
-            reason,
-        },
+        }),
     }
 }

@@ -1,5 +1,6 @@
 //! The leader's unreplicated memory, and its side of the sync protocol.
 
+mod action;
 pub mod admission;
 pub mod candidates;
 mod departures;
@@ -10,3 +11,5 @@ pub mod rates;
 pub mod sync;
 pub mod totals;
 pub mod usage;
+
+pub use action::LeaderAction;

@@ -17,12 +17,13 @@ use api::{
 };
 
 use crate::{
+    NodeAction, PlacementAction,
     access::shares::{Resource, share},
     functions::secrets::versions,
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase},
     placement::{PhaseChange, Replica, routes::routes},
-    state::{State, command::Action},
+    state::{State, action::Action},
     time::Moment,
     updates,
 };
@@ -54,12 +55,12 @@ pub fn receive(
     let mut facts = Box::new(request.facts.clone());
     let Some(node) = state.node(from) else {
         facts.name = state.name_for(from, &facts.name);
-        return Ok(vec![Action::AdmitNode {
+        return Ok(vec![Action::Node(NodeAction::AdmitNode {
             id: from,
             facts,
             controller: false,
             awaited: false,
-        }]);
+        })]);
     };
     let order = order(node, request);
     if order.is_some() && node.phase == NodePhase::Down {
@@ -73,13 +74,13 @@ pub fn receive(
     };
     let mut actions = Vec::new();
     if *facts != node.facts {
-        actions.push(Action::UpdateFacts { id: from, facts });
+        actions.push(Action::Node(NodeAction::UpdateFacts { id: from, facts }));
     }
     if node.phase == NodePhase::Down || (node.power.is_some() && order.is_none()) {
-        actions.push(Action::MarkNode {
+        actions.push(Action::Node(NodeAction::MarkNode {
             id: from,
             phase: NodePhase::Up,
-        });
+        }));
     }
     actions.extend(phases(state, from, node, request));
     if was_heard && memory.reports.update_on_stick(from) != on_stick {
@@ -113,11 +114,11 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
             gone.insert(id);
         }
     }
-    (!changes.is_empty() || !gone.is_empty()).then_some(Action::ReplicaPhases {
+    (!changes.is_empty() || !gone.is_empty()).then_some(Action::Placement(PlacementAction::ReplicaPhases {
         node: from,
         changes,
         gone,
-    })
+    }))
 }
 
 /// The part of a report that goes into the log: another phase, another restart. Progress texts change all the time

@@ -16,8 +16,9 @@ use api::{
 };
 
 use crate::{
+    LeaderAction,
     functions::Function,
-    state::{State, apply::Change, command::Action},
+    state::{State, action::Action, apply::Change},
     time::Moment,
 };
 
@@ -110,7 +111,7 @@ impl LiveTotals {
     /// The changes since the checkpoint in `state`; for a planned stop.
     pub fn checkpoint(&self, state: &State) -> Option<Action> {
         let Totals(totals) = self.news(state);
-        (!totals.is_empty()).then_some(Action::CheckpointTotals { totals })
+        (!totals.is_empty()).then_some(Action::Leader(LeaderAction::CheckpointTotals { totals }))
     }
 
     /// The totals of functions that have changed since the checkpoint in `state`.

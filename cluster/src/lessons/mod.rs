@@ -1,5 +1,6 @@
 //! Lessons: a class joins with a code, and each pupil gets a namespace.
 
+mod action;
 pub(crate) mod apply;
 #[cfg(test)]
 mod tests;
@@ -9,6 +10,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{Quota, Timestamp};
 use serde::{Deserialize, Serialize};
+
+pub use action::LessonAction;
 
 use crate::state::State;
 

@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{Egress, Memory, Quota, Timestamp};
 
 use crate::{
-    Action,
+    AccessAction, Action, LessonAction, QueueAction,
     access::{namespaces::Namespace, permissions::Role},
     leader::memory::LeaderMemory,
     lessons::{Lesson, Pupil},
@@ -16,7 +16,7 @@ use crate::{
 const CODE: &str = "silver-otter";
 
 fn join(namespace: &str, name: &str) -> Action {
-    Action::JoinLesson {
+    Action::Lesson(LessonAction::JoinLesson {
         code: CODE.to_owned(),
         namespace: namespace.to_owned(),
         pupil: Pupil {
@@ -26,7 +26,7 @@ fn join(namespace: &str, name: &str) -> Action {
         },
         session: None,
         client: None,
-    }
+    })
 }
 
 /// A lesson that Zoë has joined.
@@ -45,13 +45,13 @@ fn lesson() -> World {
     let code = CODE.to_owned();
     let world = bramble()
         .current_node(1)
-        .does(Action::StartLesson { code, lesson });
+        .does(LessonAction::StartLesson { code, lesson });
     world.does(join("zoe", "Zoë"))
 }
 
 fn pause(paused: bool) -> Action {
     let code = CODE.to_owned();
-    Action::PauseLesson { code, paused }
+    Action::Lesson(LessonAction::PauseLesson { code, paused })
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn nobody_joins_under_a_name_that_somebody_else_has() {
     ] {
         assert_eq!(refused(&mut world, join(namespace, name)), refusal);
     }
-    let remove = Action::RemoveUser {
+    let remove = AccessAction::RemoveUser {
         name: "zoe".to_owned(),
     };
     let world = world.deployed("dice.zoe").does(remove).does(join("zoe", "Zoë"));
@@ -125,7 +125,7 @@ fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
         function: name("bell.zoe"),
         failed: None,
     };
-    let queue = Action::QueueCalls {
+    let queue = QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 1,
         calls: vec![call],
@@ -152,7 +152,7 @@ fn a_lesson_ends_and_its_work_stays_or_goes() {
         let world = lesson()
             .deployed("dice.zoe")
             .does(pause(true))
-            .does(Action::EndLesson { code, keep });
+            .does(LessonAction::EndLesson { code, keep });
         let state = &world.state;
         assert!(state.lessons().is_empty() && state.users().is_empty());
         assert_eq!(state.namespace("zoe").is_some(), keep);
@@ -167,7 +167,7 @@ fn a_pupil_who_was_given_a_password_is_a_user_also_when_the_lesson_ends() {
     for keep in [true, false] {
         let code = CODE.to_owned();
         let world = lesson().user("zoe", Role::Deployer, Some("zoe"));
-        let world = world.does(Action::EndLesson { code, keep });
+        let world = world.does(LessonAction::EndLesson { code, keep });
         let left = keep.then(|| "zoe".to_owned()).into_iter().collect();
         assert_eq!(world.state.users()["zoe"].namespaces, Some(left));
     }

@@ -5,8 +5,9 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{NodeId, sync::SILENCE};
 
 use crate::{
+    NodeAction,
     nodes::NodePhase,
-    state::{State, command::Action},
+    state::{State, action::Action},
     time::Moment,
 };
 
@@ -70,9 +71,11 @@ impl Liveness {
     /// The commands that mark [`overdue`](Self::overdue) nodes as down.
     pub fn losses(&mut self, state: &State, now: Moment) -> Vec<Action> {
         let lost = self.overdue(state, now).into_iter();
-        lost.map(|id| Action::MarkNode {
-            id,
-            phase: NodePhase::Down,
+        lost.map(|id| {
+            Action::Node(NodeAction::MarkNode {
+                id,
+                phase: NodePhase::Down,
+            })
         })
         .collect()
     }
@@ -82,7 +85,7 @@ impl Liveness {
 mod tests {
     use super::*;
     use crate::{
-        LeaderMemory,
+        LeaderMemory, PlacementAction,
         leader::sync,
         testing::{World, bramble, pi, report},
     };
@@ -157,13 +160,14 @@ mod tests {
         let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         assert_eq!(written_in_a_blip(busy(), 4500), []);
 
-        let [down, up] = [NodePhase::Down, NodePhase::Up].map(|phase| Action::MarkNode { id: pi(2), phase });
+        let [down, up] = [NodePhase::Down, NodePhase::Up]
+            .map(|phase| Action::Node(NodeAction::MarkNode { id: pi(2), phase }));
         let idle = bramble().nodes(2).deployed("env").settled();
         assert_eq!(written_in_a_blip(idle, 10_000), [down.clone(), up.clone()]);
 
         let written = written_in_a_blip(busy(), 10_000);
         assert!(
-            matches!(&written[..], [first, Action::Assign { .. }, last] if (first, last) == (&down, &up)),
+            matches!(&written[..], [first, Action::Placement(PlacementAction::Assign { .. }), last] if (first, last) == (&down, &up)),
             "{written:?}"
         );
     }

@@ -1,5 +1,6 @@
 //! Membership: founding and joining a bramble, choosing controllers, and detecting lost nodes.
 
+mod action;
 pub(crate) mod apply;
 pub mod autopilot;
 pub mod bootstrap;
@@ -11,4 +12,5 @@ pub(crate) mod replacing;
 pub mod reports;
 pub mod standstill;
 
+pub use action::NodeAction;
 pub use node::{Authority, Node, NodePhase};

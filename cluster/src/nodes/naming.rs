@@ -54,13 +54,13 @@ mod tests {
 
     use super::*;
     use crate::{
-        state::command::Action,
+        NodeAction,
         testing::{World, bramble, facts, pi},
     };
 
     fn admitted(world: World, id: NodeId, name: &str) -> World {
         let name = world.state.name_for(id, name);
-        world.does(Action::AdmitNode {
+        world.does(NodeAction::AdmitNode {
             id,
             facts: Box::new(NodeFacts {
                 name,
@@ -93,7 +93,7 @@ mod tests {
         }
         // Both go on reporting the same name; that changes nothing, nor does the name becoming free.
         assert_eq!(world.state.name_for(one, "pi-4b-7f2a"), "pi-4b-7f2a");
-        world = world.does(Action::RemoveNode { id: one });
+        world = world.does(NodeAction::RemoveNode { id: one });
         assert_eq!(world.state.name_for(other, "pi-4b-7f2a"), "pi-4b-7f2a-abcd");
         assert_eq!(
             world.state.name_for(other, "window"),
@@ -106,7 +106,7 @@ mod tests {
     fn of_two_that_came_at_the_same_moment_one_keeps_the_name() {
         let mut world = bramble();
         for id in [pi(1), pi(2)] {
-            world = world.does(Action::AdmitNode {
+            world = world.does(NodeAction::AdmitNode {
                 id,
                 facts: Box::new(NodeFacts {
                     name: "twin".to_owned(),

@@ -14,9 +14,9 @@ use api::{NodeId, power::PowerAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Action, State,
+    Action, NodeAction, State,
     nodes::{Node, NodePhase, autopilot::ControllerPreference, reports::Reports},
-    state::versions::{POWER, is_before},
+    state::versions::Release,
 };
 
 /// How long nodes may take to start: not all Pis are equally fast. So long, a new leader leaves nodes that were shut down their
@@ -72,7 +72,7 @@ pub fn order(
     };
     let meant = state.nodes().iter().filter(is_meant).map(|(id, its)| {
         let name = || its.facts.name.clone();
-        if is_before(&its.facts.version, POWER) {
+        if Release::of(&its.facts.version) < Release::V0_6 {
             return Err(CannotOrder::Outdated(name()));
         }
         let incarnation = reports.incarnation(*id).filter(|_| its.phase == NodePhase::Up);
@@ -81,7 +81,7 @@ pub fn order(
             .ok_or_else(|| CannotOrder::Silent(name()))
     });
     let nodes = meant.collect::<Result<_, _>>()?;
-    Ok(Action::Power { action, nodes })
+    Ok(Action::Node(NodeAction::Power { action, nodes }))
 }
 
 /// Whether a node stays on that could take over a controller.

@@ -28,7 +28,7 @@ mod tests {
     use api::NodeId;
 
     use crate::{
-        Action, Outcome, Refusal,
+        NodeAction, Outcome, Refusal,
         nodes::autopilot::ControllerPreference,
         testing::{World, bramble, facts, pi},
     };
@@ -69,7 +69,7 @@ mod tests {
         // The new node was admitted, and the old one is not marked down yet.
         let mut new = facts(3, 924);
         new.serial = Some("10000000bb".to_owned());
-        let world = with_serial(bramble().node(1, 700), 2, "10000000bb").does(Action::AdmitNode {
+        let world = with_serial(bramble().node(1, 700), 2, "10000000bb").does(NodeAction::AdmitNode {
             id: pi(3),
             facts: Box::new(new),
             controller: false,
@@ -81,24 +81,25 @@ mod tests {
 
     #[test]
     fn what_people_said_of_a_node_holds_for_the_one_that_takes_its_place() {
-        let wish = Action::WishController {
+        let wish = NodeAction::WishController {
             id: pi(2),
             wish: ControllerPreference::Pinned,
         };
-        let name = Action::NameNode {
+        let name = NodeAction::NameNode {
             id: pi(2),
             name: "window-left".to_owned(),
         };
-        let world = bramble()
-            .nodes(3)
-            .does(wish)
-            .does(name)
-            .cordoned(2)
-            .down(2)
-            .does(Action::ReplaceNode {
-                id: pi(3),
-                old: pi(2),
-            });
+        let world =
+            bramble()
+                .nodes(3)
+                .does(wish)
+                .does(name)
+                .cordoned(2)
+                .down(2)
+                .does(NodeAction::ReplaceNode {
+                    id: pi(3),
+                    old: pi(2),
+                });
         let node = world.state.node(pi(3)).unwrap();
         assert_eq!(
             (node.facts.name.as_str(), node.wish),
@@ -117,13 +118,13 @@ mod tests {
     fn nobody_takes_the_place_of_a_node_that_is_up() {
         let mut world = bramble().nodes(2);
         for old in [pi(1), pi(2)] {
-            let outcome = world.apply(Action::ReplaceNode { id: pi(2), old });
+            let outcome = world.apply(NodeAction::ReplaceNode { id: pi(2), old });
             assert!(
                 matches!(outcome, Outcome::Refused(Refusal::StillThere(_))),
                 "{outcome}"
             );
         }
-        let outcome = world.apply(Action::ReplaceNode {
+        let outcome = world.apply(NodeAction::ReplaceNode {
             id: pi(9),
             old: pi(1),
         });

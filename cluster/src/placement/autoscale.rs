@@ -26,13 +26,14 @@ pub use alert::after_alert;
 pub use policy::{Measure, Policy, Target};
 
 use crate::{
+    PlacementAction,
     functions::Function,
     nodes::NodePhase,
     placement::{
         capacity,
         schedule::{Draft, PlacementRequest},
     },
-    state::{State, command::Action},
+    state::{State, action::Action},
     time::Moment,
 };
 
@@ -110,11 +111,11 @@ impl Autoscaler {
                 let load = loads.get(name).copied().unwrap_or_default();
                 let history = self.histories.entry(name.clone()).or_default();
                 let (replicas, reason) = history.look(&mut draft, function, &policy, load, now)?;
-                Some(Action::ScaleFunction {
+                Some(Action::Placement(PlacementAction::ScaleFunction {
                     name: name.clone(),
                     replicas,
                     reason,
-                })
+                }))
             })
             .collect()
     }
@@ -122,7 +123,10 @@ impl Autoscaler {
 
 /// The function whose number of replicas `action` changes, and how, in a word: `up`, `down`, to zero (`sleep`), or from there (`wake`).
 pub fn decision(state: &State, action: &Action) -> Option<(FunctionName, &'static str)> {
-    let (Action::ScaleFunction { name, replicas, .. } | Action::Rescale { name, replicas, .. }) = action
+    let Action::Placement(
+        PlacementAction::ScaleFunction { name, replicas, .. }
+        | PlacementAction::Rescale { name, replicas, .. },
+    ) = action
     else {
         return None;
     };

@@ -22,7 +22,7 @@ use api::{
 };
 
 use crate::{
-    Action, Command, Refusal, State,
+    Action, Command, FunctionAction, Refusal, State,
     access::permissions,
     functions::{
         images::{Meaning, meaning},
@@ -137,10 +137,10 @@ impl Trial<'_> {
     }
 
     fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), String> {
-        let action = Action::PutFunction {
+        let action = Action::Function(FunctionAction::PutFunction {
             spec: Arc::clone(spec),
             expect: Expect::Any,
-        };
+        });
         permissions::check(&self.state, self.user, &action).map_err(|denied| denied.to_string())?;
         let outcome = self
             .state

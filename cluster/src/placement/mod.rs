@@ -1,5 +1,6 @@
 //! Decides how many replicas each function needs, and where they run.
 
+mod action;
 pub(crate) mod apply;
 pub mod autoscale;
 pub mod capacity;
@@ -12,5 +13,6 @@ pub mod routes;
 pub mod schedule;
 pub mod sleep;
 
+pub use action::PlacementAction;
 pub use preconditions::{FunctionPrecondition, NodePrecondition, Preconditions};
 pub use replica::{PhaseChange, Placement, Replica};

@@ -78,7 +78,7 @@ pub(crate) fn occupancy(
 mod tests {
     use super::*;
     use crate::{
-        Action, LeaderMemory,
+        Action, LeaderMemory, PlacementAction,
         testing::{World, bramble, moment, pi, report},
     };
 
@@ -91,7 +91,9 @@ mod tests {
         memory.record_report(&world.state, pi(1), report, moment(ms));
         let mut actions = memory.pass(&world.state, pi(1), moment(ms)).into_iter();
         let assigned = actions.find_map(|action| match action {
-            Action::Assign { place, drain, .. } => Some((place.len(), drain.len())),
+            Action::Placement(PlacementAction::Assign { place, drain, .. }) => {
+                Some((place.len(), drain.len()))
+            }
             _ => None,
         });
         assigned.unwrap_or_default()

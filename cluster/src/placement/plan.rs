@@ -20,13 +20,14 @@ use api::{FunctionName, NodeId, ReplicaId, sync::Phase};
 pub use rebalance::Rebalancer;
 
 use crate::{
+    NodeAction, PlacementAction,
     nodes::NodePhase,
     placement::{
         Replica, capacity,
         occupancy::Occupancy,
         schedule::{Draft, Reason},
     },
-    state::{State, command::Action},
+    state::{State, action::Action},
 };
 
 /// The part of the leader's knowledge that a plan needs.
@@ -61,7 +62,8 @@ pub struct Plan {
 pub fn plan(state: &State, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     if state.leader() != Some(observed.leader) && state.node(observed.leader).is_some() {
-        plan.actions.push(Action::Lead { id: observed.leader });
+        plan.actions
+            .push(Action::Node(NodeAction::Lead { id: observed.leader }));
     }
     let evicted = evicted(state);
     let mut draft = Draft::new(state)
@@ -79,11 +81,12 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     for (name, function) in state.functions() {
         let waiting = observed.waiting.get(name).copied().unwrap_or(0);
         if function.wanted == 0 && waiting > 0 && state.held_back(function).is_none() {
-            plan.actions.push(Action::ScaleFunction {
-                name: name.clone(),
-                replicas: function.replicas_when_woken(),
-                reason: "a call waits for a replica".to_owned(),
-            });
+            plan.actions
+                .push(Action::Placement(PlacementAction::ScaleFunction {
+                    name: name.clone(),
+                    replicas: function.replicas_when_woken(),
+                    reason: "a call waits for a replica".to_owned(),
+                }));
             continue;
         }
         let its = replicas.remove(name).unwrap_or_default();

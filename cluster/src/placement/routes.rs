@@ -75,7 +75,10 @@ mod tests {
     use api::{ReplicaId, gateway::GatewaySettings};
 
     use super::*;
-    use crate::testing::{bramble, name};
+    use crate::{
+        SettingsAction,
+        testing::{bramble, name},
+    };
 
     #[test]
     fn a_limit_is_that_of_each_replicas_own_version() {
@@ -116,7 +119,7 @@ mod tests {
             public_port: Some(8090),
             ..GatewaySettings::default()
         };
-        let world = world.does(crate::Action::SetGateway {
+        let world = world.does(SettingsAction::SetGateway {
             settings: settings.clone(),
         });
         let open = routes(&world.state);

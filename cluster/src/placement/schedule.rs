@@ -28,10 +28,7 @@ use crate::{
         capacity::{self, Amounts},
         occupancy::Occupancy,
     },
-    state::{
-        State,
-        versions::{SOURCE, is_before},
-    },
+    state::{State, versions::Release},
 };
 
 /// The replica to place.
@@ -400,7 +397,7 @@ impl<'a> Draft<'a> {
 
     /// Why `spec` would reach more on `node` than its namespace allows, if so: the node knows no such rules.
     pub(crate) fn unguarded(&self, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
-        let is_old = is_before(&node.facts.version, SOURCE);
+        let is_old = Release::of(&node.facts.version) < Release::V0_6;
         (is_old && self.state.egress(spec).is_some()).then(|| Reason::Outdated {
             version: node.facts.version.clone(),
         })
@@ -449,7 +446,7 @@ pub fn unfit(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
             image: spec.image.clone(),
         });
     }
-    if Runtime::of_image(&spec.image).is_some() && is_before(&facts.version, SOURCE) {
+    if Runtime::of_image(&spec.image).is_some() && Release::of(&facts.version) < Release::V0_6 {
         return Some(Reason::Outdated {
             version: facts.version.clone(),
         });

@@ -8,7 +8,8 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{FunctionName, sync::Phase};
 
 use crate::{
-    state::{State, command::Action},
+    PlacementAction,
+    state::{State, action::Action},
     time::Moment,
 };
 
@@ -86,11 +87,11 @@ impl Idle {
                     true => format!("nobody has called it for {seconds} s"),
                     false => format!("nobody has called it for {seconds} s, and others need its memory"),
                 };
-                actions.push(Action::ScaleFunction {
+                actions.push(Action::Placement(PlacementAction::ScaleFunction {
                     name: name.clone(),
                     replicas: 0,
                     reason,
-                });
+                }));
             }
         }
         actions
@@ -100,7 +101,10 @@ impl Idle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, bramble, moment, name};
+    use crate::{
+        SettingsAction,
+        testing::{World, bramble, moment, name},
+    };
 
     const MAY_SLEEP: &str =
         r#"env,"labels":{"com.openfaas.scale.zero":"true","com.openfaas.scale.zero-duration":"5m"}"#;
@@ -124,9 +128,9 @@ mod tests {
         let calls = [(name("env"), calls)].into();
         let actions = idle.decide(&world.state, &calls, is_crowded, moment(seconds * 1000));
         actions.into_iter().next().map(|action| match action {
-            Action::ScaleFunction {
+            Action::Placement(PlacementAction::ScaleFunction {
                 replicas: 0, reason, ..
-            } => reason,
+            }) => reason,
             other => panic!("{other}"),
         })
     }
@@ -152,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_function_without_the_label_sleeps_where_the_bramble_lets_it() {
-        let set = Action::SetSleep { after_s: Some(60) };
+        let set = SettingsAction::SetSleep { after_s: Some(60) };
         let (mut idle, world) = (Idle::default(), deployed("env").does(set.clone()));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
         assert_eq!(decide(&mut idle, &world, 59, 1, false), None);

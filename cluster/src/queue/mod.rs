@@ -11,6 +11,7 @@
 //!
 //! Not here: the requests and their transport (`controller::queue`).
 
+mod action;
 pub(crate) mod apply;
 mod dispatcher;
 mod retry;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::State;
 
+pub use action::QueueAction;
 pub use dispatcher::{CallbackSlot, Dispatcher, Figures};
 pub use retry::{Answer, RetryPolicy, Verdict};
 pub use settled::Settled;

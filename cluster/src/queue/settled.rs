@@ -6,8 +6,9 @@ use std::{
 };
 
 use crate::{
+    QueueAction,
     access::shares::{Resource, share},
-    state::{State, command::Action},
+    state::{State, action::Action},
 };
 
 /// Calls that ended for good, to be noted in the state.
@@ -40,10 +41,10 @@ impl Settled {
         let displaced = newly_failed
             .into_iter()
             .flat_map(|(account, count)| displaced(state, account, count));
-        Action::SettleCalls {
+        Action::Queue(QueueAction::SettleCalls {
             done: self.done.iter().copied().chain(displaced).collect(),
             failed: self.failed.clone(),
-        }
+        })
     }
 }
 

@@ -20,12 +20,12 @@ fn queued(functions: &[&str]) -> Action {
         function: name(function),
         failed: None,
     };
-    Action::QueueCalls {
+    Action::Queue(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 100,
         calls: functions.iter().map(call).collect(),
         fired: BTreeMap::new(),
-    }
+    })
 }
 
 /// The leader's side: calls that ended are noted in the state at once.
@@ -105,7 +105,7 @@ fn the_queue_is_full_of_many_calls_or_of_long_ones() {
     assert!(has_room(&full.does(action), Resource::QueuedCalls));
 
     let mut long = queued(&["env"]);
-    if let Action::QueueCalls { bytes, .. } = &mut long {
+    if let Action::Queue(QueueAction::QueueCalls { bytes, .. }) = &mut long {
         *bytes = 256 << 20;
     }
     assert!(!has_room(&bramble().does(long), Resource::QueuedBytes));
@@ -139,7 +139,7 @@ fn a_call_that_fails_is_tried_again_after_longer_and_longer_pauses_and_then_kept
     let (call, ..) = leader.world.state.queue().call(0).unwrap();
     assert!(call.failed.is_some());
 
-    leader.world.apply(Action::RetryCalls { calls: [0].into() });
+    leader.world.apply(QueueAction::RetryCalls { calls: [0].into() });
     assert_eq!(leader.next(), [0], "a user wants it");
     leader.answer(0, FINE);
     assert_eq!(leader.world.state.queue().calls().count(), 0);
@@ -159,7 +159,7 @@ fn a_deleted_call_does_not_run_and_one_that_runs_ends_without_a_trace() {
     let mut leader = Leader::new(bramble().does(queued(&["env", "env"])));
     assert_eq!(leader.next(), [0]);
     let (done, failed) = ([0, 1].into(), BTreeMap::new());
-    leader.world.apply(Action::SettleCalls { done, failed });
+    leader.world.apply(QueueAction::SettleCalls { done, failed });
     leader.answer(0, BUSY);
     leader.now += 60_000;
     assert!(leader.next().is_empty());
@@ -231,7 +231,7 @@ fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
     let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
     let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".to_owned())).collect();
     // Version 0.6 kept more of them than a pupil's share allows.
-    let earlier = Action::SettleCalls {
+    let earlier = QueueAction::SettleCalls {
         done: [].into(),
         failed: fail(0..101),
     };
@@ -243,7 +243,7 @@ fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
         failed: fail(101..102),
         ..Settled::default()
     };
-    let Action::SettleCalls { done, .. } = settled.action(&world.state) else {
+    let Action::Queue(QueueAction::SettleCalls { done, .. }) = settled.action(&world.state) else {
         unreachable!()
     };
     assert_eq!(done, [1].into());

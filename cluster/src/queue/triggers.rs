@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
 
-use crate::{Action, backup::Item, functions::Function, state::State, time::CLOCK_IS_SET_FROM};
+use crate::{functions::Function, state::State, time::CLOCK_IS_SET_FROM};
 pub use status::{Clock, Memory, trigger};
 
 /// How late a run may be: a leader is replaced in seconds.
@@ -20,19 +20,6 @@ const LATE: Duration = Duration::from_secs(60);
 /// How far the clock has to be behind the last run to count as set back, for times of the day: after a power cut it may be
 /// some minutes late, which is no reason to run twice.
 const SET_BACK: Duration = Duration::from_secs(24 * 3600);
-
-impl Action {
-    /// Whether it stores a schedule that controllers before 0.7 would not run.
-    pub(crate) fn has_standalone_schedule(&self) -> bool {
-        match self {
-            Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } => spec.standalone_schedule,
-            Self::Restore { items, .. } => items
-                .iter()
-                .any(|item| matches!(item, Item::Function(function) if function.spec.standalone_schedule)),
-            _ => false,
-        }
-    }
-}
 
 impl State {
     /// Whether it has anything about triggers that controllers before 0.7 would lose.

@@ -3,6 +3,7 @@
 //! To add a setting, give it a field and a getter here, an action in `action` and a transition in `apply`. If backups should
 //! include it, add it to `saved` too. No other module of this crate needs to change.
 
+mod action;
 pub(crate) mod apply;
 pub mod https;
 mod saved;
@@ -10,6 +11,7 @@ pub mod sticks;
 
 use std::time::Duration;
 
+pub use action::SettingsAction;
 use api::{FunctionSpec, gateway::GatewaySettings, light::LightSettings, settings::DEFAULT_NAME};
 use https::Https;
 pub use saved::SavedSetting;

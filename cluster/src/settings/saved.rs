@@ -13,7 +13,7 @@ use crate::{
         https::{HttpsChange, SealedChain},
         sticks::StickBackups,
     },
-    state::{State, apply::Change},
+    state::{State, apply::Change, versions::Release},
 };
 
 /// A setting in a backup.
@@ -57,6 +57,19 @@ impl SavedSetting {
     /// Whether `state` already has a value for this setting.
     pub(crate) fn is_set_in(&self, state: &State) -> bool {
         Self::all(state).any(|set| discriminant(&set) == discriminant(self))
+    }
+
+    /// Returns the first release that can restore this setting.
+    pub(crate) fn first_release(&self) -> Release {
+        match self {
+            Self::Gateway(_)
+            | Self::Lights(_)
+            | Self::Sleep(_)
+            | Self::Sticks(_)
+            | Self::PortalName(_)
+            | Self::TimeZone(_)
+            | Self::Certificate(_) => Release::V0_6,
+        }
     }
 
     /// Applies the saved value.

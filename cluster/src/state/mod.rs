@@ -5,6 +5,7 @@
 //!
 //! Not here: values that change all the time (heartbeats, load, counters): [`crate::leader::memory`].
 
+pub mod action;
 pub mod activity;
 pub(crate) mod apply;
 pub mod command;

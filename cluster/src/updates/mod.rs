@@ -9,6 +9,7 @@
 //!
 //! Not here: files, programs and restarts (the agent), carrying steps out (the controller).
 
+mod action;
 pub(crate) mod apply;
 #[cfg(test)]
 mod tests;
@@ -22,12 +23,15 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use action::UpdateAction;
+
 use crate::{
+    BackupAction,
     nodes::{Node, NodePhase, autopilot::Membership, reports::Reports},
     state::{
         State,
-        command::Action,
-        versions::{POWER, controllers_without, is_before},
+        action::Action,
+        versions::{Release, controllers_without},
     },
     time::Moment,
 };
@@ -142,7 +146,7 @@ fn is_up(state: &State, id: NodeId) -> bool {
 
 /// Whether a node is of a version before the first that updates itself.
 fn is_too_old(node: &Node) -> bool {
-    is_before(&node.facts.version, POWER)
+    Release::of(&node.facts.version) < Release::V0_6
 }
 
 /// A function with several replicas that nobody would serve while `node` starts anew.
@@ -260,11 +264,11 @@ fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
 pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
     let version = reports.update_on_stick(node)?;
     let sentence = stick_sentence(state, version, node);
-    let note = Action::NoteBackup {
+    let note = Action::Backup(BackupAction::NoteBackup {
         text: format!("{sentence} To bring it to all Pis, open Settings, Updates."),
         node: Some(node),
         saved: false,
-    };
+    });
     (is_news(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
 }
 

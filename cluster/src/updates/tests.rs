@@ -2,6 +2,7 @@ use api::{sync::Phase, updates::UpdateReport};
 
 use super::*;
 use crate::{
+    NodeAction,
     leader::{memory::LeaderMemory, sync::receive},
     testing::{World, bramble, moment, pi, report},
 };
@@ -10,12 +11,12 @@ fn version(text: &str) -> Version {
     text.parse().unwrap()
 }
 
-/// Pis of version 0.5.0, of which the first ones are controllers with a vote; the first one leads.
+/// Pis of version 0.6.0, of which the first ones are controllers with a vote; the first one leads.
 fn world(nodes: u128, voters: u128) -> (World, Membership) {
     let mut world = bramble();
     for number in 1..=nodes {
-        world = world.node_with(number, 900, |facts| "0.5.0".clone_into(&mut facts.version));
-        world = world.does(Action::SetController {
+        world = world.node_with(number, 900, |facts| "0.6.0".clone_into(&mut facts.version));
+        world = world.does(NodeAction::SetController {
             id: pi(number),
             controller: number <= voters,
         });
@@ -28,7 +29,7 @@ fn world(nodes: u128, voters: u128) -> (World, Membership) {
         learners: BTreeSet::new(),
         leader: pi(1),
     };
-    (world.does(start("0.6.0")), members)
+    (world.does(start("0.7.0")), members)
 }
 
 fn start(text: &str) -> Action {
@@ -36,14 +37,14 @@ fn start(text: &str) -> Action {
         version: version(text),
         source: pi(1),
     };
-    Action::ChangeUpdate { change }
+    Action::Update(UpdateAction::ChangeUpdate { change })
 }
 
 /// Pi `number` runs another version from now on.
 fn runs_now(world: World, number: u128, version: &str) -> World {
     let mut facts = world.state.node(pi(number)).unwrap().facts.clone();
     version.clone_into(&mut facts.version);
-    world.does(Action::UpdateFacts {
+    world.does(NodeAction::UpdateFacts {
         id: pi(number),
         facts: Box::new(facts),
     })
@@ -83,9 +84,9 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
                 let UpdateChange::Turn { node, .. } = change else {
                     panic!("{change:?}");
                 };
-                world = world.does(Action::ChangeUpdate { change });
+                world = world.does(UpdateAction::ChangeUpdate { change });
                 assert!(matches!(next(&world, &members), UpdateStep::Wait(_)));
-                assert_eq!(order(&world.state, node).unwrap().version, "0.6.0");
+                assert_eq!(order(&world.state, node).unwrap().version, "0.7.0");
                 assert_eq!(
                     world
                         .state
@@ -97,7 +98,7 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
                 );
                 let number = (1..=5).find(|number| pi(*number) == node).unwrap();
                 turns.push(number);
-                world = runs_now(world, number, "0.6.0");
+                world = runs_now(world, number, "0.7.0");
             }
             UpdateStep::HandOver(heir) => {
                 assert_eq!(turns, [4, 5, 2, 3], "all others were first");
@@ -113,7 +114,7 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
 #[test]
 fn the_only_controller_updates_itself_without_an_heir() {
     let (world, members) = world(2, 1);
-    let world = runs_now(world, 2, "0.6.0");
+    let world = runs_now(world, 2, "0.7.0");
     let UpdateStep::Propose(UpdateChange::Turn { node, .. }) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
@@ -126,15 +127,15 @@ fn the_first_node_that_goes_back_ends_the_update_and_its_reason_is_told() {
     let UpdateStep::Propose(turn) = next(&world, &members) else {
         panic!("a node has its turn");
     };
-    let world = world.does(Action::ChangeUpdate { change: turn });
+    let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     let UpdateStep::Wait(words) = after(&world, &members, 2, "fetches the file", false) else {
         panic!("it goes on");
     };
     assert!(words.ends_with(" fetches the file."), "{words}");
-    let UpdateStep::Propose(stop) = after(&world, &members, 2, "went back to 0.5.0", true) else {
+    let UpdateStep::Propose(stop) = after(&world, &members, 2, "went back to 0.6.0", true) else {
         panic!("it is over");
     };
-    let world = world.does(Action::ChangeUpdate { change: stop });
+    let world = world.does(UpdateAction::ChangeUpdate { change: stop });
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     assert!(
         world
@@ -147,7 +148,7 @@ fn the_first_node_that_goes_back_ends_the_update_and_its_reason_is_told() {
     let view = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(view.phase, v1::UpdatePhase::Stopped);
     assert!(
-        view.sentences[1].ends_with(" went back to 0.5.0."),
+        view.sentences[1].ends_with(" went back to 0.6.0."),
         "{:?}",
         view.sentences
     );
@@ -167,7 +168,7 @@ fn a_controller_restarts_only_while_a_majority_stays() {
 #[test]
 fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
     let (world, members) = world(2, 1);
-    let world = runs_now(world.down(2), 1, "0.6.0");
+    let world = runs_now(world.down(2), 1, "0.7.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let told = view(&world.state, &memory.reports, &members, moment(0));
@@ -179,7 +180,7 @@ fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
 #[test]
 fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
     let (world, members) = world(2, 1);
-    let world = runs_now(runs_now(world, 1, "0.6.0"), 2, "0.4.1");
+    let world = runs_now(runs_now(world, 1, "0.7.0"), 2, "0.1.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let told = view(&world.state, &memory.reports, &members, moment(0)).sentences;
@@ -189,15 +190,15 @@ fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
 #[test]
 fn what_is_older_than_what_runs_or_the_same_is_refused() {
     let (world, _) = world(2, 1);
-    let world = runs_now(world, 1, "0.6.0");
+    let world = runs_now(world, 1, "0.7.0");
     let check = |text| check(&world.state, version(text));
-    assert!(check("0.5.9").unwrap_err().contains("choose a newer file"));
+    assert!(check("0.6.9").unwrap_err().contains("choose a newer file"));
     // One node has yet to get it.
-    assert_eq!(check("0.6.0"), Ok(()));
     assert_eq!(check("0.7.0"), Ok(()));
-    let world = runs_now(world, 2, "0.6.0");
+    assert_eq!(check("0.8.0"), Ok(()));
+    let world = runs_now(world, 2, "0.7.0");
     assert!(
-        super::check(&world.state, version("0.6.0"))
+        super::check(&world.state, version("0.7.0"))
             .unwrap_err()
             .contains("already")
     );
@@ -211,9 +212,9 @@ fn the_next_node_waits_until_functions_are_ready_again_on_the_one_before_but_not
     let UpdateStep::Propose(turn) = next(&world, &members) else {
         panic!("nobody is waited for at first");
     };
-    let world = world.does(Action::ChangeUpdate { change: turn });
+    let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     // It was silent for long enough that its replica has to prove itself again.
-    let world = runs_now(world.down(2).up(2), 2, "0.6.0");
+    let world = runs_now(world.down(2).up(2), 2, "0.7.0");
     let UpdateStep::Wait(words) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
@@ -236,31 +237,31 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_told_once() {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(with_stick(&world, &mut memory, None), []);
     assert_eq!(
-        with_stick(&world, &mut memory, Some("0.6.0")),
+        with_stick(&world, &mut memory, Some("0.7.0")),
         [],
         "all get it anyway"
     );
     assert_eq!(on_stick(&world.state, &memory.reports), None);
 
-    let told = with_stick(&world, &mut memory, Some("0.7.0"));
-    let [Action::NoteBackup { text, .. }] = &told[..] else {
+    let told = with_stick(&world, &mut memory, Some("0.8.0"));
+    let [Action::Backup(BackupAction::NoteBackup { text, .. })] = &told[..] else {
         panic!("{told:?}");
     };
     let sentence = format!(
-        "bramble-0.7.0.update is on the USB stick in {}.",
+        "bramble-0.8.0.update is on the USB stick in {}.",
         world.state.node_name(pi(2))
     );
     assert!(text.starts_with(&sentence), "{text}");
-    assert_eq!(with_stick(&world, &mut memory, Some("0.7.0")), []);
+    assert_eq!(with_stick(&world, &mut memory, Some("0.8.0")), []);
     let shown = view(&world.state, &memory.reports, &members, moment(0));
-    assert_eq!(shown.on_stick.as_deref(), Some("0.7.0"));
+    assert_eq!(shown.on_stick.as_deref(), Some("0.8.0"));
     assert_eq!(shown.sentences.last(), Some(&sentence));
 
     let mut next_leader = LeaderMemory::new(&world.state, moment(0));
-    assert_eq!(with_stick(&world, &mut next_leader, Some("0.7.0")), []);
+    assert_eq!(with_stick(&world, &mut next_leader, Some("0.8.0")), []);
     assert_eq!(
         on_stick(&world.state, &next_leader.reports),
-        Some((version("0.7.0"), pi(2)))
+        Some((version("0.8.0"), pi(2)))
     );
     with_stick(&world, &mut memory, None);
     assert_eq!(on_stick(&world.state, &memory.reports), None, "it was taken out");

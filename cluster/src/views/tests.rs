@@ -2,7 +2,7 @@ use api::{Cpu, Memory, NodeVitals, ReplicaId, sync::ReplicaUsage};
 
 use super::*;
 use crate::{
-    Action, Command,
+    Action, Command, NodeAction, PlacementAction,
     leader::sync,
     nodes::autopilot::Membership,
     testing::{World, bramble, counters, moment, name, pi, report},
@@ -135,7 +135,7 @@ fn a_failing_replica_says_why() {
         reason: "ran out of memory (limit 16 MiB)".to_owned(),
         restarts: 3,
     };
-    let world = world.does(Action::ReplicaPhases {
+    let world = world.does(PlacementAction::ReplicaPhases {
         node: pi(1),
         changes: [(ReplicaId(1), change)].into(),
         gone: [].into(),
@@ -175,7 +175,7 @@ fn nodes_show_what_they_are_and_how_they_are() {
         .settled()
         .cordoned(2)
         .down(3)
-        .does(Action::WishController {
+        .does(NodeAction::WishController {
             id: pi(3),
             wish: crate::nodes::autopilot::ControllerPreference::Excluded,
         });
@@ -272,10 +272,12 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
         let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
         why.iter().any(|why| why.ends_with(words))
     };
-    let scale = |replicas, reason: &str| Action::ScaleFunction {
-        name: name("env"),
-        replicas,
-        reason: reason.to_owned(),
+    let scale = |replicas, reason: &str| {
+        Action::Placement(PlacementAction::ScaleFunction {
+            name: name("env"),
+            replicas,
+            reason: reason.to_owned(),
+        })
     };
     let mut world = bramble()
         .nodes(3)
@@ -353,13 +355,13 @@ fn events_name_their_function_and_their_node_as_it_is_called_now() {
     };
     let env = Some("env.openfaas-fn".to_owned());
     let world = bramble().nodes(1).deployed("env").settled().node(2, 1024);
-    let world = world.does(Action::NameNode {
+    let world = world.does(NodeAction::NameNode {
         id: pi(1),
         name: "window".to_owned(),
     });
     assert_eq!(placed(&world), (env.clone(), Some("window".to_owned())));
     assert_eq!(events(&world.state)[0].function, None);
 
-    let world = world.down(1).does(Action::RemoveNode { id: pi(1) });
+    let world = world.down(1).does(NodeAction::RemoveNode { id: pi(1) });
     assert_eq!(placed(&world), (env, None));
 }

@@ -17,7 +17,8 @@ use api::{
     versioned::{decode, encode},
 };
 use cluster::{
-    Action, Command, Observed, Outcome, Refusal, State,
+    AccessAction, Action, Command, FunctionAction, LessonAction, NodeAction, Observed, Outcome,
+    PlacementAction, Refusal, State,
     access::namespaces::Namespace,
     leader::sync::desired,
     lessons::{Lesson, Pupil},
@@ -182,21 +183,21 @@ fn write(function: u8, mib: Option<u32>, text: u8) -> Action {
         files: BTreeMap::from([("handler.py".to_owned(), text.to_string())]),
     });
     let Some(mib) = mib else {
-        return Action::ChangeSource {
+        return Action::Function(FunctionAction::ChangeSource {
             name: function_name(function),
             source,
             based_on: None,
-        };
+        });
     };
     let mut spec = spec(function, mib, None);
     Runtime::Python
         .image()
         .clone_into(&mut Arc::make_mut(&mut spec).image);
-    Action::DeploySource {
+    Action::Function(FunctionAction::DeploySource {
         spec,
         source,
         expect: Expect::Any,
-    }
+    })
 }
 
 /// The state that a plan was based on, compared with the state when the plan arrives, by other means than those of
@@ -209,7 +210,7 @@ struct Planned {
 impl Planned {
     /// Whether anything that the plan relied on has changed.
     fn is_outdated(&self, now: &State) -> bool {
-        let Action::Assign { relies_on, .. } = &self.action else {
+        let Action::Placement(PlacementAction::Assign { relies_on, .. }) = &self.action else {
             return false;
         };
         let function = |state: &State, name: &FunctionName| {
@@ -260,11 +261,11 @@ impl History {
             colour: 0,
         };
         let mut history = Self::default();
-        history.does(Action::StartLesson {
+        history.does(LessonAction::StartLesson {
             code: CODE.to_owned(),
             lesson,
         });
-        history.does(Action::JoinLesson {
+        history.does(LessonAction::JoinLesson {
             code: CODE.to_owned(),
             namespace: "zoe".to_owned(),
             pupil,
@@ -276,41 +277,41 @@ impl History {
 
     fn run(&mut self, event: Event) {
         match event {
-            Event::Admit { node, mib } => self.does(Action::AdmitNode {
+            Event::Admit { node, mib } => self.does(NodeAction::AdmitNode {
                 id: node_id(node),
                 facts: facts(node, mib),
                 controller: node == 0,
                 awaited: node % 2 == 1,
             }),
-            Event::Shrink { node, mib } => self.does(Action::UpdateFacts {
+            Event::Shrink { node, mib } => self.does(NodeAction::UpdateFacts {
                 id: node_id(node),
                 facts: facts(node, mib),
             }),
-            Event::Mark { node, up } => self.does(Action::MarkNode {
+            Event::Mark { node, up } => self.does(NodeAction::MarkNode {
                 id: node_id(node),
                 phase: if up { NodePhase::Up } else { NodePhase::Down },
             }),
-            Event::Cordon { node, cordoned } => self.does(Action::Cordon {
+            Event::Cordon { node, cordoned } => self.does(NodeAction::Cordon {
                 id: node_id(node),
                 cordoned,
             }),
-            Event::Empty { node, off: false } => self.does(Action::DrainNode { id: node_id(node) }),
-            Event::Empty { node, off: true } => self.does(Action::Power {
+            Event::Empty { node, off: false } => self.does(NodeAction::DrainNode { id: node_id(node) }),
+            Event::Empty { node, off: true } => self.does(NodeAction::Power {
                 action: PowerAction::Shutdown,
                 nodes: BTreeMap::from([(node_id(node), 1)]),
             }),
-            Event::Remove { node } => self.does(Action::RemoveNode { id: node_id(node) }),
-            Event::Put { function, mib, min } => self.does(Action::PutFunction {
+            Event::Remove { node } => self.does(NodeAction::RemoveNode { id: node_id(node) }),
+            Event::Put { function, mib, min } => self.does(FunctionAction::PutFunction {
                 spec: spec(function, mib, min),
                 expect: Expect::Any,
             }),
             Event::Write { function, mib, text } => self.does(write(function, mib, text)),
-            Event::Scale { function, replicas } => self.does(Action::ScaleFunction {
+            Event::Scale { function, replicas } => self.does(PlacementAction::ScaleFunction {
                 name: function_name(function),
                 replicas,
                 reason: String::new(),
             }),
-            Event::RemoveFunction { function } => self.does(Action::RemoveFunction {
+            Event::RemoveFunction { function } => self.does(FunctionAction::RemoveFunction {
                 name: function_name(function),
             }),
             Event::Limit {
@@ -331,15 +332,15 @@ impl History {
                     ..Namespace::default()
                 };
                 self.does(match at_once {
-                    true => Action::PutNamespace {
+                    true => Action::Access(AccessAction::PutNamespace {
                         name,
                         namespace,
                         expect,
-                    },
-                    false => Action::ChangeNamespace { name, namespace },
+                    }),
+                    false => Action::Access(AccessAction::ChangeNamespace { name, namespace }),
                 });
             }
-            Event::Pause { paused } => self.does(Action::PauseLesson {
+            Event::Pause { paused } => self.does(LessonAction::PauseLesson {
                 code: CODE.to_owned(),
                 paused,
             }),
@@ -386,7 +387,9 @@ impl History {
                 let asked = |state: &State| capacity::requested(state).get(&id).copied();
                 assert_ne!(asked(&planned.state), asked(&was), "refused without reason");
             }
-            Outcome::Refused(_) => assert!(outdated || !matches!(planned.action, Action::Assign { .. })),
+            Outcome::Refused(_) => assert!(
+                outdated || !matches!(planned.action, Action::Placement(PlacementAction::Assign { .. }))
+            ),
         }
     }
 
@@ -411,7 +414,7 @@ impl History {
             (*id, change)
         });
         let draining = its.iter().filter(|(_, draining)| *draining && gone);
-        let action = Action::ReplicaPhases {
+        let action = PlacementAction::ReplicaPhases {
             node,
             changes: changes.collect(),
             gone: draining.map(|(id, _)| *id).collect(),
@@ -419,8 +422,8 @@ impl History {
         self.does(action);
     }
 
-    fn does(&mut self, action: Action) {
-        self.apply(action);
+    fn does(&mut self, action: impl Into<Action>) {
+        self.apply(action.into());
     }
 
     /// Applies an action, and checks all invariants of a single step.
@@ -436,7 +439,7 @@ impl History {
                 assert_eq!(*revision, self.state.revision());
             }
         }
-        if let Action::Assign { place, .. } = &command.action {
+        if let Action::Placement(PlacementAction::Assign { place, .. }) = &command.action {
             self.check_room(place.iter().map(|placement| placement.node).collect(), &outcome);
         }
         self.check_versions(&before);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{FunctionSpec, Quota, SessionId, Timestamp, openfaas::FunctionDeployment};
 use cluster::{
-    Action, Command, Outcome, State,
+    AccessAction, Action, Command, FunctionAction, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     lessons::{Lesson, Pupil},
     state::command::Expect,
@@ -37,10 +37,10 @@ fn user() -> impl Strategy<Value = User> {
 fn deploy(namespace: &str) -> Action {
     let text = r#"{"service":"env","image":"bramble/env"}"#;
     let deployment: FunctionDeployment = serde_json::from_str(text).unwrap();
-    Action::PutFunction {
+    Action::Function(FunctionAction::PutFunction {
         spec: Arc::new(FunctionSpec::check(&deployment, namespace).unwrap()),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn token(user: String, number: u8) -> Action {
@@ -50,10 +50,10 @@ fn token(user: String, number: u8) -> Action {
         created: Timestamp::default(),
         expires: None,
     };
-    Action::PutToken {
+    Action::Access(AccessAction::PutToken {
         id: SessionId::from_token(&number.to_string()),
         token,
-    }
+    })
 }
 
 fn start(code: String) -> Action {
@@ -64,7 +64,7 @@ fn start(code: String) -> Action {
         quota: Quota::default(),
         is_paused: false,
     };
-    Action::StartLesson { code, lesson }
+    Action::Lesson(LessonAction::StartLesson { code, lesson })
 }
 
 fn join(code: String, namespace: String) -> Action {
@@ -73,37 +73,37 @@ fn join(code: String, namespace: String) -> Action {
         name: namespace.clone(),
         colour: 0,
     };
-    Action::JoinLesson {
+    Action::Lesson(LessonAction::JoinLesson {
         code,
         namespace,
         pupil,
         session: None,
         client: None,
-    }
+    })
 }
 
 fn actions() -> impl Strategy<Value = Action> {
     let expect = prop::sample::select(vec![Expect::Any, Expect::Present, Expect::Absent]);
     let namespace = Namespace::default();
     prop_oneof![
-        6 => (name(), user(), expect.clone()).prop_map(|(name, user, expect)| Action::SaveUser { name, user, expect }),
-        3 => name().prop_map(|name| Action::RemoveUser { name }),
+        6 => (name(), user(), expect.clone()).prop_map(|(name, user, expect)| Action::Access(AccessAction::SaveUser { name, user, expect })),
+        3 => name().prop_map(|name| Action::Access(AccessAction::RemoveUser { name })),
         2 => (name(), any::<u8>()).prop_map(|(user, number)| token(user, number)),
-        2 => (name(), any::<u8>()).prop_map(|(user, number)| Action::OpenSession {
+        2 => (name(), any::<u8>()).prop_map(|(user, number)| Action::Access(AccessAction::OpenSession {
             id: SessionId::from_token(&number.to_string()),
             user,
             client: None,
-        }),
-        3 => (name(), expect).prop_map(move |(name, expect)| Action::PutNamespace {
+        })),
+        3 => (name(), expect).prop_map(move |(name, expect)| Action::Access(AccessAction::PutNamespace {
             name,
             namespace: namespace.clone(),
             expect,
-        }),
-        2 => name().prop_map(|name| Action::RemoveNamespace { name }),
+        })),
+        2 => name().prop_map(|name| Action::Access(AccessAction::RemoveNamespace { name })),
         3 => name().prop_map(|namespace| deploy(&namespace)),
         2 => code().prop_map(start),
         6 => (code(), name()).prop_map(|(code, namespace)| join(code, namespace)),
-        2 => (code(), any::<bool>()).prop_map(|(code, keep)| Action::EndLesson { code, keep }),
+        2 => (code(), any::<bool>()).prop_map(|(code, keep)| Action::Lesson(LessonAction::EndLesson { code, keep })),
     ]
 }
 

@@ -9,8 +9,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action,
-    state::versions::{SOURCE, controllers_before},
+    AccessAction,
+    state::versions::{Release, controllers_before},
 };
 use http::StatusCode;
 use sha2::{Digest as _, Sha256};
@@ -32,7 +32,7 @@ async fn take(controller: &Controller, from: NodeId, body: Body) -> Result<Statu
         return Err((StatusCode::MISDIRECTED_REQUEST, String::new()));
     }
     let state = controller.state();
-    let outdated = controllers_before(&state, SOURCE).join(", ");
+    let outdated = controllers_before(&state, Release::V0_6).join(", ");
     if !outdated.is_empty() {
         return Err(not_now(format!(
             "these controllers have to be updated first: {outdated}"
@@ -54,7 +54,7 @@ async fn take(controller: &Controller, from: NodeId, body: Body) -> Result<Statu
     if controller.state().has_taken(&password_hash) {
         return Ok(StatusCode::OK);
     }
-    let action = Action::TakeCardPassword {
+    let action = AccessAction::TakeCardPassword {
         node: from,
         name: ADMIN.to_owned(),
         password_hash,

@@ -11,7 +11,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action,
+    AccessAction, Action,
     access::{
         namespaces::Namespace,
         shares::{self, Overview},
@@ -49,7 +49,7 @@ pub(crate) async fn put(
              letter or digit"
         )));
     }
-    let action = Action::PutNamespace {
+    let action = AccessAction::PutNamespace {
         name,
         namespace,
         expect,
@@ -119,10 +119,10 @@ pub(crate) async fn change(
         egress_allowed: egress_allowed.unwrap_or(before.egress_allowed),
         ..before
     };
-    let change = Action::ChangeNamespace {
+    let change = Action::Access(AccessAction::ChangeNamespace {
         name: name.clone(),
         namespace: namespace.clone(),
-    };
+    });
     let is_known = controllers_without(&controller.state(), &change).is_empty();
     if is_known {
         controller.change(&user, change).await?;

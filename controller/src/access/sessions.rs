@@ -5,7 +5,7 @@ use axum::{
     Extension, Json,
     extract::{Path, State},
 };
-use cluster::{Action, access::permissions::Permission};
+use cluster::{AccessAction, access::permissions::Permission};
 use http::{HeaderMap, StatusCode};
 
 use crate::http::{ApiError, V1Error};
@@ -55,6 +55,8 @@ pub(crate) async fn end(
     }
     drop(state);
     let ids = [id].into();
-    controller.change(&user, Action::CloseSessions { ids }).await?;
+    controller
+        .change(&user, AccessAction::CloseSessions { ids })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -7,7 +7,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action,
+    AccessAction,
     access::tokens::{self, Token},
 };
 use http::{HeaderMap, Method, StatusCode};
@@ -81,7 +81,9 @@ pub(crate) async fn create(
     // Before that, the password may have been changed.
     let still = controller.auth.identify(&Method::GET, &headers).await;
     still.map_err(|error| ApiError::from_auth(error, &headers))?;
-    controller.change(&user, Action::PutToken { id, token }).await?;
+    controller
+        .change(&user, AccessAction::PutToken { id, token })
+        .await?;
     let created = v1::CreatedToken {
         token: text,
         id,
@@ -117,7 +119,9 @@ pub(crate) async fn remove(
     }
     drop(state);
     let ids = [id].into();
-    controller.change(&user, Action::RemoveTokens { ids }).await?;
+    controller
+        .change(&user, AccessAction::RemoveTokens { ids })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action, Refusal,
+    AccessAction, Refusal,
     access::{permissions::Role, users::User},
     state::command::Expect,
 };
@@ -76,7 +76,7 @@ async fn save(
     let user = controller.state().users().get(name).cloned();
     let mut user = user.ok_or_else(|| Refusal::NoSuchUser(name.to_owned()))?;
     change(&mut user);
-    let action = Action::SaveUser {
+    let action = AccessAction::SaveUser {
         name: name.to_owned(),
         user,
         expect: Expect::Present,
@@ -115,7 +115,7 @@ pub(crate) async fn create(
         role,
         namespaces: new.namespaces,
     };
-    let action = Action::SaveUser {
+    let action = AccessAction::SaveUser {
         name: new.name,
         user,
         expect: Expect::Absent,
@@ -177,7 +177,9 @@ pub(crate) async fn remove(
     Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
-    controller.change(&who.user, Action::RemoveUser { name }).await?;
+    controller
+        .change(&who.user, AccessAction::RemoveUser { name })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action, backup,
+    BackupAction, SettingsAction, backup,
     settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
@@ -77,7 +77,7 @@ pub(crate) async fn make(
     let v1::NewBackup { passphrase } = read(&body)?;
     let key = new_key(&controller, &headers, &passphrase).await?;
     let (name, file) = controller.back_up(&key).await?;
-    let note = Action::NoteBackup {
+    let note = BackupAction::NoteBackup {
         text: "A backup was made.".to_owned(),
         node: None,
         saved: false,
@@ -174,7 +174,7 @@ pub(crate) async fn change_settings(
         }
     };
     controller
-        .change(&user, Action::SetStickBackups { sticks })
+        .change(&user, SettingsAction::SetStickBackups { sticks })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! state ─► cluster::backup::items ─► lines of JSON ─► file: sealed ─► a browser, a command, a node with a USB stick
 //!                                          │                                   │
-//!            queued calls with their requests                 restore: read whole, then `Action::Restore`
+//!            queued calls with their requests                 restore: read whole, then `BackupAction::Restore`
 //! ```
 //!
 //! [`file`] is the format, [`make`] writes one, [`restore`] reads one, [`stick`] answers nodes that have a USB stick.

@@ -12,7 +12,7 @@ use api::{FunctionName, backup::MAGIC, v1, versioned::decode};
 use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
-    Action, Command, State,
+    Action, BackupAction, Command, State,
     backup::{self, Changes, Item},
     queue::QueuedCall,
     settings::{SavedSetting, sticks::StickBackups},
@@ -266,7 +266,9 @@ impl Controller {
             ));
         }
         let actions = parts(items).into_iter();
-        let actions: Vec<_> = actions.map(|items| Action::Restore { revision, items }).collect();
+        let actions: Vec<_> = actions
+            .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
+            .collect();
         // Whatever would be refused is found before anything changes.
         let mut trial = State::clone(&state);
         drop(state);
@@ -283,7 +285,7 @@ impl Controller {
         if !changes.added.is_empty() {
             let (bramble, added) = (&backup.about.bramble, changes.added.join(", "));
             let text = format!("A backup of {bramble}, made {made}, was restored: {added}.");
-            let note = Action::NoteBackup {
+            let note = BackupAction::NoteBackup {
                 text,
                 node: None,
                 saved: false,
@@ -296,7 +298,8 @@ impl Controller {
         if adds_functions {
             // From here on, another try leaves them out.
             let items = Vec::new();
-            self.change(user, Action::Restore { revision, items }).await?;
+            self.change(user, BackupAction::Restore { revision, items })
+                .await?;
         }
         Ok(v1::Restored {
             bramble: backup.about.bramble,

@@ -9,7 +9,7 @@ use axum::{
     body::Body,
     response::{IntoResponse, Response},
 };
-use cluster::{Action, State, state::versions::controllers_without};
+use cluster::{Action, BackupAction, State, state::versions::controllers_without};
 use http::{Method, Request, StatusCode};
 use zeroize::Zeroizing;
 
@@ -36,11 +36,11 @@ pub(crate) async fn answer(controller: &Controller, from: NodeId, request: Reque
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = controller.state();
-    let note = Action::NoteBackup {
+    let note = Action::Backup(BackupAction::NoteBackup {
         text: sentence(&state.node_name(from), &report),
         node: Some(from),
         saved: report.saved,
-    };
+    });
     let is_known = controllers_without(&state, &note).is_empty();
     drop(state);
     if is_known {

@@ -9,7 +9,7 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
-    Action, Refusal,
+    KvAction, Refusal,
     kv::{Change, Condition, Keys, MAX_KEY, MAX_VALUE, Refused, Write},
 };
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
@@ -227,7 +227,9 @@ pub(crate) async fn delete(
     }
     // Every controller knows this action, or nothing would be kept.
     let key = Some(key);
-    controller.change(&user, Action::DeleteKeys { name, key }).await?;
+    controller
+        .change(&user, KvAction::DeleteKeys { name, key })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -239,7 +241,7 @@ pub(crate) async fn clear(
 ) -> Result<StatusCode, V1Error> {
     let name = function(&controller, &namespace, &name)?;
     if controller.state().keys(&name).is_some() {
-        let delete = Action::DeleteKeys { name, key: None };
+        let delete = KvAction::DeleteKeys { name, key: None };
         controller.change(&user, delete).await?;
     }
     Ok(StatusCode::NO_CONTENT)
@@ -250,7 +252,7 @@ mod tests {
     use std::sync::Arc;
 
     use api::{FunctionSpec, Timestamp};
-    use cluster::{Command, state::command::Expect};
+    use cluster::{Command, FunctionAction, state::command::Expect};
 
     use super::*;
 
@@ -264,7 +266,7 @@ mod tests {
         };
         assert_eq!(refused(&state), StatusCode::FORBIDDEN);
         let deployment = serde_json::from_str(r#"{"service":"env","image":"bramble/env"}"#).unwrap();
-        let deploy = Action::PutFunction {
+        let deploy = FunctionAction::PutFunction {
             spec: Arc::new(FunctionSpec::check(&deployment, "").unwrap()),
             expect: Expect::Any,
         };

@@ -16,9 +16,9 @@ use std::{
 
 use ::http::StatusCode;
 use cluster::{
-    Action, Outcome,
+    KvAction, Outcome,
     kv::{Allowances, Change, Plan, Refused, Write, plan},
-    state::versions::{SOURCE, controllers_before},
+    state::versions::{Release, controllers_before},
 };
 use raft::ProposeError;
 use tokio::{
@@ -117,7 +117,7 @@ impl Controller {
             let now = self.clock.now();
             let (Plan { functions, answers }, outdated) = {
                 let state = self.state();
-                let outdated = controllers_before(&state, SOURCE).join(", ");
+                let outdated = controllers_before(&state, Release::V0_6).join(", ");
                 (plan(&state, allowances, writes, now), outdated)
             };
             let answers = answers.into_iter().map(|answer| answer.map_err(KvError::Refused));
@@ -130,7 +130,7 @@ impl Controller {
             allowances.charge(&functions, now);
             match self
                 .raft
-                .propose(self.command(Action::WriteKeys { functions }))
+                .propose(self.command(KvAction::WriteKeys { functions }))
                 .await
             {
                 Ok(Outcome::Applied(_)) => return Ok(answers.collect()),

@@ -2,9 +2,9 @@
 
 use api::{Revision, v1::UpdatePhase};
 use cluster::{
-    Action, Command, Refusal, State,
+    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, Refusal, State,
     access::permissions,
-    state::versions::{SHARES, controllers_before, controllers_without},
+    state::versions::{Release, controllers_before, controllers_without},
     updates,
 };
 use http::StatusCode;
@@ -14,8 +14,8 @@ use crate::{Controller, http::ApiError};
 
 impl Controller {
     /// Proposes a change requested by `user`; returns when this controller has applied it.
-    pub(crate) async fn change(&self, user: &str, action: Action) -> Result<Revision, ApiError> {
-        Ok(self.try_change(user, action).await??)
+    pub(crate) async fn change(&self, user: &str, action: impl Into<Action>) -> Result<Revision, ApiError> {
+        Ok(self.try_change(user, action.into()).await??)
     }
 
     /// The same for those who look at the refusal.
@@ -41,19 +41,25 @@ impl Controller {
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let action = match action {
             // Earlier versions apply the plain action within their own totals, and a controller on trial may go back to one.
-            Action::Admitted { action, .. } if !self.all_controllers_have(SHARES) => *action,
+            Action::Leader(LeaderAction::Admitted { action, .. })
+                if !self.all_controllers_have(Release::V0_7) =>
+            {
+                *action
+            }
             action => action,
         };
         let before = self.state();
         check_controllers(&before, &action)?;
-        if action.needs_version_2() && !self.all_controllers_have(SHARES) {
+        if action.needs_version_2() && !self.all_controllers_have(Release::V0_7) {
             return Err(ApiError::unavailable(
                 "shares and schedules without a topic cannot be saved during an update: try again when it has finished",
             ));
         }
         let removes_functions = matches!(
             action,
-            Action::RemoveFunction { .. } | Action::RemoveNamespace { .. } | Action::EndLesson { .. }
+            Action::Function(FunctionAction::RemoveFunction { .. })
+                | Action::Access(AccessAction::RemoveNamespace { .. })
+                | Action::Lesson(LessonAction::EndLesson { .. })
         );
         let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
@@ -73,7 +79,7 @@ impl Controller {
     }
 
     /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.
-    pub(crate) fn all_controllers_have(&self, version: [u32; 2]) -> bool {
+    pub(crate) fn all_controllers_have(&self, version: Release) -> bool {
         let (state, members) = (self.state(), self.raft.members());
         let update = updates::view(
             &state,
@@ -118,6 +124,7 @@ fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
 #[cfg(test)]
 mod tests {
     use api::{NodeId, Timestamp};
+    use cluster::NodeAction;
 
     use super::*;
 
@@ -137,16 +144,16 @@ mod tests {
     #[test]
     fn controllers_that_could_not_read_a_change_are_named() {
         let mut state = State::default();
-        let remove = Action::RemoveUser {
+        let remove = Action::Access(AccessAction::RemoveUser {
             name: "vera".to_owned(),
-        };
+        });
         assert!(check_controllers(&state, &remove).is_ok());
-        let admit = Action::AdmitNode {
+        let admit = Action::Node(NodeAction::AdmitNode {
             id: NodeId::from_number(1),
             facts: Box::new(fixtures::facts()),
             controller: true,
             awaited: false,
-        };
+        });
         assert!(check_controllers(&state, &admit).is_ok());
         state.apply(Command::by_bramble(Timestamp::default(), admit));
         let (status, words) = check_controllers(&state, &remove).unwrap_err().into_parts();

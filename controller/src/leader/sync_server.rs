@@ -14,7 +14,7 @@ use api::{
     sync::{MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
 use cluster::{
-    Action, Command, LeaderMemory, Moment, State, leader::sync, nodes::standstill::unheard,
+    Action, Command, LeaderMemory, Moment, NodeAction, State, leader::sync, nodes::standstill::unheard,
     placement::autoscale,
 };
 use raft::{Leadership, ProposeError, Raft};
@@ -118,7 +118,7 @@ impl SyncServer {
         // Release the state: an `Arc` held while a command is applied costs a copy of it.
         drop(seen);
         for mut action in actions {
-            if let Action::AdmitNode { id, controller, .. } = &mut action {
+            if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
                 *controller = *id == self.raft.id();
             }
             self.propose(action).await;

@@ -11,7 +11,7 @@ use api::{
     secrets::{KeyAnswer, SecretBytes},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use cluster::{Action, State, functions::secrets::SecretName, sealed::Sealed};
+use cluster::{Action, FunctionAction, NodeAction, State, functions::secrets::SecretName, sealed::Sealed};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use transport::Authority;
 use zeroize::Zeroizing;
@@ -78,11 +78,11 @@ impl Vault {
         getrandom::fill(&mut *bramble).map_err(|_| VaultError::Random)?;
         let mut id = [0; 8];
         getrandom::fill(&mut id).map_err(|_| VaultError::Random)?;
-        Ok(Some(Action::PutKey {
+        Ok(Some(Action::Function(FunctionAction::PutKey {
             node: self.node,
             id: STANDARD_NO_PAD.encode(id),
             key: seal(&self.own, &*bramble, KEY_PURPOSE)?,
-        }))
+        })))
     }
 
     /// The bramble's key, for a controller that lacks it.
@@ -99,20 +99,20 @@ impl Vault {
     /// The action that stores the received key for this controller.
     pub(crate) fn keep(&self, handed: &KeyAnswer) -> Result<Action, VaultError> {
         let key = <&[u8; 32]>::try_from(handed.key.0.as_slice()).map_err(|_| VaultError::Sealed)?;
-        Ok(Action::PutKey {
+        Ok(Action::Function(FunctionAction::PutKey {
             node: self.node,
             id: handed.id.clone(),
             key: seal(&self.own, key, KEY_PURPOSE)?,
-        })
+        }))
     }
 
     /// The action that stores the authority in the replicated state.
     pub(crate) fn seal_authority(&self, state: &State, authority: &Authority) -> Result<Action, VaultError> {
         let key = Zeroizing::new(authority.key_pem());
-        Ok(Action::PutAuthority {
+        Ok(Action::Node(NodeAction::PutAuthority {
             certificate: authority.certificate_pem().to_owned(),
             key: seal(&*self.key(state)?, key.as_bytes(), AUTHORITY_PURPOSE)?,
-        })
+        }))
     }
 
     /// The authority that issues certificates to new nodes.
@@ -242,7 +242,10 @@ mod tests {
     fn put(state: &mut State, name: &SecretName, value: Sealed) {
         let expect = Expect::Any;
         let name = name.clone();
-        apply(state, Action::PutSecret { name, value, expect });
+        apply(
+            state,
+            Action::Function(FunctionAction::PutSecret { name, value, expect }),
+        );
     }
 
     #[test]

@@ -58,7 +58,7 @@ mod tests {
         source::{Runtime, Source},
     };
     use cluster::{
-        Action, Command, Outcome,
+        Action, Command, FunctionAction, LessonAction, Outcome,
         lessons::{Lesson, Pupil},
     };
 
@@ -85,11 +85,11 @@ mod tests {
     }
 
     fn saves(state: &mut State, user: &str, namespace: &str, text: &str) {
-        let action = Action::DeploySource {
+        let action = Action::Function(FunctionAction::DeploySource {
             spec: spec(namespace),
             source: source(text),
             expect: Expect::Any,
-        };
+        });
         does(state, user, action);
     }
 
@@ -104,9 +104,13 @@ mod tests {
             is_paused: false,
         };
         let code = CODE.to_owned();
-        does(&mut state, "admin", Action::StartLesson { code, lesson });
+        does(
+            &mut state,
+            "admin",
+            Action::Lesson(LessonAction::StartLesson { code, lesson }),
+        );
         for name in ["ada", "ben", "cleo", "dora"] {
-            let join = Action::JoinLesson {
+            let join = Action::Lesson(LessonAction::JoinLesson {
                 code: CODE.to_owned(),
                 namespace: name.to_owned(),
                 pupil: Pupil {
@@ -116,7 +120,7 @@ mod tests {
                 },
                 session: None,
                 client: None,
-            };
+            });
             does(&mut state, name, join);
         }
         saves(&mut state, "admin", "ada", "an earlier copy");

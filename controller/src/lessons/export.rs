@@ -107,7 +107,7 @@ mod tests {
 
     use api::{FunctionSpec, openfaas::FunctionDeployment};
     use cluster::{
-        Action, Command, Outcome,
+        Action, Command, FunctionAction, LessonAction, Outcome,
         lessons::{Lesson, Pupil},
         state::command::Expect,
     };
@@ -126,33 +126,35 @@ mod tests {
             quota: Default::default(),
             is_paused: false,
         };
-        let join = |namespace: &str, name: &str| Action::JoinLesson {
-            code: CODE.to_owned(),
-            namespace: namespace.to_owned(),
-            pupil: Pupil {
-                lesson: CODE.to_owned(),
-                name: name.to_owned(),
-                colour: 0,
-            },
-            session: None,
-            client: None,
+        let join = |namespace: &str, name: &str| {
+            Action::Lesson(LessonAction::JoinLesson {
+                code: CODE.to_owned(),
+                namespace: namespace.to_owned(),
+                pupil: Pupil {
+                    lesson: CODE.to_owned(),
+                    name: name.to_owned(),
+                    colour: 0,
+                },
+                session: None,
+                client: None,
+            })
         };
         let deploy = |text: &str| {
             let mut deployment: FunctionDeployment = serde_json::from_str(text).unwrap();
             let spec = Arc::new(FunctionSpec::check(&deployment, "zoe").unwrap());
             let expect = Expect::Absent;
             match deployment.source.take().map(Arc::new) {
-                Some(source) => Action::DeploySource { spec, source, expect },
-                None => Action::PutFunction { spec, expect },
+                Some(source) => Action::Function(FunctionAction::DeploySource { spec, source, expect }),
+                None => Action::Function(FunctionAction::PutFunction { spec, expect }),
             }
         };
         let dice = r#"{"service":"dice","envVars":{"PRICE":"5$ \"each\""},
             "source":{"runtime":"python","files":{"handler.py":"import lib.roll\n","lib/roll.py":""}}}"#;
         for action in [
-            Action::StartLesson {
+            Action::Lesson(LessonAction::StartLesson {
                 code: CODE.to_owned(),
                 lesson,
-            },
+            }),
             join("zoe", "Zoë"),
             join("ben", "Ben"),
             deploy(dice),

@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, lessons::Lesson};
+use cluster::{FunctionAction, LessonAction, lessons::Lesson};
 use futures_util::future::join_all;
 use http::{StatusCode, header};
 use schemars::JsonSchema;
@@ -88,7 +88,7 @@ pub(crate) async fn start(
         quota: quota.map_or(USUAL_QUOTA, read_quota),
         is_paused: false,
     };
-    let action = Action::StartLesson {
+    let action = LessonAction::StartLesson {
         code: code.clone(),
         lesson,
     };
@@ -121,7 +121,7 @@ pub(crate) async fn pause(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let v1::PauseLesson { paused } = read(&body)?;
-    let action = Action::PauseLesson { code, paused };
+    let action = LessonAction::PauseLesson { code, paused };
     controller.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -152,7 +152,9 @@ pub(crate) async fn end(
     Query(Ending { work }): Query<Ending>,
 ) -> Result<StatusCode, V1Error> {
     let keep = matches!(work, Work::Keep);
-    controller.change(&user, Action::EndLesson { code, keep }).await?;
+    controller
+        .change(&user, LessonAction::EndLesson { code, keep })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -190,7 +192,7 @@ pub(crate) async fn copy(
             return (pupil, None);
         };
         let source = Arc::clone(source);
-        let action = Action::DeploySource { spec, source, expect };
+        let action = FunctionAction::DeploySource { spec, source, expect };
         (pupil, Some(controller.change(user, action).await))
     });
     let mut answer = v1::Copied::default();

@@ -8,7 +8,7 @@ use axum::{
     extract::{RawQuery, State},
     response::{IntoResponse, Redirect, Response},
 };
-use cluster::{Action, Refusal, access::users::User};
+use cluster::{AccessAction, Action, LessonAction, Refusal, access::users::User};
 use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
 
@@ -98,14 +98,14 @@ pub(crate) async fn join(
     let opened = controller
         .auth
         .open_session_by(&headers, |id, client| match is_user {
-            true => Action::OpenSession { id, user, client },
-            false => Action::JoinLesson {
+            true => Action::Access(AccessAction::OpenSession { id, user, client }),
+            false => Action::Lesson(LessonAction::JoinLesson {
                 code,
                 namespace: user,
                 pupil,
                 session: Some(id),
                 client,
-            },
+            }),
         });
     let token = opened.await?.map_err(|refusal| match refusal {
         // Other refusals mean that the name is taken.

@@ -187,7 +187,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use api::Timestamp;
-    use cluster::{Action, Command, Outcome, lessons::Lesson};
+    use cluster::{Action, Command, LessonAction, Outcome, lessons::Lesson};
 
     use super::*;
 
@@ -208,7 +208,10 @@ mod tests {
             is_paused: false,
         };
         let code = CODE.to_owned();
-        apply(&mut state, Action::StartLesson { code, lesson });
+        apply(
+            &mut state,
+            Action::Lesson(LessonAction::StartLesson { code, lesson }),
+        );
         state
     }
 
@@ -218,13 +221,13 @@ mod tests {
             panic!("{name} is taken");
         };
         let got = (namespace.clone(), pupil.colour);
-        let join = Action::JoinLesson {
+        let join = Action::Lesson(LessonAction::JoinLesson {
             code: CODE.to_owned(),
             namespace,
             pupil,
             session: None,
             client: None,
-        };
+        });
         apply(state, join);
         got
     }

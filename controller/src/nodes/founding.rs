@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::{Action, access::permissions::Role};
+use cluster::{AccessAction, Action, NodeAction, access::permissions::Role};
 use raft::ProposeError;
 use subtle::ConstantTimeEq as _;
 use tokio::time::{Instant, sleep};
@@ -85,7 +85,7 @@ async fn begin(controller: &Controller, config: &ControllerConfig) -> Result<(),
     {
         info!(name = founding.name, "founds the bramble");
         let name = founding.name.clone();
-        propose(controller, Action::Found { name }).await?;
+        propose(controller, Action::Node(NodeAction::Found { name })).await?;
     }
     if !controller.state().is_founded() {
         return Ok(());
@@ -107,9 +107,9 @@ async fn begin(controller: &Controller, config: &ControllerConfig) -> Result<(),
         };
         let action = match hash {
             Some(hash) => put_admin(hash),
-            None => Action::PutFirstVisitCode {
+            None => Action::Access(AccessAction::PutFirstVisitCode {
                 code: given.map_or_else(random_code, Ok)?,
-            },
+            }),
         };
         propose(controller, action).await?;
     }
@@ -151,11 +151,11 @@ async fn set_password(controller: &Controller, password: String) -> Result<(), C
 }
 
 fn put_admin(password_hash: String) -> Action {
-    Action::PutUser {
+    Action::Access(AccessAction::PutUser {
         name: ADMIN.to_owned(),
         password_hash,
         role: Role::Admin,
-    }
+    })
 }
 
 /// Eight characters in two groups: `k7q2-m9fd`.

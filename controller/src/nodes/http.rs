@@ -12,7 +12,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action,
+    NodeAction, SettingsAction,
     leader::lights::LONGEST_IDENTIFY,
     nodes::{NodePhase, autopilot::ControllerPreference},
 };
@@ -145,7 +145,7 @@ pub(crate) async fn remove(
 ) -> Changed {
     let id = node(&controller, &name)?;
     controller.let_leave(id).await?;
-    controller.change(&user, Action::RemoveNode { id }).await?;
+    controller.change(&user, NodeAction::RemoveNode { id }).await?;
     DONE
 }
 
@@ -172,7 +172,9 @@ pub(crate) async fn identify(
         .into());
     }
     let until = (!long.is_zero()).then(|| controller.clock.wall().after(long));
-    controller.change(&user, Action::Identify { id, until }).await?;
+    controller
+        .change(&user, NodeAction::Identify { id, until })
+        .await?;
     DONE
 }
 
@@ -220,7 +222,9 @@ pub(crate) async fn set_lights(
     if settings.brightness > 100 {
         return Err(ApiError::bad_request("brightness is a percentage: 0 is dark, 100 is full").into());
     }
-    controller.change(&user, Action::SetLights { settings }).await?;
+    controller
+        .change(&user, SettingsAction::SetLights { settings })
+        .await?;
     DONE
 }
 
@@ -246,13 +250,17 @@ pub(crate) async fn rename(
     }
     let id = node(&controller, &name)?;
     let name = wanted.name;
-    controller.change(&user, Action::NameNode { id, name }).await?;
+    controller
+        .change(&user, NodeAction::NameNode { id, name })
+        .await?;
     DONE
 }
 
 async fn set_cordon(controller: Controller, user: String, name: String, cordoned: bool) -> Changed {
     let id = node(&controller, &name)?;
-    controller.change(&user, Action::Cordon { id, cordoned }).await?;
+    controller
+        .change(&user, NodeAction::Cordon { id, cordoned })
+        .await?;
     DONE
 }
 
@@ -294,7 +302,7 @@ pub(crate) async fn set_controller_count(
         .into());
     }
     controller
-        .change(&user, Action::WantControllers { count })
+        .change(&user, NodeAction::WantControllers { count })
         .await?;
     DONE
 }
@@ -312,7 +320,7 @@ pub(crate) async fn set_controller_preference(
     })?;
     let id = node(&controller, &name)?;
     controller
-        .change(&user, Action::WishController { id, wish })
+        .change(&user, NodeAction::WishController { id, wish })
         .await?;
     DONE
 }
@@ -331,7 +339,7 @@ pub(crate) async fn allow_devices(
         .map_err(|unknown| ApiError::bad_request(unknown.to_string()))?;
     let id = node(&controller, &name)?;
     controller
-        .change(&user, Action::AllowDevices { id, devices })
+        .change(&user, NodeAction::AllowDevices { id, devices })
         .await?;
     DONE
 }

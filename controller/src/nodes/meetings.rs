@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::{join::BrambleId, v1};
-use cluster::Action;
+use cluster::NodeAction;
 
 use crate::{Controller, http::ApiError};
 
@@ -38,7 +38,7 @@ impl Controller {
     /// # Errors
     /// A message, if a user has modified it, or no majority of controllers confirms at the moment.
     pub async fn dissolve(&self, into: BrambleId) -> Result<(), String> {
-        let command = self.command(Action::Dissolve { into, give_up: false });
+        let command = self.command(NodeAction::Dissolve { into, give_up: false });
         let outcome = self
             .raft
             .propose(command)
@@ -55,7 +55,7 @@ impl Controller {
                 "no such bramble was found: it has to be powered on, on the same network, and have the same join key",
             ));
         }
-        self.change(user, Action::Dissolve { into, give_up: true })
+        self.change(user, NodeAction::Dissolve { into, give_up: true })
             .await?;
         Ok(())
     }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::NodeId;
 use cluster::{
-    Action,
+    Action, NodeAction,
     leader::candidates::candidates,
     nodes::{
         NodePhase,
@@ -90,7 +90,7 @@ async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut P
     {
         controller
             .sync_server
-            .propose(Action::SetController { id, controller: true })
+            .propose(Action::Node(NodeAction::SetController { id, controller: true }))
             .await;
     }
     match controller.raft.take(&next).await {
@@ -115,10 +115,10 @@ async fn let_go(controller: &Controller, members: &Membership) {
     for id in left {
         controller
             .sync_server
-            .propose(Action::SetController {
+            .propose(Action::Node(NodeAction::SetController {
                 id,
                 controller: false,
-            })
+            }))
             .await;
     }
 }

@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    Action,
+    NodeAction,
     nodes::power::{CannotOrder, order},
 };
 use http::StatusCode;
@@ -35,7 +35,7 @@ pub(crate) async fn drain(
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
     let id = node(&controller, &name)?;
-    controller.change(&user, Action::DrainNode { id }).await?;
+    controller.change(&user, NodeAction::DrainNode { id }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -14,7 +14,7 @@ use std::{
 };
 
 use api::{NodeFacts, NodeId, sync::RejectedPeer, v1};
-use cluster::{Action, State, nodes::NodePhase};
+use cluster::{Action, NodeAction, State, nodes::NodePhase};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use transport::join::{Decision, Grant, JoinRequest, Refusal};
@@ -234,7 +234,10 @@ impl Controller {
         };
         let Some(text) = text else { return };
         info!(from = %rejected_peer.from, why = rejected_peer.why, "refused an attempt to join");
-        let (sync_server, action) = (self.sync_server.clone(), Action::NoteAttempt { text });
+        let (sync_server, action) = (
+            self.sync_server.clone(),
+            Action::Node(NodeAction::NoteAttempt { text }),
+        );
         tokio::spawn(async move { sync_server.propose(action).await });
     }
 
@@ -268,10 +271,10 @@ impl Controller {
         };
         // It may have been silent for a moment only.
         let phase = NodePhase::Down;
-        let marked = Action::MarkNode { id: old, phase };
+        let marked = Action::Node(NodeAction::MarkNode { id: old, phase });
         self.sync_server.propose(marked).await;
         self.let_leave(old).await?;
-        self.change(user, Action::ReplaceNode { id, old }).await?;
+        self.change(user, NodeAction::ReplaceNode { id, old }).await?;
         Ok(())
     }
 
@@ -300,7 +303,7 @@ impl Controller {
                 "no such node is waiting; look at the list again",
             ));
         };
-        let action = Action::RefuseNode {
+        let action = NodeAction::RefuseNode {
             id: node,
             name: facts.name,
         };
@@ -319,12 +322,12 @@ fn told_to_others(mut address: SocketAddr) -> SocketAddr {
 }
 
 fn admit(id: NodeId, facts: NodeFacts) -> Action {
-    Action::AdmitNode {
+    Action::Node(NodeAction::AdmitNode {
         id,
         facts: Box::new(facts),
         controller: false,
         awaited: true,
-    }
+    })
 }
 
 /// The node with this name.

@@ -2,7 +2,7 @@
 
 use api::FunctionName;
 use axum::{Extension, body::Bytes, extract::State};
-use cluster::{Action, access::permissions, placement::autoscale::after_alert};
+use cluster::{Action, PlacementAction, access::permissions, placement::autoscale::after_alert};
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -61,11 +61,11 @@ async fn scale(controller: &Controller, user: &str, alert: &Alert) -> Result<(),
             return Ok(());
         };
         let replicas = after_alert(function, alert.status == "firing");
-        let action = Action::ScaleFunction {
+        let action = Action::Placement(PlacementAction::ScaleFunction {
             name: function.spec.name.clone(),
             replicas,
             reason: String::new(),
-        };
+        });
         if replicas == function.wanted {
             return Ok(permissions::check(&state, user, &action)?);
         }

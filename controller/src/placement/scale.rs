@@ -8,7 +8,7 @@ use axum::{
     body::Bytes,
     extract::{Path, Query, State},
 };
-use cluster::{Action, functions::Function};
+use cluster::{PlacementAction, functions::Function};
 use http::StatusCode;
 
 use crate::{Controller, access::auth::SignedIn};
@@ -35,7 +35,7 @@ pub(crate) async fn scale(
         .ok_or_else(|| {
             ApiError::bad_request(format!("replicas must be a number from 0 to {MAX_REPLICAS}"))
         })?;
-    let action = Action::ScaleFunction {
+    let action = PlacementAction::ScaleFunction {
         name: name.clone(),
         replicas,
         reason: String::new(),

@@ -2,7 +2,7 @@
 
 use api::v1;
 use axum::{Extension, Json, body::Bytes, extract::State};
-use cluster::Action;
+use cluster::SettingsAction;
 use http::StatusCode;
 
 use crate::{Controller, access::auth::SignedIn};
@@ -31,6 +31,8 @@ pub(crate) async fn change(
         .into());
     }
     let after_s = after_seconds;
-    controller.change(&user, Action::SetSleep { after_s }).await?;
+    controller
+        .change(&user, SettingsAction::SetSleep { after_s })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

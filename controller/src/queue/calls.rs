@@ -9,7 +9,7 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
-    Action,
+    Action, QueueAction,
     access::permissions::{Permission::ChangeFunctions, allows},
     queue::{CallBatch, QueuedCall, without_credentials},
 };
@@ -188,7 +188,9 @@ pub(crate) async fn retry(
         return Err(ApiError::conflict(format!("call {number} was not given up: it runs by itself")).into());
     }
     let calls = [number].into();
-    controller.change(&user, Action::RetryCalls { calls }).await?;
+    controller
+        .change(&user, QueueAction::RetryCalls { calls })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -250,7 +252,7 @@ pub(crate) async fn delete_many(
 /// Returns the action that deletes these calls.
 pub(super) fn deletion(done: BTreeSet<u64>) -> Action {
     let failed = BTreeMap::new();
-    Action::SettleCalls { done, failed }
+    Action::Queue(QueueAction::SettleCalls { done, failed })
 }
 
 impl Controller {

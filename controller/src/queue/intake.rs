@@ -12,10 +12,10 @@ use std::{
 use api::Timestamp;
 use bytes::Bytes;
 use cluster::{
-    Action,
+    QueueAction,
     access::shares::{Exhausted, Resource, Tier, Usage},
     queue::QueuedCall,
-    state::versions::{QUEUE, controllers_before},
+    state::versions::{Release, controllers_before},
 };
 use futures_util::future::join_all;
 use raft::ProposeError;
@@ -195,7 +195,7 @@ impl Controller {
     }
 
     async fn store(&self, arrivals: &[Arrival]) -> Result<(), QueueError> {
-        let outdated = controllers_before(&self.state(), QUEUE).join(", ");
+        let outdated = controllers_before(&self.state(), Release::V0_6).join(", ");
         if !outdated.is_empty() {
             return Err(QueueError::Outdated(outdated));
         }
@@ -208,7 +208,7 @@ impl Controller {
         let fired = arrivals
             .iter()
             .filter_map(|arrival| Some((arrival.call.function.clone(), arrival.fired?)));
-        let action = Action::QueueCalls {
+        let action = QueueAction::QueueCalls {
             file: name,
             bytes,
             calls: arrivals.iter().map(|arrival| arrival.call.clone()).collect(),

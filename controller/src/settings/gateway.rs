@@ -2,7 +2,7 @@
 
 use api::gateway::GatewaySettings;
 use axum::{Extension, Json, body::Bytes, extract::State};
-use cluster::Action;
+use cluster::SettingsAction;
 use http::StatusCode;
 
 use crate::{Controller, access::auth::SignedIn};
@@ -26,6 +26,8 @@ pub(crate) async fn change(
     settings
         .check()
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    controller.change(&user, Action::SetGateway { settings }).await?;
+    controller
+        .change(&user, SettingsAction::SetGateway { settings })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

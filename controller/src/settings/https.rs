@@ -14,9 +14,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    Action,
+    Action, SettingsAction,
     settings::https::{HttpsChange, SealedChain},
-    state::versions::SETTINGS,
+    state::versions::Release,
 };
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use transport::https::{certify, check, describe, fingerprint, new_authority};
@@ -68,7 +68,9 @@ impl Controller {
     async fn https_authority(&self) -> Result<SealedChain, ApiError> {
         if self.state().https().authority.is_none() && self.is_followed() {
             let change = HttpsChange::Authority(self.new_https_authority()?);
-            self.sync_server.propose(Action::ChangeHttps { change }).await;
+            self.sync_server
+                .propose(Action::Settings(SettingsAction::ChangeHttps { change }))
+                .await;
         }
         let authority = self.state().https().authority.clone();
         authority
@@ -77,7 +79,7 @@ impl Controller {
 
     fn new_https_authority(&self) -> Result<SealedChain, ApiError> {
         let state = self.state();
-        if !self.all_controllers_have(SETTINGS) {
+        if !self.all_controllers_have(Release::V0_6) {
             return Err(ApiError::unavailable(
                 "HTTPS begins once all controllers are updated",
             ));
@@ -108,7 +110,7 @@ impl Controller {
     }
 
     async fn change_https(&self, user: &str, change: HttpsChange) -> Result<StatusCode, V1Error> {
-        self.change(user, Action::ChangeHttps { change }).await?;
+        self.change(user, SettingsAction::ChangeHttps { change }).await?;
         Ok(StatusCode::NO_CONTENT)
     }
 }

@@ -5,7 +5,7 @@ pub(crate) mod https;
 
 use api::portal::{MAX_NAME, PortalName, TimeZone};
 use axum::{Extension, Json, body::Bytes, extract::State};
-use cluster::Action;
+use cluster::SettingsAction;
 use http::StatusCode;
 
 use crate::{
@@ -31,7 +31,9 @@ pub(crate) async fn set_name(
 ) -> Result<StatusCode, V1Error> {
     let PortalName { name, .. } = read(&body)?;
     let name = tidy_name(name.as_deref().unwrap_or_default())?;
-    controller.change(&user, Action::SetPortalName { name }).await?;
+    controller
+        .change(&user, SettingsAction::SetPortalName { name })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -73,7 +75,9 @@ pub(crate) async fn set_time_zone(
 ) -> Result<StatusCode, V1Error> {
     let TimeZone { zone, .. } = read(&body)?;
     let zone = zone.as_deref().map(known_zone).transpose()?;
-    controller.change(&user, Action::SetTimeZone { zone }).await?;
+    controller
+        .change(&user, SettingsAction::SetTimeZone { zone })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

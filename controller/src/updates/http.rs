@@ -12,7 +12,7 @@ use axum::{
     extract::State,
 };
 use cluster::{
-    Action,
+    UpdateAction,
     access::permissions::{Permission, allows},
     updates::{self, UpdateChange},
 };
@@ -86,7 +86,9 @@ pub(crate) async fn stop(
         number: update.number,
         reason: format!("{user} stopped it"),
     };
-    controller.change(&user, Action::ChangeUpdate { change }).await?;
+    controller
+        .change(&user, UpdateAction::ChangeUpdate { change })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -99,7 +101,9 @@ pub(crate) async fn set_address(
     let v1::UpdateAddress { address } = read(&body)?;
     address.as_deref().map(url).transpose()?;
     let change = UpdateChange::SetAddress { address };
-    controller.change(&user, Action::ChangeUpdate { change }).await?;
+    controller
+        .change(&user, UpdateAction::ChangeUpdate { change })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -16,7 +16,7 @@ use api::{
 };
 use axum::body::Bytes;
 use cluster::{
-    Action,
+    Action, UpdateAction,
     nodes::autopilot::MembershipStep,
     updates::{self, UpdateChange, UpdateStep},
 };
@@ -55,7 +55,7 @@ pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
         };
         match next {
             UpdateStep::Propose(change) => {
-                let action = Action::ChangeUpdate { change };
+                let action = Action::Update(UpdateAction::ChangeUpdate { change });
                 controller.sync_server.propose(action).await;
             }
             UpdateStep::HandOver(heir) => {
@@ -103,7 +103,7 @@ impl Controller {
         let version = Version::of(&String::from_utf8_lossy(&kept));
         self.check_update(version)?;
         let change = UpdateChange::Start { version, source };
-        self.change(user, Action::ChangeUpdate { change }).await?;
+        self.change(user, UpdateAction::ChangeUpdate { change }).await?;
         Ok(version)
     }
 

@@ -7,7 +7,7 @@ use api::{
     versioned::{decode, encode},
 };
 use cluster::{
-    Action, Command, State,
+    BackupAction, Command, State,
     backup::{Item, items},
 };
 use controller::fuzz::{read_backup, seal_backup};
@@ -41,7 +41,7 @@ pub(crate) fn run(input: &[u8]) {
 }
 
 fn restore(backup: Vec<Item>) {
-    let action = Action::Restore {
+    let action = BackupAction::Restore {
         revision: Revision(42),
         items: backup,
     };

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use agent::replicas::plan::Step;
 use api::{FunctionSpec, Memory, NodeId, openfaas::FunctionDeployment, sync::SyncAnswer, versioned::encode};
-use cluster::{Action, state::command::Expect};
+use cluster::{Action, FunctionAction, NodeAction, PlacementAction, QueueAction, state::command::Expect};
 
 use super::{
     Scenario, Summary, Violation, checks,
@@ -73,15 +73,18 @@ impl Bramble {
 
     fn live(&mut self) -> Result<(), String> {
         self.controller.start(0)?;
-        let found = Action::Found {
+        let found = Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
-        };
+        });
         self.controller.propose(0, None, found);
         for function in 0..load::QUEUED {
             let spec = self.some_spec(function);
             let expect = Expect::Any;
-            self.controller
-                .propose(0, Some("ada"), Action::PutFunction { spec, expect });
+            self.controller.propose(
+                0,
+                Some("ada"),
+                Action::Function(FunctionAction::PutFunction { spec, expect }),
+            );
         }
         self.controller_woken();
         self.world.after(
@@ -396,21 +399,21 @@ impl Bramble {
         let name = load::name(function);
         let action = match self.world.luck.u8(0..20) {
             0..7 => self.some_deployment(function),
-            7..14 => Action::ScaleFunction {
+            7..14 => Action::Placement(PlacementAction::ScaleFunction {
                 name,
                 replicas: self.world.luck.u32(0..2 + u32::from(self.scenario.nodes) * 2),
                 reason: String::new(),
-            },
-            14..16 if function >= load::QUEUED => Action::RemoveFunction { name },
-            16 => Action::RetryCalls {
+            }),
+            14..16 if function >= load::QUEUED => Action::Function(FunctionAction::RemoveFunction { name }),
+            16 => Action::Queue(QueueAction::RetryCalls {
                 calls: self.failed_calls(),
-            },
+            }),
             _ => {
                 let node = self.some_node();
-                Action::Cordon {
+                Action::Node(NodeAction::Cordon {
                     id: self.nodes[node].id,
                     cordoned: self.world.happens(0.4),
-                }
+                })
             }
         };
         self.controller.propose(self.world.now, Some("ada"), action);
@@ -421,10 +424,10 @@ impl Bramble {
 
     fn some_deployment(&mut self, function: u16) -> Action {
         let expectations = [Expect::Any, Expect::Absent, Expect::Present];
-        Action::PutFunction {
+        Action::Function(FunctionAction::PutFunction {
             spec: self.some_spec(function),
             expect: self.world.luck.choice(expectations).expect("one of them"),
-        }
+        })
     }
 
     fn some_spec(&mut self, function: u16) -> Arc<FunctionSpec> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{NodeId, sync::Phase};
 use cluster::{
-    Action, Command, Observed, State,
+    Action, Command, Observed, PlacementAction, QueueAction, State,
     leader::sync::desired,
     nodes::NodePhase,
     placement::{capacity, routes::routes},
@@ -38,7 +38,7 @@ pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> R
 
 /// A command that was applied did nothing that it must not.
 pub(super) fn allowed(before: &State, after: &State, command: &Command) -> Result<(), String> {
-    let Action::Assign { place, .. } = &command.action else {
+    let Action::Placement(PlacementAction::Assign { place, .. }) = &command.action else {
         return Ok(());
     };
     for placement in place {
@@ -87,7 +87,7 @@ pub(super) fn calls_made(
     let given_up = state.queue().calls().filter(|(_, call, _)| call.failed.is_some());
     let given_up: BTreeSet<&str> = given_up.map(|(_, call, _)| call.id.as_str()).collect();
     for command in acknowledged {
-        let Action::QueueCalls { calls, .. } = &command.action else {
+        let Action::Queue(QueueAction::QueueCalls { calls, .. }) = &command.action else {
             continue;
         };
         for call in calls {

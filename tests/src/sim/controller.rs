@@ -17,7 +17,7 @@ use api::{
     sync::{MAX_WAIT, SyncAnswer, SyncRequest},
 };
 use cluster::{
-    Action, Command, LeaderMemory, Moment, Outcome, Refusal, State,
+    Action, Command, LeaderMemory, Moment, NodeAction, Outcome, PlacementAction, Refusal, State,
     leader::{lights, sync},
     placement::{FunctionPrecondition, NodePrecondition},
 };
@@ -189,7 +189,7 @@ impl Controller {
             return Some(SyncAnswer::NotAdmitted);
         };
         for mut action in actions {
-            if let Action::AdmitNode { id, controller, .. } = &mut action {
+            if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
                 *controller = *id == self.id;
             }
             process.propose(now, None, action);
@@ -355,7 +355,7 @@ fn apply(state: &mut State, mut command: Command, bug: Option<Bug>) -> Outcome {
 
 /// The planted bug: makes every plan say that it relied on what is there now.
 fn forget_what_it_relied_on(state: &State, action: &mut Action) {
-    let Action::Assign { relies_on, place, .. } = action else {
+    let Action::Placement(PlacementAction::Assign { relies_on, place, .. }) = action else {
         return;
     };
     for (name, relied) in &mut relies_on.functions {

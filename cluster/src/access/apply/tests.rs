@@ -2,8 +2,8 @@ use api::Timestamp;
 
 use super::*;
 use crate::{
-    Command, Outcome,
-    state::command::Action,
+    AccessAction, Command, Outcome,
+    state::action::Action,
     testing::{World, bramble, pi, refused},
 };
 
@@ -17,17 +17,17 @@ fn save(name: &str, hash: &str, role: Role) -> Action {
         role,
         namespaces: None,
     };
-    Action::SaveUser {
+    Action::Access(AccessAction::SaveUser {
         name: name.to_owned(),
         user,
         expect: Expect::Any,
-    }
+    })
 }
 
 fn remove(name: &str) -> Action {
-    Action::RemoveUser {
+    Action::Access(AccessAction::RemoveUser {
         name: name.to_owned(),
-    }
+    })
 }
 
 fn token(user: &str, text: &str) -> Action {
@@ -37,15 +37,15 @@ fn token(user: &str, text: &str) -> Action {
         created: Timestamp::default(),
         expires: None,
     };
-    Action::PutToken { id: id(text), token }
+    Action::Access(AccessAction::PutToken { id: id(text), token })
 }
 
 fn session(user: &str, text: &str) -> Action {
-    Action::OpenSession {
+    Action::Access(AccessAction::OpenSession {
         id: id(text),
         user: user.to_owned(),
         client: Some("Firefox on Android".to_owned()),
-    }
+    })
 }
 
 /// Two users, each with a session and a token.
@@ -129,7 +129,9 @@ fn who_changes_their_own_password_keeps_the_role_that_they_have_by_now() {
 fn a_user_is_created_or_changed_as_it_was_meant() {
     let mut world = world();
     let expecting = |name: &str, expect: Expect| match save(name, "hash", Role::Viewer) {
-        Action::SaveUser { name, user, .. } => Action::SaveUser { name, user, expect },
+        Action::Access(AccessAction::SaveUser { name, user, .. }) => {
+            Action::Access(AccessAction::SaveUser { name, user, expect })
+        }
         other => panic!("{other}"),
     };
     assert_eq!(
@@ -150,11 +152,11 @@ fn only_a_deployer_is_limited_to_namespaces_and_these_exist() {
             role,
             namespaces: Some(BTreeSet::from([namespace.to_owned()])),
         };
-        Action::SaveUser {
+        Action::Access(AccessAction::SaveUser {
             name: "ben".to_owned(),
             user,
             expect: Expect::Any,
-        }
+        })
     };
     let mut world = world();
     assert_eq!(
@@ -180,7 +182,7 @@ fn users_and_their_tokens_do_not_grow_without_bound() {
     );
     let ids = [id("1")].into();
     world = world
-        .does(Action::RemoveTokens { ids })
+        .does(AccessAction::RemoveTokens { ids })
         .does(token("vera", "one more"));
     for number in world.state.users().len()..MAX_USERS {
         world = world.does(save(&format!("user-{number}"), "", Role::Viewer));
@@ -191,12 +193,14 @@ fn users_and_their_tokens_do_not_grow_without_bound() {
 
 #[test]
 fn the_code_for_the_first_visit_is_gone_once_somebody_can_sign_in() {
-    let code = || Action::PutFirstVisitCode {
-        code: "k7q2-m9fd".to_owned(),
+    let code = || {
+        Action::Access(AccessAction::PutFirstVisitCode {
+            code: "k7q2-m9fd".to_owned(),
+        })
     };
     let mut world = bramble().does(code());
     assert_eq!(world.state.first_visit_code(), Some("k7q2-m9fd"));
-    world = world.does(Action::PutUser {
+    world = world.does(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: "hash".to_owned(),
         role: Role::Admin,
@@ -208,16 +212,20 @@ fn the_code_for_the_first_visit_is_gone_once_somebody_can_sign_in() {
 
 #[test]
 fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
-    let admin = |hash: &str| Action::PutUser {
-        name: "admin".to_owned(),
-        password_hash: hash.to_owned(),
-        role: Role::Admin,
+    let admin = |hash: &str| {
+        Action::Access(AccessAction::PutUser {
+            name: "admin".to_owned(),
+            password_hash: hash.to_owned(),
+            role: Role::Admin,
+        })
     };
     let session = |number: usize| SessionId::from_token(&number.to_string());
-    let open = |number: usize, user: &str| Action::OpenSession {
-        id: session(number),
-        user: user.to_owned(),
-        client: None,
+    let open = |number: usize, user: &str| {
+        Action::Access(AccessAction::OpenSession {
+            id: session(number),
+            user: user.to_owned(),
+            client: None,
+        })
     };
     let mut world = bramble().does(admin("hash"));
     for number in 0..=MAX_SESSIONS {
@@ -240,19 +248,21 @@ fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
 #[test]
 fn a_password_on_a_card_counts_once_also_after_somebody_chose_another_one() {
     let hash = |world: &World| world.state.users()["admin"].password_hash.clone();
-    let take = |hash: &str| Action::TakeCardPassword {
-        node: pi(1),
-        name: "admin".to_owned(),
-        password_hash: hash.to_owned(),
+    let take = |hash: &str| {
+        Action::Access(AccessAction::TakeCardPassword {
+            node: pi(1),
+            name: "admin".to_owned(),
+            password_hash: hash.to_owned(),
+        })
     };
     let mut world = bramble().nodes(1).does(take("on the card"));
     assert_eq!(hash(&world), "on the card");
-    world = world.does(Action::PutUser {
+    world = world.does(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: "chosen since".to_owned(),
         role: Role::Admin,
     });
-    world = world.does(Action::OpenSession {
+    world = world.does(AccessAction::OpenSession {
         id: SessionId::from_token("token"),
         user: "admin".to_owned(),
         client: None,

@@ -4,21 +4,21 @@ use api::{NodeId, sync::Phase};
 
 use super::*;
 use crate::{
-    Refusal,
+    AccessAction, FunctionAction, Refusal,
     access::permissions::Role,
     functions::secrets::SecretName,
     leader::sync::desired,
     sealed::Sealed,
-    state::command::{Action, Expect},
+    state::{action::Action, command::Expect},
     testing::{World, bramble, name, pi, refused, spec},
 };
 
 fn put_secret(namespace: &str) -> Action {
-    Action::PutSecret {
+    Action::Function(FunctionAction::PutSecret {
         name: SecretName::new(namespace, "api-key"),
         value: Sealed::default(),
         expect: Expect::Any,
-    }
+    })
 }
 
 #[test]
@@ -30,8 +30,10 @@ fn a_namespace_goes_with_all_that_is_in_it_and_all_that_was_allowed_there() {
         .does(put_secret("openfaas-fn"))
         .deployed("env.shop")
         .deployed("env");
-    let remove = |name: &str| Action::RemoveNamespace {
-        name: name.to_owned(),
+    let remove = |name: &str| {
+        Action::Access(AccessAction::RemoveNamespace {
+            name: name.to_owned(),
+        })
     };
     assert_eq!(
         refused(&mut world, remove("openfaas-fn")),
@@ -45,7 +47,10 @@ fn a_namespace_goes_with_all_that_is_in_it_and_all_that_was_allowed_there() {
     assert_eq!(refused(&mut world, remove("shop")), missing);
     assert_eq!(refused(&mut world, put_secret("shop")), missing);
     let (spec, expect) = (spec("env.shop"), Expect::Any);
-    assert_eq!(refused(&mut world, Action::PutFunction { spec, expect }), missing);
+    assert_eq!(
+        refused(&mut world, FunctionAction::PutFunction { spec, expect }),
+        missing
+    );
 }
 
 fn reaching(egress: &str, allowed: &str) -> Namespace {
@@ -72,7 +77,7 @@ fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
 
     let mut world = bramble().current_node(1).namespace("shop", Namespace::default());
     let (spec, expect) = (spec(ASKS), Expect::Any);
-    let refusal = refused(&mut world, Action::PutFunction { spec, expect });
+    let refusal = refused(&mut world, FunctionAction::PutFunction { spec, expect });
     assert!(
         refusal
             .to_string()
@@ -98,10 +103,10 @@ fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
 
 /// A namespace changes what its functions reach.
 fn change(egress: &str) -> Action {
-    Action::ChangeNamespace {
+    Action::Access(AccessAction::ChangeNamespace {
         name: "shop".to_owned(),
         namespace: reaching(egress, egress),
-    }
+    })
 }
 
 #[test]

@@ -4,6 +4,7 @@ use api::{SessionId, Timestamp, images::ImageFacts};
 
 use super::*;
 use crate::{
+    AccessAction, FunctionAction, LessonAction, NodeAction, QueueAction, SettingsAction,
     access::{namespaces::Namespace, tokens::Token},
     functions::secrets::SecretName,
     lessons::{Lesson, Pupil},
@@ -34,14 +35,14 @@ fn allowed(world: &World, action: &Action) -> String {
 }
 
 fn deploy(function: &str) -> Action {
-    Action::PutFunction {
+    Action::Function(FunctionAction::PutFunction {
         spec: spec(function),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn save(user: &str, role: Role) -> Action {
-    Action::SaveUser {
+    Action::Access(AccessAction::SaveUser {
         name: user.to_owned(),
         user: User {
             password_hash: "another hash".to_owned(),
@@ -49,7 +50,7 @@ fn save(user: &str, role: Role) -> Action {
             namespaces: None,
         },
         expect: Expect::Present,
-    }
+    })
 }
 
 fn id(token: &str) -> SessionId {
@@ -63,24 +64,28 @@ fn each_change_is_open_to_some_and_closed_to_others() {
         function: name(function),
         failed: None,
     };
-    let world = world().does(Action::QueueCalls {
+    let world = world().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 1,
         calls: vec![call("env"), call("env.shop")],
         fired: BTreeMap::new(),
     });
-    let secret = |namespace: &str| Action::PutSecret {
-        name: SecretName::new(namespace, "key"),
-        value: Sealed::default(),
-        expect: Expect::Any,
+    let secret = |namespace: &str| {
+        Action::Function(FunctionAction::PutSecret {
+            name: SecretName::new(namespace, "key"),
+            value: Sealed::default(),
+            expect: Expect::Any,
+        })
     };
-    let retry = |calls: &[u64]| Action::RetryCalls {
-        calls: calls.iter().copied().collect(),
+    let retry = |calls: &[u64]| {
+        Action::Queue(QueueAction::RetryCalls {
+            calls: calls.iter().copied().collect(),
+        })
     };
-    let put_image = Action::PutImage {
+    let put_image = Action::Function(FunctionAction::PutImage {
         name: "team/hello:1".to_owned(),
         facts: Arc::new(ImageFacts::nowhere(String::new(), Timestamp::default())),
-    };
+    });
     let code = "silver-otter".to_owned();
     for (action, who) in [
         (deploy("env"), "ada dora"),
@@ -91,21 +96,27 @@ fn each_change_is_open_to_some_and_closed_to_others() {
         (retry(&[0, 1]), "ada dora"),
         (retry(&[7]), "ada dora vera"),
         (put_image, "ada dora"),
-        (Action::SetSleep { after_s: None }, "ada dora"),
-        (Action::RemoveNode { id: pi(1) }, "ada"),
         (
-            Action::RemoveNamespace {
+            Action::Settings(SettingsAction::SetSleep { after_s: None }),
+            "ada dora",
+        ),
+        (Action::Node(NodeAction::RemoveNode { id: pi(1) }), "ada"),
+        (
+            Action::Access(AccessAction::RemoveNamespace {
                 name: "shop".to_owned(),
-            },
+            }),
             "ada",
         ),
-        (Action::EndLesson { code, keep: true }, "ada"),
+        (
+            Action::Lesson(LessonAction::EndLesson { code, keep: true }),
+            "ada",
+        ),
         (save("vic", Role::Admin), "ada"),
         (save("vic", Role::Viewer), "ada vic"),
         (
-            Action::RemoveUser {
+            Action::Access(AccessAction::RemoveUser {
                 name: "vic".to_owned(),
-            },
+            }),
             "ada",
         ),
     ] {
@@ -115,10 +126,12 @@ fn each_change_is_open_to_some_and_closed_to_others() {
 
 #[test]
 fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namespace() {
-    let secret = |name: &str| Action::PutSecret {
-        name: SecretName::new("openfaas-fn", name),
-        value: Sealed::default(),
-        expect: Expect::Any,
+    let secret = |name: &str| {
+        Action::Function(FunctionAction::PutSecret {
+            name: SecretName::new("openfaas-fn", name),
+            value: Sealed::default(),
+            expect: Expect::Any,
+        })
     };
     let world = world().user("omar", Role::Deployer, Some("openfaas-fn"));
     assert_eq!(allowed(&world, &secret("key")), "ada dora omar");
@@ -137,19 +150,23 @@ fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namesp
 
 #[test]
 fn everybody_ends_their_own_sessions_and_tokens_and_admins_those_of_all() {
-    let token = |user: &str, text: &str| Action::PutToken {
-        id: id(text),
-        token: Token {
-            user: user.to_owned(),
-            name: "CI".to_owned(),
-            created: Timestamp::default(),
-            expires: None,
-        },
+    let token = |user: &str, text: &str| {
+        Action::Access(AccessAction::PutToken {
+            id: id(text),
+            token: Token {
+                user: user.to_owned(),
+                name: "CI".to_owned(),
+                created: Timestamp::default(),
+                expires: None,
+            },
+        })
     };
-    let session = |user: &str, text: &str| Action::OpenSession {
-        id: id(text),
-        user: user.to_owned(),
-        client: None,
+    let session = |user: &str, text: &str| {
+        Action::Access(AccessAction::OpenSession {
+            id: id(text),
+            user: user.to_owned(),
+            client: None,
+        })
     };
     let world = world()
         .does(token("ines", "a"))
@@ -157,11 +174,15 @@ fn everybody_ends_their_own_sessions_and_tokens_and_admins_those_of_all() {
         .does(session("ines", "a"))
         .does(session("vic", "b"));
     assert_eq!(allowed(&world, &token("ines", "c")), "ada ines");
-    let close = |ids: &[SessionId]| Action::CloseSessions {
-        ids: ids.iter().copied().collect(),
+    let close = |ids: &[SessionId]| {
+        Action::Access(AccessAction::CloseSessions {
+            ids: ids.iter().copied().collect(),
+        })
     };
-    let remove = |ids: &[SessionId]| Action::RemoveTokens {
-        ids: ids.iter().copied().collect(),
+    let remove = |ids: &[SessionId]| {
+        Action::Access(AccessAction::RemoveTokens {
+            ids: ids.iter().copied().collect(),
+        })
     };
     let ends: [fn(&[SessionId]) -> Action; 2] = [close, remove];
     for end in ends {
@@ -187,8 +208,8 @@ fn lesson() -> World {
         colour: 0,
     };
     let code = || CODE.to_owned();
-    let start = Action::StartLesson { code: code(), lesson };
-    world().does(start).does(Action::JoinLesson {
+    let start = LessonAction::StartLesson { code: code(), lesson };
+    world().does(start).does(LessonAction::JoinLesson {
         code: code(),
         namespace: "zoe".to_owned(),
         pupil,
@@ -201,12 +222,12 @@ fn lesson() -> World {
 fn pupils_change_nothing_while_their_lesson_is_paused_and_their_teacher_does() {
     let world = lesson();
     assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora zoe");
-    let world = world.does(Action::PauseLesson {
+    let world = world.does(LessonAction::PauseLesson {
         code: CODE.to_owned(),
         paused: true,
     });
     assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora");
-    let sign_out = Action::CloseSessions { ids: [].into() };
+    let sign_out = Action::Access(AccessAction::CloseSessions { ids: [].into() });
     assert!(check(&world.state, "zoe", &sign_out).is_ok());
 }
 
@@ -255,7 +276,7 @@ fn a_refusal_says_what_is_missing_and_who_can_help() {
         ),
         (
             "vera",
-            Action::SetSleep { after_s: None },
+            Action::Settings(SettingsAction::SetSleep { after_s: None }),
             "this concerns the whole bramble, and you change things only in shop: ask an admin",
         ),
         ("ben", deploy("env"), "the user ben was removed: ask an admin"),

@@ -1,9 +1,9 @@
 use api::{Cpu, Memory, Quota, Timestamp};
 
 use crate::{
-    LeaderMemory, Outcome, Refusal,
+    FunctionAction, LeaderMemory, Outcome, PlacementAction, Refusal,
     access::namespaces::Namespace,
-    state::command::{Action, Expect},
+    state::{action::Action, command::Expect},
     testing::{World, bramble, moment, name, spec},
     views,
 };
@@ -26,7 +26,7 @@ fn limited(world: World, quota: Quota) -> World {
 /// What a deployment of `function` is refused for, if it is.
 fn refused(world: &mut World, function: &str) -> Option<String> {
     let (spec, expect) = (spec(function), Expect::Any);
-    match world.apply(Action::PutFunction { spec, expect }) {
+    match world.apply(FunctionAction::PutFunction { spec, expect }) {
         Outcome::Refused(Refusal::Quota(sentence)) => Some(sentence),
         Outcome::Applied(_) => None,
         other => panic!("{other}"),
@@ -114,7 +114,9 @@ fn whoever_may_take_much_memory_requests_it_and_nobody_takes_a_whole_pi() {
         ("env", (None, 64)),
     ] {
         let (spec, expect) = (spec(function), Expect::Any);
-        let Action::PutFunction { spec, .. } = world.state.counted(Action::PutFunction { spec, expect })
+        let Action::Function(FunctionAction::PutFunction { spec, .. }) = world
+            .state
+            .counted(Action::Function(FunctionAction::PutFunction { spec, expect }))
         else {
             panic!("it is another action");
         };
@@ -136,7 +138,7 @@ fn what_is_there_when_a_quota_is_lowered_may_stay_and_shrink_and_not_grow() {
         .deployed("env.shop")
         .scaled("env.shop", 4)
         .scaled("env.shop", 3);
-    let more = Action::ScaleFunction {
+    let more = PlacementAction::ScaleFunction {
         name: name("env.shop"),
         replicas: 4,
         reason: String::new(),
@@ -170,6 +172,11 @@ fn a_function_that_sleeps_is_not_woken_beyond_the_quota_and_calls_learn_why() {
     );
     assert_eq!(problem("two.shop"), None);
     let plan = world.scaled("two.shop", 0).plan();
-    let wakes = |action: &Action| matches!(action, Action::ScaleFunction { replicas: 1, .. });
+    let wakes = |action: &Action| {
+        matches!(
+            action,
+            Action::Placement(PlacementAction::ScaleFunction { replicas: 1, .. })
+        )
+    };
     assert!(plan.actions.iter().any(wakes), "there is room again");
 }

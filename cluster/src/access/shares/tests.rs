@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
-    Action, Outcome, Refusal,
+    Action, BackupAction, FunctionAction, KvAction, LessonAction, Outcome, QueueAction, Refusal,
     access::namespaces::Namespace,
     backup::items,
     functions::secrets::SecretName,
@@ -33,7 +33,7 @@ impl World {
             is_paused: false,
         };
         let join = |world: Self, name: &&str| {
-            world.does(Action::JoinLesson {
+            world.does(LessonAction::JoinLesson {
                 code: code(),
                 namespace: (*name).to_owned(),
                 pupil: Pupil {
@@ -45,9 +45,10 @@ impl World {
                 client: None,
             })
         };
-        pupils
-            .iter()
-            .fold(self.does(Action::StartLesson { code: code(), lesson }), join)
+        pupils.iter().fold(
+            self.does(LessonAction::StartLesson { code: code(), lesson }),
+            join,
+        )
     }
 
     /// Does what the leader does with a user's change.
@@ -67,24 +68,24 @@ fn text(bytes: u64) -> String {
 }
 
 fn secret(namespace: &str, name: &str, bytes: u64) -> Action {
-    Action::PutSecret {
+    Action::Function(FunctionAction::PutSecret {
         name: SecretName::new(namespace, name),
         value: Sealed(text(((bytes + 28) * 4).div_ceil(3))),
         expect: Expect::Any,
-    }
+    })
 }
 
 /// Deploys version `number` of a function with `bytes` of code.
 fn save(function: &str, number: u64, bytes: u64) -> Action {
     let files = BTreeMap::from([("handler.py".to_owned(), format!("{number}{}", text(bytes)))]);
-    Action::DeploySource {
+    Action::Function(FunctionAction::DeploySource {
         spec: spec(&format!(r#"{function},"image":"bramble/python""#)),
         source: Arc::new(Source {
             runtime: Runtime::Python,
             files,
         }),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn with_share(resource: Resource, share: u64) -> Namespace {
@@ -165,12 +166,14 @@ fn an_admin_lowers_a_share_within_the_allowed_range() {
 #[test]
 fn long_variables_count_as_settings() {
     let mut world = bramble().class(&["ada"]);
-    let deploy = |function: &str| Action::PutFunction {
-        spec: spec(&format!(
-            r#"{function}.ada,"envVars":{{"a":"{}"}}"#,
-            text(100 * KIB)
-        )),
-        expect: Expect::Any,
+    let deploy = |function: &str| {
+        Action::Function(FunctionAction::PutFunction {
+            spec: spec(&format!(
+                r#"{function}.ada,"envVars":{{"a":"{}"}}"#,
+                text(100 * KIB)
+            )),
+            expect: Expect::Any,
+        })
     };
     for function in ["a", "b", "c", "d", "e", "e"] {
         world.request(deploy(function)).unwrap();
@@ -222,7 +225,9 @@ fn a_full_default_namespace_leaves_room_for_pupils_and_its_backup_can_be_restore
 
     let (revision, items) = (world.state.revision, items(&world.state));
     let mut restored = bramble();
-    restored.request(Action::Restore { revision, items }).unwrap();
+    restored
+        .request(Action::Backup(BackupAction::Restore { revision, items }))
+        .unwrap();
     assert_eq!(restored.state.functions().len(), 65);
 }
 
@@ -243,7 +248,7 @@ fn one_pupils_keys_leave_room_for_the_others() {
     let mut make = |writes: &[Write]| {
         let kv::Plan { functions, answers } =
             kv::plan(&world.state, &Allowances::default(), writes, moment(0));
-        world.apply(Action::WriteKeys { functions });
+        world.apply(KvAction::WriteKeys { functions });
         answers
     };
     let answers = make(&[0, 1, 2, 3].map(|key| put("a.ada", key, large())));
@@ -272,7 +277,7 @@ fn calls_for_namespaces_that_do_not_exist_have_one_share_together() {
         function: name(&format!("env.nowhere-{number}")),
         failed: None,
     };
-    let world = bramble().does(Action::QueueCalls {
+    let world = bramble().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 312 * KIB,
         calls: (0..312).map(call).collect(),

@@ -1,7 +1,7 @@
 use api::{sync::Phase, totals::FunctionTotals};
 
 use crate::{
-    Action, Outcome,
+    AccessAction, Action, FunctionAction, LeaderAction, Outcome, PlacementAction,
     access::permissions::Role,
     placement::FunctionPrecondition,
     state::{
@@ -30,7 +30,7 @@ fn a_function_is_created_only_where_there_is_none_and_updated_only_where_there_i
     let there = Outcome::Refused(Refusal::AlreadyExists(name("env")));
     assert_eq!(world.apply(put("env", Expect::Absent)), there);
     assert_eq!(
-        world.apply(Action::ScaleFunction {
+        world.apply(PlacementAction::ScaleFunction {
             name: name("sleep"),
             replicas: 1,
             reason: String::new(),
@@ -70,13 +70,13 @@ fn scaling_stays_within_the_labels_and_zero_is_allowed() {
 fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
     let decided = |world: &World, replicas| {
         let function = world.state.function(&name("env")).unwrap();
-        Action::Rescale {
+        Action::Placement(PlacementAction::Rescale {
             name: name("env"),
             relies_on: FunctionPrecondition::of(function),
             scaled_by_load: function.scaled_by_load,
             replicas,
             reason: "9 requests in flight, 3 for each replica".to_owned(),
-        }
+        })
     };
     let mut world = bramble().deployed("env").scaled("env", 3);
     let late = decided(&world, 1);
@@ -96,7 +96,7 @@ fn a_function_that_is_removed_and_deployed_again_has_another_version() {
     let world = bramble().deployed("env");
     let first = world.state.function(&name("env")).unwrap().version;
     let world = world
-        .does(Action::RemoveFunction { name: name("env") })
+        .does(FunctionAction::RemoveFunction { name: name("env") })
         .deployed("env");
     assert!(world.state.function(&name("env")).unwrap().version > first);
 }
@@ -107,7 +107,7 @@ fn removing_a_function_drains_its_replicas_until_their_nodes_let_go() {
         .nodes(1)
         .deployed("env")
         .settled()
-        .does(Action::RemoveFunction { name: name("env") });
+        .does(FunctionAction::RemoveFunction { name: name("env") });
     assert!(
         world
             .state
@@ -121,7 +121,7 @@ fn removing_a_function_drains_its_replicas_until_their_nodes_let_go() {
 
 #[test]
 fn users_are_kept_and_totals_only_for_functions_that_exist() {
-    let world = bramble().deployed("env").does(Action::PutUser {
+    let world = bramble().deployed("env").does(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: "$argon2id$…".to_owned(),
         role: Role::Admin,
@@ -131,13 +131,13 @@ fn users_are_kept_and_totals_only_for_functions_that_exist() {
         base: 7,
         ..FunctionTotals::default()
     };
-    let world = world.does(Action::CheckpointTotals {
+    let world = world.does(LeaderAction::CheckpointTotals {
         totals: [(name("env"), totals.clone()), (name("gone"), totals)].into(),
     });
     assert_eq!(world.state.totals().len(), 1);
     assert!(
         world
-            .does(Action::RemoveFunction { name: name("env") })
+            .does(FunctionAction::RemoveFunction { name: name("env") })
             .state
             .totals()
             .is_empty()

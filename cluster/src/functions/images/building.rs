@@ -13,10 +13,7 @@ use api::{
 use super::{variant, with_docker};
 use crate::{
     nodes::reports::Reports,
-    state::{
-        State,
-        versions::{SOURCE, is_before},
-    },
+    state::{State, versions::Release},
 };
 
 /// What is known of a build before it begins.
@@ -64,7 +61,7 @@ pub fn builders(
         let held = reports.held(id).unwrap_or_default();
         let has = |name: &&String| held.iter().any(|image| image.names.contains(*name));
         let rank = (
-            !is_before(&node.facts.version, SOURCE),
+            Release::of(&node.facts.version) >= Release::V0_6,
             !short.contains(&id),
             build.names.iter().filter(has).count(),
             vitals.map_or(Memory::ZERO, |vitals| vitals.memory_available),
@@ -198,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_node_of_an_earlier_version_builds_only_where_there_is_no_other() {
-        let new = |facts: &mut api::NodeFacts| "0.4.0".clone_into(&mut facts.version);
+        let new = |facts: &mut api::NodeFacts| "0.6.0".clone_into(&mut facts.version);
         let world = bramble().nodes(1).node_with(2, 900, new);
         let memory = heard(&world, &[(1, 900, ROOM, &[]), (2, 100, ROOM, &[])]);
         let chosen = chosen(&world, &memory, &[], &[]);

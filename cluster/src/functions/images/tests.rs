@@ -101,7 +101,7 @@ fn what_was_sent_to_the_bramble_goes_before_everything_else() {
     let world = bramble().nodes(2);
     let sent = held(5, 1, &["team/hello:1"]);
     let facts = pushed(&world.state, "team/hello:1", &sent, pi(2), at());
-    let world = world.does(Action::PutImage {
+    let world = world.does(FunctionAction::PutImage {
         name: "team/hello:1".to_owned(),
         facts: Arc::new(facts),
     });
@@ -137,7 +137,7 @@ fn what_was_built_on_a_node_after_an_image_was_sent_is_meant_by_their_name() {
         pi(1),
         Timestamp::from_millis(50_000),
     );
-    let world = world.does(Action::PutImage {
+    let world = world.does(FunctionAction::PutImage {
         name: "hello:1".to_owned(),
         facts: Arc::new(facts),
     });
@@ -176,7 +176,7 @@ fn a_node_that_is_asked_again_is_believed() {
 fn an_image_sent_for_another_platform_is_added_to_the_name() {
     let world = bramble().nodes(1);
     let arm64 = pushed(&world.state, "hello:1", &held(1, 0, &[]), pi(1), at());
-    let world = world.does(Action::PutImage {
+    let world = world.does(FunctionAction::PutImage {
         name: "hello:1".to_owned(),
         facts: Arc::new(arm64),
     });
@@ -327,17 +327,19 @@ fn a_late_answer_is_not_pinned_to_another_version_nor_over_what_was_found() {
     let figlet = r#"figlet,"image":"ghcr.io/x/figlet""#;
     let world = bramble().nodes(1).deployed(figlet);
     let version = world.state.function(&name("figlet")).unwrap().version;
-    let pin = |digest: &str| Action::PinImage {
-        function: name("figlet"),
-        version,
-        facts: Arc::new(ImageFacts {
-            digest: digest.to_owned(),
-            source: ImageSource::Registry,
-            variants: BTreeMap::new(),
-            resolved_at: at(),
-            problem: None,
-            problem_i18n: None,
-        }),
+    let pin = |digest: &str| {
+        Action::Function(FunctionAction::PinImage {
+            function: name("figlet"),
+            version,
+            facts: Arc::new(ImageFacts {
+                digest: digest.to_owned(),
+                source: ImageSource::Registry,
+                variants: BTreeMap::new(),
+                resolved_at: at(),
+                problem: None,
+                problem_i18n: None,
+            }),
+        })
     };
     let mut world = world.does(pin("sha256:a"));
     assert!(matches!(world.apply(pin("sha256:b")), crate::Outcome::Refused(_)));
@@ -402,7 +404,7 @@ fn an_image_goes_where_there_is_the_most_room_and_nowhere_where_there_is_none() 
 #[test]
 fn a_function_uses_what_its_image_meant_when_it_was_deployed() {
     let put = |world: World, facts: &ImageFacts| {
-        world.does(Action::PutImage {
+        world.does(FunctionAction::PutImage {
             name: "team/hello:1".to_owned(),
             facts: Arc::new(facts.clone()),
         })
@@ -412,7 +414,7 @@ fn a_function_uses_what_its_image_meant_when_it_was_deployed() {
     let facts = pushed(&world.state, "team/hello:1", &old, pi(1), at());
     let world = put(world, &facts).deployed(r#"hello,"image":"team/hello:1""#);
     let version = world.state.function(&name("hello")).unwrap().version;
-    let world = world.does(Action::PinImage {
+    let world = world.does(FunctionAction::PinImage {
         function: name("hello"),
         version,
         facts: Arc::new(facts),

@@ -1,5 +1,5 @@
 use crate::{
-    Action, Outcome, Refusal, State,
+    Action, FunctionAction, NodeAction, Outcome, Refusal, State,
     functions::secrets::SecretName,
     sealed::Sealed,
     state::command::Expect,
@@ -7,20 +7,22 @@ use crate::{
 };
 
 fn put_secret(name: &str, expect: Expect) -> Action {
-    Action::PutSecret {
+    Action::Function(FunctionAction::PutSecret {
         name: SecretName::new("openfaas-fn", name),
         value: Sealed("sealed".to_owned()),
         expect,
-    }
+    })
 }
 
 #[test]
 fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of_new_values() {
     let deployed = r#"env,"secrets":["api-key"]"#;
     let mut world = bramble().nodes(2);
-    let put = |expect| Action::PutFunction {
-        spec: spec(deployed),
-        expect,
+    let put = |expect| {
+        Action::Function(FunctionAction::PutFunction {
+            spec: spec(deployed),
+            expect,
+        })
     };
     let missing = SecretName::new("openfaas-fn", "api-key");
     assert_eq!(
@@ -70,13 +72,13 @@ fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of
             .is_ok()
     );
     assert_eq!(world.state.generation(home), before, "it is none of its business");
-    let removed = world.apply(Action::RemoveSecret {
+    let removed = world.apply(FunctionAction::RemoveSecret {
         name: missing.clone(),
     });
     assert!(removed.into_result().is_ok());
     assert_eq!(told(&world.state), [].into());
     assert_eq!(
-        world.apply(Action::RemoveSecret {
+        world.apply(FunctionAction::RemoveSecret {
             name: missing.clone()
         }),
         Outcome::Refused(Refusal::NoSuchSecret(missing))
@@ -86,10 +88,12 @@ fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of
 #[test]
 fn the_brambles_key_is_given_to_several_controllers_but_never_replaced() {
     let mut world = bramble().nodes(2);
-    let put = |number, id: &str| Action::PutKey {
-        node: pi(number),
-        id: id.to_owned(),
-        key: Sealed("closed".to_owned()),
+    let put = |number, id: &str| {
+        Action::Function(FunctionAction::PutKey {
+            node: pi(number),
+            id: id.to_owned(),
+            key: Sealed("closed".to_owned()),
+        })
     };
     assert!(world.apply(put(1, "a")).into_result().is_ok());
     assert!(world.apply(put(2, "a")).into_result().is_ok());
@@ -99,21 +103,23 @@ fn the_brambles_key_is_given_to_several_controllers_but_never_replaced() {
 
 #[test]
 fn the_last_key_is_never_forgotten_whoever_leaves() {
-    let key = |node: u128| Action::PutKey {
-        node: pi(node),
-        id: "one".to_owned(),
-        key: Sealed("c2VhbGVk".to_owned()),
+    let key = |node: u128| {
+        Action::Function(FunctionAction::PutKey {
+            node: pi(node),
+            id: "one".to_owned(),
+            key: Sealed("c2VhbGVk".to_owned()),
+        })
     };
     let mut world = bramble()
         .node_with(1, 1024, |_| {})
         .node_with(2, 1024, |_| {})
         .does(key(1))
         .does(key(2));
-    world = world.does(Action::RemoveNode { id: pi(1) });
+    world = world.does(NodeAction::RemoveNode { id: pi(1) });
     assert_eq!(world.state.keyring().keys.len(), 1);
-    world = world.does(Action::RemoveNode { id: pi(2) });
+    world = world.does(NodeAction::RemoveNode { id: pi(2) });
     assert_eq!(world.state.keyring().keys.len(), 1);
-    let other = Action::PutKey {
+    let other = FunctionAction::PutKey {
         node: pi(3),
         id: "two".to_owned(),
         key: Sealed("c2VhbGVk".to_owned()),

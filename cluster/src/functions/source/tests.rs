@@ -4,7 +4,7 @@ use api::ReplicaId;
 
 use super::*;
 use crate::{
-    Action, Command, LeaderMemory, Outcome, Refusal,
+    Action, Command, FunctionAction, LeaderMemory, Outcome, Refusal,
     leader::sync::desired,
     state::command::Expect,
     testing::{World, bramble, moment, name, pi, spec},
@@ -25,19 +25,19 @@ fn code(text: &str) -> Arc<Source> {
 
 /// A deployment of `hello` in Python; `rest` are further members of its JSON.
 fn deploy(rest: &str, text: &str) -> Action {
-    Action::DeploySource {
+    Action::Function(FunctionAction::DeploySource {
         spec: spec(&format!(r#"hello,"image":"bramble/python"{rest}"#)),
         source: code(text),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn change(text: &str, based_on: Option<u64>) -> Action {
-    Action::ChangeSource {
+    Action::Function(FunctionAction::ChangeSource {
         name: name("hello"),
         source: code(text),
         based_on,
-    }
+    })
 }
 
 /// Two nodes that know source code, and `hello` with a replica on each.
@@ -125,7 +125,7 @@ fn from_code_to_an_image_and_back_replicas_are_replaced_and_versions_are_kept() 
     world = world.does(deploy("", "two")).settled();
     assert_eq!(given(&world.state), Some("two"));
     assert_eq!(function(&world).sources().count(), 2);
-    world = world.does(Action::RemoveFunction { name: name("hello") });
+    world = world.does(FunctionAction::RemoveFunction { name: name("hello") });
     assert_eq!(given(&world.state), None);
 }
 
@@ -177,10 +177,12 @@ fn the_newest_versions_are_kept_as_far_as_they_fit() {
 fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() {
     let mut world = bramble();
     let long = "x".repeat(200_000);
-    let write = |function: usize, number: usize| Action::DeploySource {
-        spec: spec(&format!(r#"f{function},"image":"bramble/python""#)),
-        source: code(&format!("{number}{long}")),
-        expect: Expect::Any,
+    let write = |function: usize, number: usize| {
+        Action::Function(FunctionAction::DeploySource {
+            spec: spec(&format!(r#"f{function},"image":"bramble/python""#)),
+            source: code(&format!("{number}{long}")),
+            expect: Expect::Any,
+        })
     };
     let all = (0..20).flat_map(|function| (0..5).map(move |number| (function, number)));
     let refused = all

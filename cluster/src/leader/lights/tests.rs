@@ -6,7 +6,7 @@ use api::{
 
 use super::*;
 use crate::{
-    Action,
+    NodeAction, SettingsAction,
     leader::sync,
     testing::{World, bramble, counters, moment, pi, report},
 };
@@ -59,7 +59,7 @@ fn said(world: &World, problems: &[Warning], number: u128) -> LightSignal {
 
 #[test]
 fn the_master_and_the_others_at_rest_say_who_they_are() {
-    let world = bramble().nodes(2).does(Action::Lead { id: pi(1) });
+    let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     assert_eq!(
         (said(&world, &[], 1), said(&world, &[], 2)),
         (LightSignal::Leader, LightSignal::Joined)
@@ -118,7 +118,7 @@ fn who_answers_calls_works_and_the_calls_are_shared_out() {
 #[test]
 fn identify_lasts_until_its_time_and_wins_over_everything() {
     let until = NOON.wall.after(Duration::from_secs(60));
-    let world = bramble().nodes(2).does(Action::Identify {
+    let world = bramble().nodes(2).does(NodeAction::Identify {
         id: pi(2),
         until: Some(until),
     });
@@ -129,7 +129,7 @@ fn identify_lasts_until_its_time_and_wins_over_everything() {
     assert_eq!(said(&world, &[], 1), LightSignal::Joined);
     // The clock was a day behind when it was set.
     assert_eq!(at(Timestamp::from_millis(0)), LightSignal::Identify);
-    let world = world.does(Action::Identify {
+    let world = world.does(NodeAction::Identify {
         id: pi(2),
         until: None,
     });
@@ -138,7 +138,7 @@ fn identify_lasts_until_its_time_and_wins_over_everything() {
 
 #[test]
 fn a_leader_that_nobody_follows_says_that_all_are_cut_off() {
-    let world = bramble().nodes(2).does(Action::Lead { id: pi(1) });
+    let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     let mut memory = heard(&world, 0, &[]);
     memory.standstill = true;
     for number in [1, 2] {
@@ -149,7 +149,7 @@ fn a_leader_that_nobody_follows_says_that_all_are_cut_off() {
 
 #[test]
 fn a_clock_that_was_far_behind_makes_no_identify_endless() {
-    let world = bramble().nodes(1).does(Action::Identify {
+    let world = bramble().nodes(1).does(NodeAction::Identify {
         id: pi(1),
         until: Some(NOON.wall.after(LONGEST_IDENTIFY * 2)),
     });
@@ -158,7 +158,7 @@ fn a_clock_that_was_far_behind_makes_no_identify_endless() {
 
 #[test]
 fn lights_are_as_bright_as_somebody_wants_and_dark_in_quiet_hours() {
-    let world = bramble().nodes(1).does(Action::SetLights {
+    let world = bramble().nodes(1).does(SettingsAction::SetLights {
         settings: LightSettings {
             brightness: 80,
             quiet: Some("22:00-07:00".parse().unwrap()),

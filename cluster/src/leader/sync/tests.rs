@@ -7,7 +7,7 @@ use api::{
 
 use super::*;
 use crate::{
-    Outcome,
+    FunctionAction, LeaderAction, Outcome, SettingsAction,
     testing::{World, bramble, counters, facts, generation, ids, moment, name, pi, report},
 };
 
@@ -34,12 +34,12 @@ fn a_node_of_this_bramble_that_is_not_known_is_taken_in() {
     let action = one(hears(&world, 7, &report(&world.state, 7)));
     assert_eq!(
         action,
-        Action::AdmitNode {
+        Action::Node(NodeAction::AdmitNode {
             id: pi(7),
             facts: Box::new(facts(7, 924)),
             controller: false,
             awaited: false,
-        }
+        })
     );
     assert_eq!(
         answer(&world.state, pi(7), &report(&world.state, 7)),
@@ -50,7 +50,7 @@ fn a_node_of_this_bramble_that_is_not_known_is_taken_in() {
 
 #[test]
 fn a_removed_node_stays_out() {
-    let world = bramble().nodes(2).does(Action::RemoveNode { id: pi(2) });
+    let world = bramble().nodes(2).does(NodeAction::RemoveNode { id: pi(2) });
     assert_eq!(hears(&world, 2, &report(&world.state, 2)), Err(NotAdmitted));
 }
 
@@ -60,10 +60,10 @@ fn a_node_that_is_heard_again_is_up_again() {
     let action = one(hears(&world, 2, &report(&world.state, 2)));
     assert_eq!(
         action,
-        Action::MarkNode {
+        Action::Node(NodeAction::MarkNode {
             id: pi(2),
             phase: NodePhase::Up
-        }
+        })
     );
 }
 
@@ -126,11 +126,11 @@ fn a_draining_replica_is_gone_only_when_an_up_to_date_agent_has_it_no_more() {
     let action = one(hears(&world, 1, &report(&world.state, 1)));
     assert_eq!(
         action,
-        Action::ReplicaPhases {
+        Action::Placement(PlacementAction::ReplicaPhases {
             node: pi(1),
             changes: [].into(),
             gone: ids([1])
-        }
+        })
     );
     assert!(world.does(action).state.replicas().is_empty());
 }
@@ -297,7 +297,7 @@ fn a_new_function_of_an_old_name_begins_at_zero() {
     let checkpoint = memory.totals.checkpoint(&world.state).unwrap();
     let told = memory.totals.news(&world.state);
 
-    let remove = Action::RemoveFunction { name: name("env") };
+    let remove = FunctionAction::RemoveFunction { name: name("env") };
     let mut world = world.does(remove).deployed("env");
     // Under way when the function was removed.
     world.apply(checkpoint);
@@ -331,7 +331,7 @@ fn totals_go_on_from_what_an_earlier_version_kept() {
         ..FunctionTotals::default()
     };
     (1..=3).for_each(|incarnation| kept.observe(pi(1), incarnation, 100));
-    world.apply(Action::CheckpointTotals {
+    world.apply(LeaderAction::CheckpointTotals {
         totals: [(name("env"), kept)].into(),
     });
     let mut memory = LeaderMemory::new(&world.state, moment(0));
@@ -393,10 +393,10 @@ fn nodes_hear_at_once_which_replicas_may_sleep() {
     };
     assert!(may_sleep(&world).is_empty());
     let before = world.state.generation(pi(1));
-    let world = world.does(Action::SetSleep { after_s: Some(60) });
+    let world = world.does(SettingsAction::SetSleep { after_s: Some(60) });
     assert_eq!(may_sleep(&world), ["env"]);
     assert!(world.state.generation(pi(1)) > before);
-    let world = world.does(Action::SetSleep { after_s: None });
+    let world = world.does(SettingsAction::SetSleep { after_s: None });
     assert!(may_sleep(&world).is_empty());
 }
 

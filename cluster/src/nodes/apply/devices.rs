@@ -31,7 +31,7 @@ mod tests {
     use api::sync::Phase;
 
     use crate::{
-        Action, Command, Outcome, Refusal,
+        Action, Command, NodeAction, Outcome, Refusal,
         leader::sync::desired,
         testing::{bramble, facts, pi},
     };
@@ -42,9 +42,11 @@ mod tests {
     fn nothing_is_allowed_until_somebody_does_and_the_activity_says_who() {
         let mut world = bramble().node(1, 700);
         assert!(world.state.node(pi(1)).unwrap().devices_allowed.is_empty());
-        let allow = |devices: &str| Action::AllowDevices {
-            id: pi(1),
-            devices: devices.parse().unwrap(),
+        let allow = |devices: &str| {
+            Action::Node(NodeAction::AllowDevices {
+                id: pi(1),
+                devices: devices.parse().unwrap(),
+            })
         };
         for devices in ["gpio,i2c", ""] {
             let command = Command::by_user("ada", api::Timestamp::from_millis(9_000), allow(devices));
@@ -57,7 +59,7 @@ mod tests {
             told[0].text,
             "Functions may no longer use devices of pi-3b-plus-0001."
         );
-        let stranger = Action::AllowDevices {
+        let stranger = NodeAction::AllowDevices {
             id: pi(9),
             devices: "gpio".parse().unwrap(),
         };
@@ -83,7 +85,7 @@ mod tests {
         // A newly plugged-in device changes the epoch as well.
         let mut changed = facts(1, 850);
         changed.devices = "camera".parse().unwrap();
-        let world = world.does(Action::UpdateFacts {
+        let world = world.does(NodeAction::UpdateFacts {
             id: pi(1),
             facts: Box::new(changed),
         });
@@ -119,14 +121,14 @@ mod tests {
             .nodes(3)
             .allowed(2, "gpio")
             .down(2)
-            .does(Action::ReplaceNode {
+            .does(NodeAction::ReplaceNode {
                 id: pi(3),
                 old: pi(2),
             });
         let allowed = &world.state.node(pi(3)).unwrap().devices_allowed;
         assert_eq!(allowed.to_string(), "gpio");
         // A node that was removed and joins again starts without permissions.
-        let world = world.does(Action::RemoveNode { id: pi(3) }).node(3, 700);
+        let world = world.does(NodeAction::RemoveNode { id: pi(3) }).node(3, 700);
         assert!(world.state.node(pi(3)).unwrap().devices_allowed.is_empty());
     }
 }

@@ -74,7 +74,7 @@ impl Change<'_> {
 mod tests {
     use super::*;
     use crate::{
-        Action,
+        Action, FunctionAction,
         nodes::NodePhase,
         sealed::Sealed,
         testing::{World, bramble, pi},
@@ -93,11 +93,11 @@ mod tests {
     }
 
     fn key_of(number: u128) -> Action {
-        Action::PutKey {
+        Action::Function(FunctionAction::PutKey {
             node: pi(number),
             id: "key".to_owned(),
             key: Sealed(String::new()),
-        }
+        })
     }
 
     #[test]

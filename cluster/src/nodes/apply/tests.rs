@@ -1,7 +1,7 @@
 use api::sync::Phase;
 
 use crate::{
-    Action, Outcome,
+    Action, NodeAction, Outcome,
     nodes::NodePhase,
     state::outcome::Refusal,
     testing::{World, bramble, facts, pi},
@@ -11,7 +11,7 @@ use crate::{
 fn a_bramble_is_founded_once() {
     let mut world = bramble();
     assert!(world.state.is_founded());
-    let again = world.apply(Action::Found {
+    let again = world.apply(NodeAction::Found {
         name: "other".to_owned(),
     });
     assert_eq!(again, Outcome::Refused(Refusal::AlreadyFounded));
@@ -47,7 +47,7 @@ fn a_removed_node_takes_its_replicas_along_and_is_remembered() {
         .nodes(2)
         .deployed("env")
         .settled()
-        .does(Action::RemoveNode { id: pi(1) });
+        .does(NodeAction::RemoveNode { id: pi(1) });
     assert!(world.state.replicas().is_empty() && world.state.is_removed(pi(1)));
     let world = world.node(1, 700);
     assert!(!world.state.is_removed(pi(1)), "until someone admits it again");
@@ -60,7 +60,7 @@ fn facts_that_matter_for_placing_make_plans_stale_and_others_do_not() {
     let with = |change: fn(&mut api::NodeFacts)| {
         let mut facts = facts(1, 924);
         change(&mut facts);
-        let world = bramble().nodes(1).does(Action::UpdateFacts {
+        let world = bramble().nodes(1).does(NodeAction::UpdateFacts {
             id: pi(1),
             facts: Box::new(facts),
         });
@@ -94,14 +94,16 @@ fn a_node_that_comes_and_goes_says_so_each_time() {
 #[test]
 fn a_given_name_stays_whatever_the_node_calls_itself_and_no_two_are_the_same() {
     let mut world = bramble().node_with(1, 1024, |_| {}).node_with(2, 1024, |_| {});
-    let name_it = |node: u128, name: &str| Action::NameNode {
-        id: pi(node),
-        name: name.to_owned(),
+    let name_it = |node: u128, name: &str| {
+        Action::Node(NodeAction::NameNode {
+            id: pi(node),
+            name: name.to_owned(),
+        })
     };
     assert!(world.apply(name_it(1, "window-left")).into_result().is_ok());
     let taken = Outcome::Refused(Refusal::NameTaken("window-left".to_owned()));
     assert_eq!(world.apply(name_it(2, "window-left")), taken);
-    let told = Action::UpdateFacts {
+    let told = NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(facts(1, 1024)),
     };
@@ -111,7 +113,7 @@ fn a_given_name_stays_whatever_the_node_calls_itself_and_no_two_are_the_same() {
 
 #[test]
 fn a_node_that_was_refused_stays_out_until_somebody_admits_it() {
-    let refuse = Action::RefuseNode {
+    let refuse = NodeAction::RefuseNode {
         id: pi(9),
         name: "pi-4b-0009".to_owned(),
     };
@@ -122,7 +124,7 @@ fn a_node_that_was_refused_stays_out_until_somebody_admits_it() {
         .activity()
         .filter(|event| event.text.contains("was refused"));
     assert_eq!(told.count(), 1);
-    world = world.does(Action::AdmitNode {
+    world = world.does(NodeAction::AdmitNode {
         id: pi(9),
         facts: Box::new(facts(9, 1024)),
         controller: false,
@@ -133,7 +135,7 @@ fn a_node_that_was_refused_stays_out_until_somebody_admits_it() {
 
 #[test]
 fn a_node_that_is_let_in_takes_nothing_before_it_is_heard() {
-    let world = bramble().node(1, 724).does(Action::AdmitNode {
+    let world = bramble().node(1, 724).does(NodeAction::AdmitNode {
         id: pi(2),
         facts: Box::new(facts(2, 924)),
         controller: false,

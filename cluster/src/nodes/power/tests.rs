@@ -54,10 +54,10 @@ fn only_nodes_that_report_and_understand_it_are_told_to_go_off() {
     let reboot =
         |memory: &LeaderMemory, node| order(&world.state, &memory.reports, node, PowerAction::Reboot);
     let told = |nodes: &[u128]| {
-        Ok(Action::Power {
+        Ok(Action::Node(NodeAction::Power {
             action: PowerAction::Reboot,
             nodes: nodes.iter().map(|number| (pi(*number), 1)).collect(),
-        })
+        }))
     };
     hears(&mut memory, 1);
     assert_eq!(reboot(&memory, Some(pi(1))), told(&[1]));
@@ -71,7 +71,7 @@ fn only_nodes_that_report_and_understand_it_are_told_to_go_off() {
 
 #[test]
 fn an_order_is_taken_back_by_uncordoning_the_node() {
-    let uncordon = Action::Cordon {
+    let uncordon = NodeAction::Cordon {
         id: pi(2),
         cordoned: false,
     };

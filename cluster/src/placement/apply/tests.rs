@@ -1,7 +1,7 @@
 use api::sync::Phase;
 
 use crate::{
-    Action,
+    PlacementAction,
     testing::{World, bramble, changed, ids, pi},
 };
 
@@ -32,7 +32,7 @@ fn a_node_cannot_let_go_of_a_replica_that_is_wanted() {
         .nodes(1)
         .deployed("env")
         .settled()
-        .does(Action::ReplicaPhases {
+        .does(PlacementAction::ReplicaPhases {
             node: pi(1),
             changes: [].into(),
             gone: ids([1]),

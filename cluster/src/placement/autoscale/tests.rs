@@ -86,11 +86,11 @@ impl Scaled {
 fn a_decision_has_a_word() {
     let mut world = bramble().nodes(1).deployed("env");
     for (replicas, word) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
-        let action = Action::ScaleFunction {
+        let action = Action::Placement(PlacementAction::ScaleFunction {
             name: name("env"),
             replicas,
             reason: String::new(),
-        };
+        });
         assert_eq!(decision(&world.state, &action), Some((name("env"), word)));
         world = world.does(action);
     }

@@ -18,7 +18,7 @@ use crate::{
         Replica, capacity,
         schedule::{self, Draft, PlacementRequest},
     },
-    state::{State, command::Action},
+    state::{State, action::Action},
     time::Moment,
 };
 

@@ -14,13 +14,14 @@ use std::{
 use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
 
 use crate::{
+    PlacementAction,
     functions::Function,
     nodes::NodePhase,
     placement::{
         FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
         schedule::{self, Draft, PlacementRequest, Reason},
     },
-    state::command::Action,
+    state::action::Action,
 };
 
 pub(super) type Replicas<'a> = Vec<(ReplicaId, &'a Replica)>;
@@ -336,14 +337,14 @@ pub(super) fn assign(
         };
         Some((placement.node, relied))
     });
-    Action::Assign {
+    Action::Placement(PlacementAction::Assign {
         relies_on: Preconditions {
             functions: BTreeMap::from([(name.clone(), FunctionPrecondition::of(function))]),
             nodes: nodes.collect(),
         },
         place,
         drain,
-    }
+    })
 }
 
 /// Chooses the `number` most dispensable replicas: those that do not serve, then from the node that has the most of

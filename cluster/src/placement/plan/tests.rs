@@ -2,6 +2,7 @@ use api::sync::Phase;
 
 use super::*;
 use crate::{
+    FunctionAction,
     placement::Preconditions,
     state::outcome::{Outcome, Refusal, Stale},
     testing::{World, bramble, facts, name, pi},
@@ -23,7 +24,7 @@ fn new_version_fails(world: World) -> World {
             reason: "exits with code 1 right after its start".to_owned(),
             restarts: 1,
         };
-        world.does(Action::ReplicaPhases {
+        world.does(PlacementAction::ReplicaPhases {
             node,
             changes: [(id, change)].into(),
             gone: BTreeSet::new(),
@@ -46,7 +47,10 @@ fn nothing_is_planned_where_all_is_as_wanted() {
 #[test]
 fn the_first_plan_of_a_leader_says_that_it_leads() {
     let world = bramble().nodes(2);
-    assert_eq!(world.plan().actions, [Action::Lead { id: pi(1) }]);
+    assert_eq!(
+        world.plan().actions,
+        [Action::Node(NodeAction::Lead { id: pi(1) })]
+    );
 }
 
 #[test]
@@ -313,7 +317,7 @@ fn a_node_that_shrinks_gives_up_its_newest_replicas() {
         .scaled("env", 4)
         .settled();
     assert_eq!(world.spread("env"), [(1, 3), (2, 1)]);
-    let world = world.does(Action::UpdateFacts {
+    let world = world.does(NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(facts(1, 230)),
     });
@@ -335,7 +339,7 @@ fn a_replica_that_fails_where_it_can_never_run_goes_elsewhere() {
         .planned();
     assert_eq!(world.spread("figlet"), [(1, 1)]);
     // The node's platforms have changed: the card was moved to another board.
-    let world = world.reported(Phase::Failing).does(Action::UpdateFacts {
+    let world = world.reported(Phase::Failing).does(NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(api::NodeFacts {
             platforms: vec!["linux/arm/v6".parse().unwrap()],
@@ -371,7 +375,7 @@ fn a_plan_that_comes_too_late_is_refused() {
         let actions = world.plan().actions;
         let assign = actions
             .into_iter()
-            .find(|action| matches!(action, Action::Assign { .. }))
+            .find(|action| matches!(action, Action::Placement(PlacementAction::Assign { .. })))
             .unwrap();
         world = change(world);
         let before = world.state.clone();
@@ -387,7 +391,7 @@ fn a_plan_that_comes_too_late_is_refused() {
     assert_eq!(late(|world| world.scaled("env", 1)), env_changed);
     assert_eq!(
         late(|world| world
-            .does(Action::RemoveFunction { name: name("env") })
+            .does(FunctionAction::RemoveFunction { name: name("env") })
             .deployed("env")),
         env_changed
     );
@@ -396,7 +400,7 @@ fn a_plan_that_comes_too_late_is_refused() {
     assert_eq!(late(|world| world.cordoned(2)), node_changed);
     assert_eq!(late(|world| world.allowed(2, "gpio")), node_changed);
     assert_eq!(
-        late(|world| world.does(Action::RemoveNode { id: pi(2) })),
+        late(|world| world.does(NodeAction::RemoveNode { id: pi(2) })),
         node_changed
     );
     let full = late(|world| {
@@ -420,13 +424,13 @@ fn a_placement_must_say_what_it_relied_on() {
         .plan()
         .actions
         .into_iter()
-        .find(|action| matches!(action, Action::Assign { .. }))
+        .find(|action| matches!(action, Action::Placement(PlacementAction::Assign { .. })))
         .unwrap();
-    let Action::Assign { place, drain, .. } = assign else {
+    let Action::Placement(PlacementAction::Assign { place, drain, .. }) = assign else {
         unreachable!()
     };
     let relies_on = Preconditions::default();
-    let outcome = world.apply(Action::Assign {
+    let outcome = world.apply(PlacementAction::Assign {
         relies_on,
         place,
         drain,
@@ -467,7 +471,7 @@ fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
         .allowed(1, "gpio")
         .deployed(r#"blink,"annotations":{"bramble.devices":"gpio"}"#)
         .settled();
-    let world = world.does(Action::UpdateFacts {
+    let world = world.does(NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(facts(1, 924)),
     });
@@ -481,7 +485,7 @@ fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
         reason: String::new(),
         restarts: 1,
     };
-    let world = world.does(Action::ReplicaPhases {
+    let world = world.does(PlacementAction::ReplicaPhases {
         node: pi(1),
         changes: [(id, change)].into(),
         gone: BTreeSet::new(),

@@ -15,7 +15,7 @@ use proptest::{
 
 use super::*;
 use crate::{
-    Action, Command,
+    Action, Command, FunctionAction, QueueAction,
     state::command::Expect,
     testing::{bramble, name, spec},
 };
@@ -95,11 +95,13 @@ impl Link {
         let annotations = &mut Arc::make_mut(&mut spec).annotations;
         annotations.insert("topic".to_owned(), topics.to_owned());
         let expect = Expect::Any;
-        self.apply(Action::PutFunction { spec, expect });
+        self.apply(Action::Function(FunctionAction::PutFunction { spec, expect }));
     }
 
     fn remove(&mut self, function: &str) {
-        self.apply(Action::RemoveFunction { name: name(function) });
+        self.apply(Action::Function(FunctionAction::RemoveFunction {
+            name: name(function),
+        }));
     }
 
     fn change_leader(&mut self) {
@@ -141,7 +143,7 @@ impl Link {
     fn save(&mut self) {
         if self.state.mqtt() != Some(self.session.record()) {
             let record = Arc::new(self.session.record().clone());
-            self.apply(Action::RecordMqtt { record });
+            self.apply(Action::Queue(QueueAction::RecordMqtt { record }));
         }
     }
 

@@ -4,7 +4,7 @@ use api::v1::Trigger;
 
 use super::*;
 use crate::{
-    Action, Command,
+    BackupAction, Command, FunctionAction, QueueAction,
     functions::secrets::SecretName,
     sealed::Sealed,
     state::command::Expect,
@@ -20,7 +20,10 @@ fn at(text: &str) -> Timestamp {
 fn deploy(state: &mut State, now: &str, annotations: &str) {
     let spec = spec(&format!(r#"bell,"annotations":{{{annotations}}}"#));
     let expect = Expect::Any;
-    state.apply(Command::by_bramble(at(now), Action::PutFunction { spec, expect }));
+    state.apply(Command::by_bramble(
+        at(now),
+        FunctionAction::PutFunction { spec, expect },
+    ));
 }
 
 /// A bramble whose function `bell` was deployed at noon.
@@ -38,13 +41,13 @@ fn stored(annotations: &str) -> State {
     let expect = Expect::Any;
     state.apply(Command::by_bramble(
         at(NOON),
-        Action::PutFunction { spec, expect },
+        FunctionAction::PutFunction { spec, expect },
     ));
     state
 }
 
 fn add_broker(state: &mut State) {
-    let secret = Action::PutSecret {
+    let secret = FunctionAction::PutSecret {
         name: SecretName::new("openfaas-fn", "mqtt-broker"),
         value: Sealed::default(),
         expect: Expect::Any,
@@ -70,7 +73,7 @@ fn shown(state: &State, now: &str) -> Option<Trigger> {
 
 fn runs(state: &mut State, now: &str) -> bool {
     let due = due(state, &Memory::default(), at(now), "UTC").runs;
-    let action = Action::QueueCalls {
+    let action = QueueAction::QueueCalls {
         file: String::new(),
         bytes: 0,
         calls: Vec::new(),
@@ -183,7 +186,10 @@ fn a_stored_schedule_without_the_cron_topic_is_dormant_until_it_is_deployed_agai
         let stored = stored(&annotations);
         let mut restored = bramble().state;
         let (revision, items) = (stored.revision(), crate::backup::items(&stored));
-        restored.apply(Command::by_bramble(at(NOON), Action::Restore { revision, items }));
+        restored.apply(Command::by_bramble(
+            at(NOON),
+            BackupAction::Restore { revision, items },
+        ));
         for mut state in [stored, restored] {
             assert!(!runs(&mut state, "2026-12-18T12:01:00Z"));
             let dormant = shown(&state, NOON).unwrap();

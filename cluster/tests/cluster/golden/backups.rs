@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{Revision, Timestamp, light::LightSettings};
 use cluster::{
-    Action, Command, Outcome, State,
+    Action, BackupAction, Command, FunctionAction, Outcome, SettingsAction, State,
     access::{namespaces::Namespace, permissions::Role, users::User},
     backup::{Item, KeptFunction},
     functions::{secrets::SecretName, source::SourceVersion},
@@ -27,8 +27,10 @@ fn sticks() -> StickBackups {
 
 /// One of each kind.
 fn items() -> Vec<Item> {
-    let (Action::SetGateway { settings }, Action::DeploySource { spec, .. }) =
-        (set_gateway(), deploy_source("1", "two"))
+    let (
+        Action::Settings(SettingsAction::SetGateway { settings }),
+        Action::Function(FunctionAction::DeploySource { spec, .. }),
+    ) = (set_gateway(), deploy_source("1", "two"))
     else {
         unreachable!("they are these actions")
     };
@@ -93,18 +95,18 @@ fn items() -> Vec<Item> {
 
 #[test]
 fn backups_are_written_as_they_always_were() {
-    let set = Action::SetStickBackups {
+    let set = Action::Settings(SettingsAction::SetStickBackups {
         sticks: Some(sticks()),
-    };
-    let note = Action::NoteBackup {
+    });
+    let note = Action::Backup(BackupAction::NoteBackup {
         text: "The USB stick in pi-3b-plus-7f2a can be taken out.".to_owned(),
         node: Some(id()),
         saved: true,
-    };
-    let restore = Action::Restore {
+    });
+    let restore = Action::Backup(BackupAction::Restore {
         revision: Revision(42),
         items: items(),
-    };
+    });
     let mut state = State::default();
     for action in [&set, &note] {
         let outcome = state.apply(Command::by_bramble(AT, action.clone()));

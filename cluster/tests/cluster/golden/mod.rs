@@ -31,7 +31,8 @@ use api::{
     versioned::Versioned,
 };
 use cluster::{
-    Action, Command, Outcome, Refusal, State,
+    AccessAction, Action, Command, FunctionAction, KvAction, LeaderAction, NodeAction, Outcome,
+    PlacementAction, QueueAction, Refusal, SettingsAction, State,
     access::permissions::Role,
     functions::secrets::SecretName,
     kv::{KeyChanges, Value},
@@ -76,10 +77,10 @@ fn totals() -> BTreeMap<FunctionName, FunctionTotals> {
 }
 
 fn put(env: &str) -> Action {
-    Action::PutFunction {
+    Action::Function(FunctionAction::PutFunction {
         spec: spec(env),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn assign(version: u64, place: u32, drain: &[u64]) -> Action {
@@ -90,7 +91,7 @@ fn assign(version: u64, place: u32, drain: &[u64]) -> Action {
         memory: Memory::from_mib(64),
         cpu: Cpu::from_millis(100),
     };
-    Action::Assign {
+    Action::Placement(PlacementAction::Assign {
         relies_on: Preconditions {
             functions: BTreeMap::from([(name(), FunctionPrecondition { version, wanted: 2 })]),
             nodes: BTreeMap::from([(
@@ -104,7 +105,7 @@ fn assign(version: u64, place: u32, drain: &[u64]) -> Action {
         },
         place: (0..place).map(|_| placement.clone()).collect(),
         drain: drain.iter().copied().map(ReplicaId).collect(),
-    }
+    })
 }
 
 fn phases() -> Action {
@@ -113,7 +114,7 @@ fn phases() -> Action {
         reason: reason.to_owned(),
         restarts: 1,
     };
-    Action::ReplicaPhases {
+    Action::Placement(PlacementAction::ReplicaPhases {
         node: id(),
         changes: BTreeMap::from([
             (ReplicaId(1), change(Phase::Ready, "")),
@@ -123,14 +124,14 @@ fn phases() -> Action {
             ),
         ]),
         gone: BTreeSet::from([ReplicaId(9)]),
-    }
+    })
 }
 
 fn image_facts() -> Action {
-    Action::PutImageFacts {
+    Action::Function(FunctionAction::PutImageFacts {
         image: "bramble/env:latest".to_owned(),
         platforms: BTreeSet::from(["linux/arm64".parse().unwrap()]),
-    }
+    })
 }
 
 fn found_image() -> Arc<ImageFacts> {
@@ -158,11 +159,11 @@ fn pin_image(version: u64, problem: Option<&str>) -> Action {
             Timestamp::from_millis(1_795_228_830_000),
         )),
     };
-    Action::PinImage {
+    Action::Function(FunctionAction::PinImage {
         function: name(),
         version,
         facts,
-    }
+    })
 }
 
 /// One action of each kind, in a sensible order.
@@ -170,103 +171,109 @@ fn actions() -> Vec<(&'static str, Action)> {
     vec![
         (
             "found",
-            Action::Found {
+            Action::Node(NodeAction::Found {
                 name: "bramble".to_owned(),
-            },
+            }),
         ),
         (
             "admit-node",
-            Action::AdmitNode {
+            Action::Node(NodeAction::AdmitNode {
                 id: id(),
                 facts: facts(),
                 controller: true,
                 awaited: false,
-            },
+            }),
         ),
-        ("lead", Action::Lead { id: id() }),
+        ("lead", Action::Node(NodeAction::Lead { id: id() })),
         (
             "update-facts",
-            Action::UpdateFacts {
+            Action::Node(NodeAction::UpdateFacts {
                 id: id(),
                 facts: facts(),
-            },
+            }),
         ),
         ("put-function", put("1")),
         ("assign", assign(5, 2, &[])),
         ("replica-phases", phases()),
         (
             "scale-function",
-            Action::ScaleFunction {
+            Action::Placement(PlacementAction::ScaleFunction {
                 name: name(),
                 replicas: 3,
                 reason: String::new(),
-            },
+            }),
         ),
         ("put-image-facts", image_facts()),
         ("pin-image", pin_image(5, None)),
         (
             "put-image",
-            Action::PutImage {
+            Action::Function(FunctionAction::PutImage {
                 name: "team/hello:1".to_owned(),
                 facts: found_image(),
-            },
+            }),
         ),
         (
             "clean-images",
-            Action::CleanImages {
+            Action::Function(FunctionAction::CleanImages {
                 node: id(),
                 cleaned: Cleaned {
                     images: vec!["team/old:1".to_owned()],
                     freed_bytes: 20_000_000,
                 },
-            },
+            }),
         ),
         (
             "put-user",
-            Action::PutUser {
+            Action::Access(AccessAction::PutUser {
                 name: "admin".to_owned(),
                 password_hash: "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),
                 role: Role::Admin,
-            },
+            }),
         ),
-        ("checkpoint-totals", Action::CheckpointTotals { totals: totals() }),
+        (
+            "checkpoint-totals",
+            Action::Leader(LeaderAction::CheckpointTotals { totals: totals() }),
+        ),
         (
             "cordon",
-            Action::Cordon {
+            Action::Node(NodeAction::Cordon {
                 id: id(),
                 cordoned: true,
-            },
+            }),
         ),
         (
             "mark-node",
-            Action::MarkNode {
+            Action::Node(NodeAction::MarkNode {
                 id: id(),
                 phase: NodePhase::Down,
-            },
+            }),
         ),
         (
             "remove-image",
-            Action::RemoveImage {
+            Action::Function(FunctionAction::RemoveImage {
                 name: "team/hello:1".to_owned(),
-            },
+            }),
         ),
-        ("remove-node", Action::RemoveNode { id: id() }),
-        ("remove-function", Action::RemoveFunction { name: name() }),
+        ("remove-node", Action::Node(NodeAction::RemoveNode { id: id() })),
+        (
+            "remove-function",
+            Action::Function(FunctionAction::RemoveFunction { name: name() }),
+        ),
         (
             "identify",
-            Action::Identify {
+            Action::Node(NodeAction::Identify {
                 id: id(),
                 until: Some(Timestamp::from_millis(1_795_228_890_000)),
-            },
+            }),
         ),
         (
             "set-lights",
-            Action::SetLights {
+            Action::Settings(SettingsAction::SetLights {
                 settings: LightSettings {
                     brightness: 20,
                     quiet: Some("22:00-07:00".parse().unwrap()),
                 },
-            },
+            }),
         ),
     ]
 }
@@ -280,73 +287,76 @@ fn later_actions() -> Vec<(&'static str, Action)> {
     vec![
         (
             "put-key",
-            Action::PutKey {
+            Action::Function(FunctionAction::PutKey {
                 node: id(),
                 id: "AAECAwQFBgc".to_owned(),
                 key: sealed("a2V5"),
-            },
+            }),
         ),
         (
             "put-authority",
-            Action::PutAuthority {
+            Action::Node(NodeAction::PutAuthority {
                 certificate: "-----BEGIN CERTIFICATE-----\n".to_owned(),
                 key: sealed("Y2E"),
-            },
+            }),
         ),
         (
             "put-first-visit-code",
-            Action::PutFirstVisitCode {
+            Action::Access(AccessAction::PutFirstVisitCode {
                 code: "k7q2-m9fd".to_owned(),
-            },
+            }),
         ),
         (
             "put-secret",
-            Action::PutSecret {
+            Action::Function(FunctionAction::PutSecret {
                 name: SecretName::new("openfaas-fn", "api-key"),
                 value: sealed("dmFsdWU"),
                 expect: Expect::Absent,
-            },
+            }),
         ),
         (
             "remove-secret",
-            Action::RemoveSecret {
+            Action::Function(FunctionAction::RemoveSecret {
                 name: SecretName::new("openfaas-fn", "old-key"),
-            },
+            }),
         ),
         (
             "refuse-node",
-            Action::RefuseNode {
+            Action::Node(NodeAction::RefuseNode {
                 id: NodeId::from_number(9),
                 name: "pi-4b-0009".to_owned(),
-            },
+            }),
         ),
         (
             "note-attempt",
-            Action::NoteAttempt {
+            Action::Node(NodeAction::NoteAttempt {
                 text: "Somebody at 192.168.1.66 was not let in: the join key is another.".to_owned(),
-            },
+            }),
         ),
         (
             "set-controller",
-            Action::SetController {
+            Action::Node(NodeAction::SetController {
                 id: id(),
                 controller: true,
-            },
+            }),
         ),
         (
             "wish-controller",
-            Action::WishController {
+            Action::Node(NodeAction::WishController {
                 id: id(),
                 wish: ControllerPreference::Pinned,
-            },
+            }),
         ),
-        ("want-controllers", Action::WantControllers { count: Some(3) }),
+        (
+            "want-controllers",
+            Action::Node(NodeAction::WantControllers { count: Some(3) }),
+        ),
         (
             "name-node",
-            Action::NameNode {
+            Action::Node(NodeAction::NameNode {
                 id: id(),
                 name: "window-left".to_owned(),
-            },
+            }),
         ),
     ]
 }
@@ -354,20 +364,20 @@ fn later_actions() -> Vec<(&'static str, Action)> {
 /// Nodes that are admitted before they report, and a card that is flashed anew.
 fn newest_actions() -> Vec<(&'static str, Action)> {
     let newcomer = NodeId::from_number(3);
-    let admit = Action::AdmitNode {
+    let admit = Action::Node(NodeAction::AdmitNode {
         id: newcomer,
         facts: facts(),
         controller: false,
         awaited: true,
-    };
-    let down = Action::MarkNode {
+    });
+    let down = Action::Node(NodeAction::MarkNode {
         id: id(),
         phase: NodePhase::Down,
-    };
-    let replace = Action::ReplaceNode {
+    });
+    let replace = Action::Node(NodeAction::ReplaceNode {
         id: newcomer,
         old: id(),
-    };
+    });
     vec![
         ("admit-awaited-node", admit),
         ("mark-node-down", down),
@@ -377,31 +387,31 @@ fn newest_actions() -> Vec<(&'static str, Action)> {
 
 /// A node with devices, some of which functions may use.
 fn with_devices() -> [Action; 3] {
-    let found = Action::Found {
+    let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
-    };
+    });
     let mut facts = facts();
     facts.devices = [Device::Gpio, Device::I2c].into_iter().collect();
-    let admit = Action::AdmitNode {
+    let admit = Action::Node(NodeAction::AdmitNode {
         id: id(),
         facts,
         controller: false,
         awaited: false,
-    };
-    let allow = Action::AllowDevices {
+    });
+    let allow = Action::Node(NodeAction::AllowDevices {
         id: id(),
         devices: [Device::Gpio].into_iter().collect(),
-    };
+    });
     [found, admit, allow]
 }
 
 /// A bramble that a user has modified and given up.
 fn ended() -> (State, Action) {
     let into = BrambleId::from_number(0x1122_3344);
-    let dissolve = Action::Dissolve { into, give_up: true };
+    let dissolve = Action::Node(NodeAction::Dissolve { into, give_up: true });
     let mut state = State::default();
     let at = Timestamp::from_millis(1_795_228_830_000);
-    let found = Action::Found {
+    let found = NodeAction::Found {
         name: "bramble".to_owned(),
     };
     state.apply(Command::by_bramble(at, found));
@@ -416,17 +426,17 @@ fn queueing() -> Vec<(&'static str, Action)> {
         function: name(),
         failed: None,
     };
-    let queue = Action::QueueCalls {
+    let queue = Action::Queue(QueueAction::QueueCalls {
         file: "000102030405060708090a0b0c0d0e0f".to_owned(),
         bytes: 300,
         calls: vec![call("a"), call("b"), call("c")],
         fired: [(name(), Timestamp::from_millis(1_795_228_830_000))].into(),
-    };
-    let settle = Action::SettleCalls {
+    });
+    let settle = Action::Queue(QueueAction::SettleCalls {
         done: [0].into(),
         failed: [(1, "it failed once".to_owned()), (2, "it failed once".to_owned())].into(),
-    };
-    let retry = Action::RetryCalls { calls: [2].into() };
+    });
+    let retry = Action::Queue(QueueAction::RetryCalls { calls: [2].into() });
     vec![
         ("queue-calls", queue),
         ("settle-calls", settle),
@@ -442,13 +452,13 @@ fn keeping() -> Vec<(&'static str, Action)> {
         relies_on: 0,
         values: values.map(|(key, value)| (key.to_owned(), value)).into(),
     };
-    let write = Action::WriteKeys {
+    let write = Action::Kv(KvAction::WriteKeys {
         functions: [(name(), changes)].into(),
-    };
-    let delete = Action::DeleteKeys {
+    });
+    let delete = Action::Kv(KvAction::DeleteKeys {
         name: name(),
         key: Some("visits".to_owned()),
-    };
+    });
     vec![
         ("put-function", put("1")),
         ("write-keys", write),
@@ -457,18 +467,18 @@ fn keeping() -> Vec<(&'static str, Action)> {
 }
 
 fn set_sleep() -> Action {
-    Action::SetSleep { after_s: Some(1800) }
+    Action::Settings(SettingsAction::SetSleep { after_s: Some(1800) })
 }
 
 fn set_gateway() -> Action {
-    Action::SetGateway {
+    Action::Settings(SettingsAction::SetGateway {
         settings: GatewaySettings {
             upstream_timeout_s: Some(300),
             trusted_proxies: BTreeSet::from(["192.168.1.9".parse().unwrap()]),
             public_port: Some(8090),
             base_path: Some("/bramble".to_owned()),
         },
-    }
+    })
 }
 
 #[test]
@@ -492,32 +502,34 @@ fn deploy_source(env: &str, word: &str) -> Action {
     Runtime::Python
         .image()
         .clone_into(&mut Arc::make_mut(&mut spec).image);
-    Action::DeploySource {
+    Action::Function(FunctionAction::DeploySource {
         spec,
         source: source(word),
         expect: Expect::Any,
-    }
+    })
 }
 
 fn change_source() -> Action {
-    Action::ChangeSource {
+    Action::Function(FunctionAction::ChangeSource {
         name: name(),
         source: source("two"),
         based_on: Some(3),
-    }
+    })
 }
 
 /// Signing in to the portal.
 fn signing_in() -> Vec<(&'static str, Action)> {
-    let open = |token| Action::OpenSession {
-        id: SessionId::from_token(token),
-        user: "admin".to_owned(),
-        client: None,
+    let open = |token| {
+        Action::Access(AccessAction::OpenSession {
+            id: SessionId::from_token(token),
+            user: "admin".to_owned(),
+            client: None,
+        })
     };
     let user = actions().into_iter().find(|(kind, _)| *kind == "put-user");
-    let close = Action::CloseSessions {
+    let close = Action::Access(AccessAction::CloseSessions {
         ids: [SessionId::from_token("token")].into(),
-    };
+    });
     vec![
         user.unwrap(),
         ("open-session", open("token")),
@@ -527,20 +539,23 @@ fn signing_in() -> Vec<(&'static str, Action)> {
 }
 
 fn take_card_password() -> Action {
-    Action::TakeCardPassword {
+    Action::Access(AccessAction::TakeCardPassword {
         node: id(),
         name: "admin".to_owned(),
         password_hash: "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),
-    }
+    })
 }
 
 /// A node that is emptied.
 fn emptying() -> [(&'static str, Action); 2] {
-    let power = Action::Power {
+    let power = Action::Node(NodeAction::Power {
         action: PowerAction::Shutdown,
         nodes: BTreeMap::from([(id(), 7)]),
-    };
-    [("drain-node", Action::DrainNode { id: id() }), ("power", power)]
+    });
+    [
+        ("drain-node", Action::Node(NodeAction::DrainNode { id: id() })),
+        ("power", power),
+    ]
 }
 
 #[test]
@@ -557,7 +572,7 @@ fn every_command_is_written_as_it_always_was() {
         .chain([("set-sleep", set_sleep()), ("set-gateway", set_gateway())]);
     let [_, admit, allow] = with_devices();
     let devices = [("admit-node-with-devices", admit), ("allow-devices", allow)];
-    let rescale = Action::Rescale {
+    let rescale = Action::Placement(PlacementAction::Rescale {
         name: name(),
         relies_on: FunctionPrecondition {
             version: 5,
@@ -566,7 +581,7 @@ fn every_command_is_written_as_it_always_was() {
         scaled_by_load: true,
         replicas: 4,
         reason: "10 requests in flight, 3 for each replica".to_owned(),
-    };
+    });
     let others = [
         ("dissolve", dissolve),
         ("rescale", rescale),

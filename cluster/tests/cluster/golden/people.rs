@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Cpu, Memory, Quota, SessionId, Timestamp};
 use cluster::{
-    Action, Command, Outcome, State,
+    AccessAction, Action, Command, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     lessons::{Lesson, Pupil},
     state::command::Expect,
@@ -59,52 +59,55 @@ fn coming() -> Vec<(&'static str, Action)> {
     vec![
         (
             "put-namespace",
-            Action::PutNamespace {
+            Action::Access(AccessAction::PutNamespace {
                 name: "shop".to_owned(),
                 namespace: shop,
                 expect: Expect::Absent,
-            },
+            }),
         ),
         (
             "save-user",
-            Action::SaveUser {
+            Action::Access(AccessAction::SaveUser {
                 name: "vera".to_owned(),
                 user: vera,
                 expect: Expect::Absent,
-            },
+            }),
         ),
         (
             "put-token",
-            Action::PutToken {
+            Action::Access(AccessAction::PutToken {
                 id: SessionId::from_token("token"),
                 token,
-            },
+            }),
         ),
         (
             "open-session-client",
-            Action::OpenSession {
+            Action::Access(AccessAction::OpenSession {
                 id: SessionId::from_token("another token"),
                 user: "vera".to_owned(),
                 client: Some("Firefox on Android".to_owned()),
-            },
+            }),
         ),
-        ("start-lesson", Action::StartLesson { code: code(), lesson }),
+        (
+            "start-lesson",
+            Action::Lesson(LessonAction::StartLesson { code: code(), lesson }),
+        ),
         (
             "join-lesson",
-            Action::JoinLesson {
+            Action::Lesson(LessonAction::JoinLesson {
                 code: code(),
                 namespace: "zoe".to_owned(),
                 pupil,
                 session: None,
                 client: None,
-            },
+            }),
         ),
         (
             "pause-lesson",
-            Action::PauseLesson {
+            Action::Lesson(LessonAction::PauseLesson {
                 code: code(),
                 paused: true,
-            },
+            }),
         ),
     ]
 }
@@ -119,45 +122,45 @@ fn going() -> Vec<(&'static str, Action)> {
         // As they join in the portal, which is the same but for the session.
         (
             "join-lesson-session",
-            Action::JoinLesson {
+            Action::Lesson(LessonAction::JoinLesson {
                 code: "silver-otter".to_owned(),
                 namespace: "zoe".to_owned(),
                 pupil: zoe,
                 session: Some(SessionId::from_token("token")),
                 client: Some("Safari on iPad".to_owned()),
-            },
+            }),
         ),
         (
             "remove-tokens",
-            Action::RemoveTokens {
+            Action::Access(AccessAction::RemoveTokens {
                 ids: [SessionId::from_token("token")].into(),
-            },
+            }),
         ),
         (
             "remove-user",
-            Action::RemoveUser {
+            Action::Access(AccessAction::RemoveUser {
                 name: "vera".to_owned(),
-            },
+            }),
         ),
         (
             "change-namespace",
-            Action::ChangeNamespace {
+            Action::Access(AccessAction::ChangeNamespace {
                 name: "shop".to_owned(),
                 namespace: Namespace::default(),
-            },
+            }),
         ),
         (
             "remove-namespace",
-            Action::RemoveNamespace {
+            Action::Access(AccessAction::RemoveNamespace {
                 name: "shop".to_owned(),
-            },
+            }),
         ),
         (
             "end-lesson",
-            Action::EndLesson {
+            Action::Lesson(LessonAction::EndLesson {
                 code: "silver-otter".to_owned(),
                 keep: true,
-            },
+            }),
         ),
     ]
 }

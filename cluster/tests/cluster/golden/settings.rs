@@ -2,7 +2,7 @@
 
 use api::{Revision, Timestamp, versioned::Versioned as _};
 use cluster::{
-    Action, Command, State,
+    Action, BackupAction, Command, NodeAction, SettingsAction, State,
     backup::items,
     placement::routes::routes,
     settings::https::{HttpsChange, SealedChain},
@@ -20,7 +20,7 @@ fn chain(key: &str) -> SealedChain {
 }
 
 fn https(change: HttpsChange) -> Action {
-    Action::ChangeHttps { change }
+    Action::Settings(SettingsAction::ChangeHttps { change })
 }
 
 fn actions() -> [(&'static str, Action); 6] {
@@ -28,9 +28,18 @@ fn actions() -> [(&'static str, Action); 6] {
     let zone = Some("Europe/Berlin".to_owned());
     let code = Some("silver-otter".to_owned());
     [
-        ("set-portal-name", Action::SetPortalName { name }),
-        ("set-time-zone", Action::SetTimeZone { zone }),
-        ("set-show-code", Action::SetShowCode { code }),
+        (
+            "set-portal-name",
+            Action::Settings(SettingsAction::SetPortalName { name }),
+        ),
+        (
+            "set-time-zone",
+            Action::Settings(SettingsAction::SetTimeZone { zone }),
+        ),
+        (
+            "set-show-code",
+            Action::Settings(SettingsAction::SetShowCode { code }),
+        ),
         ("https-authority", https(HttpsChange::Authority(chain("b25l")))),
         ("https-given", https(HttpsChange::Given(Some(chain("dHdv"))))),
         ("https-only", https(HttpsChange::Only(true))),
@@ -51,10 +60,10 @@ fn with_all() -> State {
 }
 
 fn restore(state: &State) -> Action {
-    Action::Restore {
+    Action::Backup(BackupAction::Restore {
         revision: Revision(42),
         items: items(state),
-    }
+    })
 }
 
 #[test]
@@ -108,9 +117,9 @@ fn the_code_of_the_projector_is_in_no_event_and_no_log() {
 #[test]
 fn the_portal_has_the_name_on_the_cards_until_it_gets_one() {
     let founded = |name: &str| {
-        after([Action::Found {
+        after([Action::Node(NodeAction::Found {
             name: name.to_owned(),
-        }])
+        })])
     };
     assert_eq!(founded("class-4b").shown_name(), "class-4b");
     assert_eq!(founded("bramble").shown_name(), "Bramble");

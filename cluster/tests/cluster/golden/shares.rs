@@ -2,7 +2,7 @@
 
 use api::Timestamp;
 use cluster::{
-    Action, Command, State,
+    AccessAction, Action, Command, LeaderAction, State,
     access::{namespaces::Namespace, shares::Resource},
     state::command::Expect,
 };
@@ -17,19 +17,19 @@ fn shares_are_written_as_they_always_were() {
         shares: Resource::ALL.into_iter().zip(1..).collect(),
         ..Namespace::default()
     };
-    let put = Action::PutNamespace {
+    let put = Action::Access(AccessAction::PutNamespace {
         name: "lab".to_owned(),
         namespace,
         expect: Expect::Absent,
-    };
+    });
     let put = Command::by_user("ada", AT, put);
     matches_golden("command-put-namespace-shares", &put);
     let mut state = State::default();
     state.apply(put);
     matches_golden("state-shares", &state);
-    let admitted = Action::Admitted {
+    let admitted = Action::Leader(LeaderAction::Admitted {
         action: Box::new(change_source()),
         source_bytes: Some(512 << 10),
-    };
+    });
     matches_golden("command-admitted", &Command::by_user("ada", AT, admitted));
 }

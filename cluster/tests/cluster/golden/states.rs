@@ -1,7 +1,7 @@
 //! The state, as each capability leaves it.
 
 use api::{NodeId, Revision, Timestamp, versioned::decode};
-use cluster::{Action, Command, Outcome, State};
+use cluster::{Action, Command, NodeAction, Outcome, State};
 
 use super::{
     actions, assign, change_source, deploy_source, emptying, ended, facts, id, image_facts, keeping,
@@ -12,15 +12,15 @@ use super::{
 #[test]
 fn a_state_with_a_node_that_is_awaited_is_written_as_it_always_was() {
     let mut state = State::default();
-    let found = Action::Found {
+    let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
-    };
-    let first = Action::AdmitNode {
+    });
+    let first = Action::Node(NodeAction::AdmitNode {
         id: id(),
         facts: facts(),
         controller: false,
         awaited: false,
-    };
+    });
     let all = [found, first].into_iter();
     let all = all.chain(newest_actions().into_iter().map(|(_, action)| action));
     for (number, action) in all.enumerate() {
@@ -35,15 +35,15 @@ fn a_state_with_a_node_that_is_awaited_is_written_as_it_always_was() {
 fn a_state_with_secrets_and_controllers_is_written_as_it_always_was() {
     let mut state = State::default();
     let begin = [
-        Action::Found {
+        Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
-        },
-        Action::AdmitNode {
+        }),
+        Action::Node(NodeAction::AdmitNode {
             id: id(),
             facts: facts(),
             controller: false,
             awaited: false,
-        },
+        }),
     ];
     let all = begin
         .into_iter()
@@ -169,15 +169,15 @@ fn the_state_is_written_as_it_always_was() {
         pin_image(16, Some("nobody holds it")),
         assign(16, 1, &[2]),
     ];
-    let other = Action::AdmitNode {
+    let other = Action::Node(NodeAction::AdmitNode {
         id: NodeId::from_number(2),
         facts: facts(),
         controller: false,
         awaited: false,
-    };
-    let removed = Action::RemoveNode {
+    });
+    let removed = Action::Node(NodeAction::RemoveNode {
         id: NodeId::from_number(2),
-    };
+    });
     for (number, action) in until_cordoned
         .chain(update)
         .chain([other, removed, image_facts()])

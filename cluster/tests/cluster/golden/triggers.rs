@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{FunctionSpec, Timestamp, versioned::Versioned as _};
 use cluster::{
-    Action, Command, State,
+    Action, Command, FunctionAction, NodeAction, QueueAction, State,
     queue::topics::Session,
     state::{command::Expect, versions::controllers_without},
 };
@@ -24,17 +24,17 @@ fn after(actions: &[&Action]) -> State {
 
 fn actions() -> [Action; 2] {
     let bell = r#"{"service":"bell","image":"bell","annotations":{"schedule":"@daily","topic":"door/+"}}"#;
-    let deploy = Action::PutFunction {
+    let deploy = Action::Function(FunctionAction::PutFunction {
         spec: Arc::new(FunctionSpec::check(&serde_json::from_str(bell).unwrap(), "").unwrap()),
         expect: Expect::Any,
-    };
+    });
     let state = after(&[&deploy]);
     let mut session = Session::new(&state);
     session.connected("mqtt://broker:1883", true, false);
     while session.step(&state).is_some() {}
     session.answered(true);
     let record = Arc::new(session.record().clone());
-    [deploy, Action::RecordMqtt { record }]
+    [deploy, Action::Queue(QueueAction::RecordMqtt { record })]
 }
 
 #[test]
@@ -52,12 +52,12 @@ fn triggers_are_written_as_they_always_were() {
 fn neither_is_written_while_a_controller_would_lose_it() {
     let mut facts = facts();
     "0.6.0".clone_into(&mut facts.version);
-    let with_old_controller = after(&[&Action::AdmitNode {
+    let with_old_controller = after(&[&Action::Node(NodeAction::AdmitNode {
         id: id(),
         facts,
         controller: true,
         awaited: false,
-    }]);
+    })]);
     for action in actions() {
         assert_eq!(controllers_without(&with_old_controller, &action).len(), 1);
         assert_eq!(after(&[&action]).version(), 6);

@@ -1,7 +1,7 @@
 //! Updates of this program.
 
 use api::Timestamp;
-use cluster::{Action, Command, Outcome, State, updates::UpdateChange};
+use cluster::{Command, Outcome, State, UpdateAction, updates::UpdateChange};
 
 use super::{id, matches_golden};
 
@@ -35,7 +35,7 @@ fn changes() -> [(&'static str, UpdateChange); 4] {
 fn updates_are_written_as_they_always_were() {
     let mut state = State::default();
     for (kind, change) in changes() {
-        let action = Action::ChangeUpdate { change };
+        let action = UpdateAction::ChangeUpdate { change };
         matches_golden(
             &format!("command-update-{kind}"),
             &Command::by_user("ada", AT, action.clone()),

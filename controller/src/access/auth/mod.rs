@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::{SessionId, v1};
 use cluster::{
-    Action, Refusal,
+    AccessAction, Action, Refusal,
     access::{
         permissions::Role,
         tokens::{self, Token, Unusable},
@@ -261,7 +261,7 @@ impl Auth {
         headers: &HeaderMap,
     ) -> Result<SessionToken, AuthError> {
         let user = user.to_owned();
-        let open = |id, client| Action::OpenSession { id, user, client };
+        let open = |id, client| Action::Access(AccessAction::OpenSession { id, user, client });
         let opened = self.open_session_by(headers, open).await;
         // A refusal: the user has just been removed.
         opened

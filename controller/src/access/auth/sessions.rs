@@ -8,9 +8,9 @@ use std::{
 use api::SessionId;
 use base64::Engine as _;
 use cluster::{
-    Action, Command, Moment, Outcome, Refusal,
+    AccessAction, Action, Command, Moment, Outcome, Refusal,
     access::sessions,
-    state::versions::{SOURCE, controllers_before},
+    state::versions::{Release, controllers_before},
 };
 use raft::{ProposeError, Raft};
 
@@ -70,7 +70,9 @@ impl Sessions {
             .sessions
             .make_room(&state, self.clock.now());
         // Earlier versions of this program know no names of clients.
-        let client = controllers_before(&state, SOURCE).is_empty().then_some(client);
+        let client = controllers_before(&state, Release::V0_6)
+            .is_empty()
+            .then_some(client);
         drop(state);
         if !unused.is_empty() {
             self.close(unused).await?;
@@ -139,7 +141,9 @@ impl Sessions {
     }
 
     async fn close(&self, ids: BTreeSet<SessionId>) -> Result<(), ProposeError> {
-        self.propose(Action::CloseSessions { ids }).await.map(|_| ())
+        self.propose(Action::Access(AccessAction::CloseSessions { ids }))
+            .await
+            .map(|_| ())
     }
 
     async fn propose(&self, action: Action) -> Result<Outcome, ProposeError> {

@@ -6,7 +6,7 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{Action, access::namespaces::Namespace, state::command::Expect};
+use cluster::{AccessAction, access::namespaces::Namespace, state::command::Expect};
 use http::StatusCode;
 
 use super::super::namespaces::{existing, put};
@@ -106,7 +106,9 @@ pub(crate) async fn remove(
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
     let FunctionNamespace { name, .. } = read(&name, &body)?;
-    controller.change(&user, Action::RemoveNamespace { name }).await?;
+    controller
+        .change(&user, AccessAction::RemoveNamespace { name })
+        .await?;
     Ok(StatusCode::ACCEPTED)
 }
 

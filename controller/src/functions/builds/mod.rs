@@ -33,7 +33,7 @@ use api::{
 };
 use bytes::Bytes;
 use cluster::{
-    Action,
+    Action, FunctionAction,
     functions::{images, secrets::PAYLOAD},
 };
 use futures_util::{StreamExt, TryStreamExt, stream, stream::BoxStream};
@@ -141,10 +141,10 @@ async fn build(
         return Err("a node stopped in the middle of it; try again".to_owned());
     }
     let facts = images::built(&controller.state(), &built, controller.clock.wall());
-    let action = Action::PutImage {
+    let action = Action::Function(FunctionAction::PutImage {
         name: image.clone(),
         facts: Arc::new(facts),
-    };
+    });
     let known = match user {
         Some(user) => controller.change(user, action).await,
         None => controller.change_as(PAYLOAD, action).await,

@@ -9,7 +9,7 @@ use axum::{
     extract::{Query, State},
 };
 use cluster::{
-    Action,
+    FunctionAction,
     access::permissions::{self, Permission},
     functions::images,
 };
@@ -57,7 +57,7 @@ pub(crate) async fn push(
     let loaded = controller.load_images(node, length, body).await?;
     for (name, image) in &loaded.images {
         let facts = images::pushed(&controller.state(), name, image, node, controller.clock.wall());
-        let action = Action::PutImage {
+        let action = FunctionAction::PutImage {
             name: name.clone(),
             facts: Arc::new(facts),
         };
@@ -111,7 +111,9 @@ pub(crate) async fn remove(
         controller.remove_image_on(node, &id).await?;
     }
     if state.pushed_images().contains_key(&name) {
-        controller.change(&who.user, Action::RemoveImage { name }).await?;
+        controller
+            .change(&who.user, FunctionAction::RemoveImage { name })
+            .await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -9,7 +9,7 @@ use axum::{
     body::{Body, to_bytes},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, functions::images};
+use cluster::{Action, FunctionAction, functions::images};
 use http::{Request, StatusCode};
 
 use super::credentials;
@@ -75,7 +75,7 @@ async fn cleaned(controller: &Controller, node: NodeId, body: Body) -> Response 
     };
     controller
         .sync_server
-        .propose(Action::CleanImages { node, cleaned })
+        .propose(Action::Function(FunctionAction::CleanImages { node, cleaned }))
         .await;
     StatusCode::NO_CONTENT.into_response()
 }

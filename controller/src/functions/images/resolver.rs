@@ -10,7 +10,7 @@ use api::{
     images::{ImageFacts, Reference},
 };
 use cluster::{
-    Action, State,
+    Action, FunctionAction, State,
     functions::images::{Meaning, from_registries, learned, meaning},
 };
 use tokio::{
@@ -300,11 +300,11 @@ fn pin(state: &State, wanted: &Wanted, facts: ImageFacts) -> Option<Action> {
     if facts.problem.is_some() && known == Some(&facts.problem) {
         return None;
     }
-    Some(Action::PinImage {
+    Some(Action::Function(FunctionAction::PinImage {
         function: name.clone(),
         version: *version,
         facts: Arc::new(facts),
-    })
+    }))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use axum::{
     extract::{Path, Query, State},
 };
 use cluster::{
-    Action,
+    Action, FunctionAction,
     functions::{secrets::SecretName, source},
     state::command::Expect,
     views,
@@ -123,14 +123,14 @@ async fn put(
     let action = match deployment.source.take().map(Arc::new) {
         Some(source) => {
             let spec = Arc::new(spec);
-            Action::DeploySource { spec, source, expect }
+            Action::Function(FunctionAction::DeploySource { spec, source, expect })
         }
         None if source::is_missing(&controller.state(), &spec) => {
             return Err(ApiError::bad_request(source::needed_by(&spec.image)));
         }
         None => {
             let spec = Arc::new(spec);
-            Action::PutFunction { spec, expect }
+            Action::Function(FunctionAction::PutFunction { spec, expect })
         }
     };
     controller.change(&who.user, action).await?;
@@ -151,7 +151,7 @@ pub(crate) async fn remove(
     }
     let name = existing_name(&request.function_name, namespace)?;
     controller
-        .change(&who.user, Action::RemoveFunction { name })
+        .change(&who.user, FunctionAction::RemoveFunction { name })
         .await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -15,7 +15,8 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
-    Action, access::permissions, functions::secrets::SecretName, queue::topics, state::command::Expect,
+    Action, FunctionAction, access::permissions, functions::secrets::SecretName, queue::topics,
+    state::command::Expect,
 };
 use http::StatusCode;
 use zeroize::{Zeroize, Zeroizing};
@@ -60,7 +61,12 @@ pub(crate) async fn in_use(
         namespace: name.namespace().to_owned(),
         missing: state.secret(&name).is_none(),
         used_by: functions.iter().map(ToString::to_string).collect(),
-        may_change: permissions::check(&state, &who.user, &Action::RemoveSecret { name }).is_ok(),
+        may_change: permissions::check(
+            &state,
+            &who.user,
+            &Action::Function(FunctionAction::RemoveSecret { name }),
+        )
+        .is_ok(),
     });
     Json(listed.collect())
 }
@@ -124,7 +130,7 @@ async fn put(
     let sealed = controller.vault.seal(&controller.state(), &name, &value);
     let value =
         sealed.map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
-    let action = Action::PutSecret { name, value, expect };
+    let action = FunctionAction::PutSecret { name, value, expect };
     controller.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }
@@ -144,7 +150,7 @@ pub(crate) async fn remove(
     let name = SecretName::new(namespace, &secret.name);
     let words = missed(&controller.state(), &name);
     controller
-        .change(&who.user, Action::RemoveSecret { name })
+        .change(&who.user, FunctionAction::RemoveSecret { name })
         .await?;
     Ok((StatusCode::ACCEPTED, words))
 }

@@ -9,7 +9,7 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, Refusal, views};
+use cluster::{Action, FunctionAction, Refusal, views};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -100,11 +100,11 @@ pub(crate) async fn save(
     source
         .check()
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let action = Action::ChangeSource {
+    let action = Action::Function(FunctionAction::ChangeSource {
         name: full.clone(),
         source: Arc::new(source),
         based_on,
-    };
+    });
     match controller.try_change(&user, action).await? {
         Ok(revision) => {
             let state = controller.state();

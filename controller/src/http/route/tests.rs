@@ -7,7 +7,7 @@ use axum::{body::Body, routing::MethodFilter};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use cluster::{
-    Action,
+    AccessAction, Action,
     access::{
         permissions::Role::{self, Admin, Deployer, Invoker, Viewer},
         tokens::Token,
@@ -257,7 +257,11 @@ async fn controller_on(folder: &std::path::Path, identity: &Arc<Identity>) -> Co
         };
         let name = role.to_string();
         let expect = Expect::Absent;
-        propose(&controller, Action::SaveUser { name, user, expect }).await;
+        propose(
+            &controller,
+            Action::Access(AccessAction::SaveUser { name, user, expect }),
+        )
+        .await;
     }
     controller
 }
@@ -288,7 +292,7 @@ async fn token(controller: &Controller, user: &str, expires: Option<Timestamp>) 
         expires,
     };
     let id = SessionId::from_token(&text);
-    propose(controller, Action::PutToken { id, token }).await;
+    propose(controller, Action::Access(AccessAction::PutToken { id, token })).await;
     text
 }
 
@@ -421,11 +425,11 @@ async fn credentials_count_for_their_user_until_their_end_and_from_the_portals_o
     let (name, expect) = ("pupil".to_owned(), Expect::Absent);
     propose(
         &controller,
-        Action::SaveUser {
+        Action::Access(AccessAction::SaveUser {
             name,
             user: pupil,
             expect,
-        },
+        }),
     )
     .await;
     assert!(identify(Method::GET, &basic("pupil", "")).await.is_err());

@@ -21,7 +21,7 @@ use std::{
 use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
 use cluster::{
-    Action,
+    Action, QueueAction,
     functions::secrets::SecretName,
     queue::{
         topics::{self, Session, Step},
@@ -221,7 +221,10 @@ impl Client<'_> {
         let Some(record) = changed else {
             return;
         };
-        let (state, action) = (controller.state(), Action::RecordMqtt { record });
+        let (state, action) = (
+            controller.state(),
+            Action::Queue(QueueAction::RecordMqtt { record }),
+        );
         // A controller on trial may go back to a version that cannot read the first record.
         let is_too_early = state.mqtt().is_none() && {
             let (members, now) = (controller.raft.members(), controller.clock.now());

@@ -1,7 +1,7 @@
 //! `/api/v1/show-link`: the projector's read-only link. A bramble has at most one; its code is all that a visitor needs.
 
 use axum::{Extension, Json, extract::State};
-use cluster::Action;
+use cluster::SettingsAction;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -37,7 +37,7 @@ pub(crate) async fn make(
     let code = random_code().map_err(|error| ApiError::unavailable(error.to_string()))?;
     let code = Some(code);
     controller
-        .change(&user, Action::SetShowCode { code: code.clone() })
+        .change(&user, SettingsAction::SetShowCode { code: code.clone() })
         .await?;
     Ok(Json(ShowLink { code }))
 }
@@ -48,7 +48,7 @@ pub(crate) async fn withdraw(
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Result<StatusCode, V1Error> {
     controller
-        .change(&user, Action::SetShowCode { code: None })
+        .change(&user, SettingsAction::SetShowCode { code: None })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::FunctionName;
 use cluster::{
-    Action,
+    Action, PlacementAction, QueueAction,
     queue::{Answer, QueuedCall},
 };
 
@@ -48,12 +48,12 @@ impl Bramble {
                 failed: None,
             });
         }
-        let action = Action::QueueCalls {
+        let action = Action::Queue(QueueAction::QueueCalls {
             file: format!("{:032x}", self.queued),
             bytes: 1_000,
             calls,
             fired: BTreeMap::new(),
-        };
+        });
         self.controller.propose(self.world.now, None, action);
         self.controller_woken();
         let pause = self.world.within(500..4_000);
@@ -116,13 +116,17 @@ impl Bramble {
         for command in commands {
             match &command.action {
                 // One replica is what an invocation wakes.
-                Action::ScaleFunction {
+                Action::Placement(PlacementAction::ScaleFunction {
                     reason,
                     replicas: 2..,
                     ..
-                } if !reason.is_empty() => self.summary.scaled += 1,
-                Action::QueueCalls { calls, .. } => self.summary.queued += calls.len() as u64,
-                Action::SettleCalls { failed, .. } => self.summary.given_up += failed.len() as u64,
+                }) if !reason.is_empty() => self.summary.scaled += 1,
+                Action::Queue(QueueAction::QueueCalls { calls, .. }) => {
+                    self.summary.queued += calls.len() as u64
+                }
+                Action::Queue(QueueAction::SettleCalls { failed, .. }) => {
+                    self.summary.given_up += failed.len() as u64
+                }
                 _ => {}
             }
         }

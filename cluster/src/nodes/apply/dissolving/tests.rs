@@ -1,16 +1,16 @@
 use api::join::BrambleId;
 
 use crate::{
-    Action, Command, Outcome,
+    Action, Command, NodeAction, Outcome,
     state::{command::Expect, outcome::Refusal},
     testing::{World, bramble, pi, put},
 };
 
 fn dissolve(give_up: bool) -> Action {
-    Action::Dissolve {
+    Action::Node(NodeAction::Dissolve {
         into: BrambleId::from_number(2),
         give_up,
-    }
+    })
 }
 
 fn by_ada(world: &mut World, action: Action) -> Outcome {
@@ -22,8 +22,14 @@ fn by_ada(world: &mut World, action: Action) -> Outcome {
 fn it_is_refused_by_itself_once_a_person_has_changed_anything() {
     let mut world = bramble().nodes(2);
     assert!(!world.state.is_modified_by_user());
-    by_ada(&mut world, Action::WantControllers { count: Some(1) });
-    by_ada(&mut world, Action::WantControllers { count: None });
+    by_ada(
+        &mut world,
+        Action::Node(NodeAction::WantControllers { count: Some(1) }),
+    );
+    by_ada(
+        &mut world,
+        Action::Node(NodeAction::WantControllers { count: None }),
+    );
     assert!(world.state.is_modified_by_user(), "and that never turns back");
     assert_eq!(world.apply(dissolve(false)), Outcome::Refused(Refusal::HasWork));
     assert_eq!(world.state.dissolved(), None);

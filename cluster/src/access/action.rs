@@ -1,0 +1,243 @@
+//! The actions that change users, sessions, tokens and namespaces.
+
+use std::{collections::BTreeSet, fmt};
+
+use api::{NodeId, SessionId};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
+    roles::{Permission, Requirement},
+    state::{
+        State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal, versions::Release,
+    },
+};
+
+/// A change to users, sessions, tokens and namespaces.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AccessAction {
+    /// Set the code that permits choosing the first admin password.
+    PutFirstVisitCode {
+        /// The code.
+        code: String,
+    },
+    /// Create a user, or change their password or role, as earlier versions of this program knew users.
+    PutUser {
+        /// The name they sign in with.
+        name: String,
+        /// Hash of the password, as a PHC string.
+        password_hash: String,
+        /// Their role.
+        role: Role,
+    },
+    /// Store a new session of the portal.
+    OpenSession {
+        /// Id of the session.
+        id: SessionId,
+        /// Its user.
+        user: String,
+        /// The program that opens it: "Firefox on Android".
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        client: Option<String>,
+    },
+    /// Remove sessions: their users signed out, or were inactive for long.
+    CloseSessions {
+        /// The sessions.
+        ids: BTreeSet<SessionId>,
+    },
+    /// Create or change a user. A changed password ends their sessions and tokens, a changed role does not.
+    SaveUser {
+        /// The name they sign in with.
+        name: String,
+        /// The user from now on.
+        user: User,
+        /// Whether the user must exist.
+        expect: Expect,
+    },
+    /// Give an admin the password on the card of a node, for people who forgot theirs. Each counts once.
+    TakeCardPassword {
+        /// The node.
+        node: NodeId,
+        /// The name the admin signs in with.
+        name: String,
+        /// Hash of the password, as a PHC string: the same for the same password.
+        password_hash: String,
+    },
+    /// Remove a user, with their sessions and tokens.
+    RemoveUser {
+        /// The name.
+        name: String,
+    },
+    /// Store a new token of a user.
+    PutToken {
+        /// The hash of the token.
+        id: SessionId,
+        /// What belongs to it.
+        token: Token,
+    },
+    /// Remove tokens.
+    RemoveTokens {
+        /// Their hashes.
+        ids: BTreeSet<SessionId>,
+    },
+    /// Create a namespace, or change it: replicas that reach something else from now on start again at once.
+    PutNamespace {
+        /// The name.
+        name: String,
+        /// The namespace from now on; its time and its owner stay as they are.
+        namespace: Namespace,
+        /// Whether the namespace must exist.
+        expect: Expect,
+    },
+    /// Change a namespace that is there. Where its functions reach something else from now on, their replicas are replaced one by
+    /// one.
+    ChangeNamespace {
+        /// The name.
+        name: String,
+        /// The namespace from now on; its time and its owner stay as they are.
+        namespace: Namespace,
+    },
+    /// Remove a namespace, with its functions, its secrets, and the pupil it belongs to.
+    RemoveNamespace {
+        /// The name.
+        name: String,
+    },
+}
+
+impl FeatureAction for AccessAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::PutFirstVisitCode { code } => {
+                change.put_first_visit_code(code);
+                Ok(())
+            }
+            Self::PutUser {
+                name,
+                password_hash,
+                role,
+            } => {
+                change.put_user(name, password_hash, role);
+                Ok(())
+            }
+            Self::OpenSession { id, user, client } => change.open_session(id, user, client),
+            Self::CloseSessions { ids } => {
+                change.close_sessions(&ids);
+                Ok(())
+            }
+            Self::SaveUser { name, user, expect } => change.save_user(name, user, expect),
+            Self::TakeCardPassword {
+                node,
+                name,
+                password_hash,
+            } => {
+                change.take_card_password(node, name, password_hash);
+                Ok(())
+            }
+            Self::RemoveUser { name } => change.remove_user(&name),
+            Self::PutToken { id, token } => change.put_token(id, token),
+            Self::RemoveTokens { ids } => {
+                change.state.tokens.retain(|id, _| !ids.contains(id));
+                Ok(())
+            }
+            Self::PutNamespace {
+                name,
+                namespace,
+                expect,
+            } => change.put_namespace(name, namespace, expect),
+            Self::ChangeNamespace { name, namespace } => change.change_namespace(name, namespace),
+            Self::RemoveNamespace { name } => change.remove_namespace(&name),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(match self {
+            Self::PutFirstVisitCode { .. } => Permission::ChangeNodes,
+            Self::PutUser { .. }
+            | Self::SaveUser { .. }
+            | Self::TakeCardPassword { .. }
+            | Self::RemoveUser { .. }
+            | Self::OpenSession { .. }
+            | Self::CloseSessions { .. }
+            | Self::PutToken { .. }
+            | Self::RemoveTokens { .. } => Permission::ChangeUsers,
+            Self::PutNamespace { .. } | Self::ChangeNamespace { .. } | Self::RemoveNamespace { .. } => {
+                Permission::ChangeNamespaces
+            }
+        })
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::PutFirstVisitCode { .. }
+            | Self::PutUser { .. }
+            | Self::OpenSession { .. }
+            | Self::CloseSessions { .. } => Release::V0_1,
+            Self::SaveUser { .. }
+            | Self::TakeCardPassword { .. }
+            | Self::RemoveUser { .. }
+            | Self::PutToken { .. }
+            | Self::RemoveTokens { .. }
+            | Self::PutNamespace { .. }
+            | Self::ChangeNamespace { .. }
+            | Self::RemoveNamespace { .. } => Release::V0_6,
+        }
+    }
+
+    fn needs_version_2(&self) -> bool {
+        matches!(self, Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } if !namespace.shares.is_empty())
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(
+            self,
+            Self::PutToken { .. }
+                | Self::PutNamespace { .. }
+                | Self::SaveUser {
+                    expect: Expect::Absent,
+                    ..
+                }
+        )
+    }
+}
+
+impl AccessAction {
+    /// Whether it concerns nobody but the user: everybody changes their own password, and ends their own sessions and tokens.
+    pub(super) fn is_own(&self, state: &State, name: &str, who: &User) -> bool {
+        match self {
+            Self::SaveUser {
+                name: other, user, ..
+            } => other == name && (user.role, &user.namespaces) == (who.role, &who.namespaces),
+            Self::OpenSession { user, .. } => user == name,
+            Self::CloseSessions { ids } => {
+                let mut sessions = ids.iter().filter_map(|id| state.sessions().get(id));
+                sessions.all(|session| session.user == name)
+            }
+            Self::PutToken { token, .. } => token.user == name,
+            Self::RemoveTokens { ids } => {
+                let mut tokens = ids.iter().filter_map(|id| state.tokens().get(id));
+                tokens.all(|token| token.user == name)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for AccessAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PutFirstVisitCode { .. } => f.write_str("store the code for the first visit"),
+            Self::PutUser { name, .. } => write!(f, "put user {name}"),
+            Self::OpenSession { user, .. } => write!(f, "open a session for {user}"),
+            Self::CloseSessions { ids } => write!(f, "close {} sessions", ids.len()),
+            Self::SaveUser { name, .. } => write!(f, "save user {name}"),
+            Self::TakeCardPassword { node, .. } => write!(f, "take the password on the card of {node}"),
+            Self::RemoveUser { name } => write!(f, "remove user {name}"),
+            Self::PutToken { token, .. } => write!(f, "put the token {} of {}", token.name, token.user),
+            Self::RemoveTokens { ids } => write!(f, "remove {} tokens", ids.len()),
+            Self::PutNamespace { name, .. } => write!(f, "put namespace {name}"),
+            Self::ChangeNamespace { name, .. } => write!(f, "change namespace {name}"),
+            Self::RemoveNamespace { name } => write!(f, "remove namespace {name}"),
+        }
+    }
+}

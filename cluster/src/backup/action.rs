@@ -1,0 +1,88 @@
+//! The actions that change backups.
+
+use std::fmt;
+
+use api::{NodeId, Revision};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    backup::Item,
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to backups.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BackupAction {
+    /// Add what a backup holds and this bramble lacks. A large backup takes several commands; one without items follows once the
+    /// queued calls are there, too.
+    Restore {
+        /// Revision of the bramble that the backup was made of. This one's goes on behind it, so that versions of source code stay in
+        /// order.
+        revision: Revision,
+        /// A part of what the backup holds.
+        items: Vec<Item>,
+    },
+    /// Tell in the activity list what came of a backup, or what else is on a USB stick.
+    NoteBackup {
+        /// A sentence.
+        text: String,
+        /// The node with the USB stick, if it is about one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<NodeId>,
+        /// Whether a new backup is on that stick.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        saved: bool,
+    },
+}
+
+impl FeatureAction for BackupAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::Restore { revision, items } => change.restore(revision, items),
+            Self::NoteBackup { text, node, saved } => {
+                change.note_backup(text, node, saved);
+                Ok(())
+            }
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::ChangeNodes)
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::Restore { items, .. } => items
+                .iter()
+                .map(Item::first_release)
+                .fold(Release::V0_6, Release::max),
+            Self::NoteBackup { .. } => Release::V0_6,
+        }
+    }
+
+    fn needs_version_2(&self) -> bool {
+        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::needs_version_2))
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::Restore { .. })
+    }
+
+    fn follows_revision(&self) -> Option<Revision> {
+        match self {
+            Self::Restore { revision, .. } => Some(*revision),
+            Self::NoteBackup { .. } => None,
+        }
+    }
+}
+
+impl fmt::Display for BackupAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Restore { items, .. } => write!(f, "restore {} things of a backup", items.len()),
+            Self::NoteBackup { .. } => f.write_str("note what came of a backup"),
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! The actions that change functions, images and secrets.
+
+use std::{collections::BTreeSet, fmt, sync::Arc};
+
+use api::{
+    FunctionName, FunctionSpec, NodeId, Platform,
+    images::{Cleaned, ImageFacts},
+    source::Source,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Action,
+    functions::secrets::{SecretName, is_for_all},
+    roles::{Permission, Requirement},
+    sealed::Sealed,
+    state::{
+        State, action::FeatureAction, apply::Change, command::Expect, outcome::Refusal, versions::Release,
+    },
+};
+
+/// A change to functions, images and secrets.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FunctionAction {
+    /// Deploy a function, or deploy it again: always replaces its replicas, because the same image name may mean a
+    /// newer image.
+    PutFunction {
+        /// The spec to run.
+        spec: Arc<FunctionSpec>,
+        /// Whether the function must exist.
+        expect: Expect,
+    },
+    /// Deploy a function with source code, or deploy it again: replaces its replicas, unless only the source code differs.
+    DeploySource {
+        /// The spec to run; its image is the runtime.
+        spec: Arc<FunctionSpec>,
+        /// The source code.
+        source: Arc<Source>,
+        /// Whether the function must exist.
+        expect: Expect,
+    },
+    /// Change the source code of a function that has some.
+    ChangeSource {
+        /// The function.
+        name: FunctionName,
+        /// The source code, in the same language.
+        source: Arc<Source>,
+        /// The version that was edited, which must be the current one; `None` replaces any.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        based_on: Option<u64>,
+    },
+    /// Remove a function and its replicas.
+    RemoveFunction {
+        /// The function.
+        name: FunctionName,
+    },
+    /// Image facts as earlier versions of this program stored them. Has no effect any more.
+    PutImageFacts {
+        /// The image, as functions name it.
+        image: String,
+        /// Its platforms.
+        platforms: BTreeSet<Platform>,
+    },
+    /// Store the result of looking up a function's image.
+    PinImage {
+        /// The function.
+        function: FunctionName,
+        /// Version of the function; the next version is looked up anew.
+        version: u64,
+        /// What its name refers to, or why it was not found.
+        facts: Arc<ImageFacts>,
+    },
+    /// Register an image that a user pushed to this bramble.
+    PutImage {
+        /// Its name, as users write it.
+        name: String,
+        /// What the name refers to from now on.
+        facts: Arc<ImageFacts>,
+    },
+    /// Forget a pushed image.
+    RemoveImage {
+        /// Its name, as users write it.
+        name: String,
+    },
+    /// Record that a node removed images to free space.
+    CleanImages {
+        /// The node.
+        node: NodeId,
+        /// What it removed.
+        cleaned: Cleaned,
+    },
+    /// Create or change a secret.
+    PutSecret {
+        /// Namespace and name.
+        name: SecretName,
+        /// The value, sealed with the bramble's key.
+        value: Sealed,
+        /// Whether the secret must exist.
+        expect: Expect,
+    },
+    /// Remove a secret.
+    RemoveSecret {
+        /// Namespace and name.
+        name: SecretName,
+    },
+    /// Store a controller's copy of the key that secrets are sealed with.
+    PutKey {
+        /// The controller.
+        node: NodeId,
+        /// Id of the key.
+        id: String,
+        /// The key, encrypted for that controller alone.
+        key: Sealed,
+    },
+}
+
+impl FeatureAction for FunctionAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::PutFunction { spec, expect } => change.put_function(spec, expect),
+            Self::DeploySource { spec, source, expect } => change.deploy_source(spec, source, expect),
+            Self::ChangeSource {
+                name,
+                source,
+                based_on,
+            } => change.change_source(&name, source, based_on),
+            Self::RemoveFunction { name } => change.remove_function(&name),
+            Self::PutImageFacts { .. } => Ok(()),
+            Self::PinImage {
+                function,
+                version,
+                facts,
+            } => change.pin_image(&function, version, facts),
+            Self::PutImage { name, facts } => {
+                change.put_image(name, facts);
+                Ok(())
+            }
+            Self::RemoveImage { name } => change.remove_image(&name),
+            Self::CleanImages { node, cleaned } => {
+                change.note_cleaned(node, &cleaned);
+                Ok(())
+            }
+            Self::PutSecret { name, value, expect } => change.put_secret(name, value, expect),
+            Self::RemoveSecret { name } => change.remove_secret(&name),
+            Self::PutKey { node, id, key } => change.put_key(node, id, key),
+        }
+    }
+
+    fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {
+        match self {
+            Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } => {
+                to_control(spec).deploying(spec)
+            }
+            Self::ChangeSource { name, .. } => match state.function(name) {
+                Some(function) => to_control(&function.spec),
+                None => Requirement::functions_in([name.namespace()]),
+            },
+            Self::RemoveFunction { name } | Self::PinImage { function: name, .. } => {
+                Requirement::functions_in([name.namespace()])
+            }
+            Self::PutSecret { name, .. } | Self::RemoveSecret { name } => {
+                match is_for_all(name.namespace(), name.name()) {
+                    true => Requirement::global(Permission::ChangeFunctions),
+                    false => Requirement::functions_in([name.namespace()]),
+                }
+            }
+            Self::PutImage { .. } | Self::RemoveImage { .. } | Self::PutImageFacts { .. } => {
+                Requirement::global(Permission::ChangeFunctions)
+            }
+            Self::CleanImages { .. } | Self::PutKey { .. } => Requirement::global(Permission::ChangeNodes),
+        }
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::PutFunction { .. }
+            | Self::RemoveFunction { .. }
+            | Self::PutImageFacts { .. }
+            | Self::PinImage { .. }
+            | Self::PutImage { .. }
+            | Self::RemoveImage { .. }
+            | Self::CleanImages { .. }
+            | Self::PutSecret { .. }
+            | Self::RemoveSecret { .. }
+            | Self::PutKey { .. } => Release::V0_1,
+            Self::DeploySource { .. } | Self::ChangeSource { .. } => Release::V0_6,
+        }
+    }
+
+    fn needs_version_2(&self) -> bool {
+        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if spec.standalone_schedule)
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(
+            self,
+            Self::PutFunction { .. }
+                | Self::DeploySource { .. }
+                | Self::ChangeSource { .. }
+                | Self::PutImage { .. }
+                | Self::PutSecret { .. }
+        )
+    }
+}
+
+/// Returns the requirement for controlling what a function does. A function that reads a global secret affects the whole bramble.
+fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
+    let namespace = spec.name.namespace();
+    match spec.secrets.iter().any(|secret| is_for_all(namespace, secret)) {
+        true => Requirement::global(Permission::ChangeFunctions),
+        false => Requirement::functions_in([namespace]),
+    }
+}
+
+impl State {
+    /// Adjusts a deployment's memory request and limit so that its namespace's quota covers them. Other actions are unchanged.
+    pub fn counted(&self, mut action: Action) -> Action {
+        if let Action::Function(
+            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+        ) = &mut action
+        {
+            *spec = self.bounded(Arc::clone(spec));
+        }
+        action
+    }
+}
+
+impl fmt::Display for FunctionAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PutFunction { spec, .. } => write!(f, "put function {}", spec.name),
+            Self::DeploySource { spec, .. } => write!(f, "put function {} with its source code", spec.name),
+            Self::ChangeSource { name, .. } => write!(f, "change the source code of {name}"),
+            Self::RemoveFunction { name } => write!(f, "remove function {name}"),
+            Self::PutImageFacts { image, .. } => write!(f, "put facts of image {image}"),
+            Self::PinImage { function, facts, .. } => match &facts.problem {
+                Some(_) => write!(f, "the image of {function} is not found"),
+                None => write!(f, "the image of {function} is {}", facts.digest),
+            },
+            Self::PutImage { name, facts } => write!(f, "put image {name}: {}", facts.digest),
+            Self::RemoveImage { name } => write!(f, "remove image {name}"),
+            Self::CleanImages { node, cleaned } => {
+                write!(f, "node {node} removed {} images", cleaned.images.len())
+            }
+            Self::PutSecret { name, .. } => write!(f, "put secret {name}"),
+            Self::RemoveSecret { name } => write!(f, "remove secret {name}"),
+            Self::PutKey { node, .. } => write!(f, "give node {node} the bramble's key"),
+        }
+    }
+}

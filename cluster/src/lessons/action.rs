@@ -1,0 +1,99 @@
+//! The actions that change lessons.
+
+use std::fmt;
+
+use api::SessionId;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    lessons::{Lesson, Pupil},
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to lessons.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LessonAction {
+    /// Begin a lesson.
+    StartLesson {
+        /// The code with which pupils join it.
+        code: String,
+        /// The lesson.
+        lesson: Lesson,
+    },
+    /// Let a pupil join a lesson: makes a namespace, and the user of the same name, who changes things only there.
+    JoinLesson {
+        /// The code of the lesson.
+        code: String,
+        /// The name of the namespace and of the user.
+        namespace: String,
+        /// The pupil.
+        pupil: Pupil,
+        /// Id of a new session of this user, so that joining is one command.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        session: Option<SessionId>,
+        /// The program that opens it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        client: Option<String>,
+    },
+    /// Pause a lesson, or go on with it.
+    PauseLesson {
+        /// The code of the lesson.
+        code: String,
+        /// Whether it is paused from now on.
+        paused: bool,
+    },
+    /// End a lesson. Its pupils cannot sign in any more.
+    EndLesson {
+        /// The code of the lesson.
+        code: String,
+        /// Whether their namespaces stay, with everything in them.
+        keep: bool,
+    },
+}
+
+impl FeatureAction for LessonAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::StartLesson { code, lesson } => change.start_lesson(code, lesson),
+            Self::JoinLesson {
+                code,
+                namespace,
+                pupil,
+                session,
+                client,
+            } => {
+                change.join_lesson(code, namespace.clone(), pupil)?;
+                session.map_or(Ok(()), |id| change.open_session(id, namespace, client))
+            }
+            Self::PauseLesson { code, paused } => change.pause_lesson(&code, paused),
+            Self::EndLesson { code, keep } => change.end_lesson(&code, keep),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::Teach)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_6
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::StartLesson { .. } | Self::JoinLesson { .. })
+    }
+}
+
+impl fmt::Display for LessonAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::StartLesson { lesson, .. } => write!(f, "start the lesson {}", lesson.title),
+            Self::JoinLesson { pupil, .. } => write!(f, "let {} join a lesson", pupil.name),
+            Self::PauseLesson { paused: true, .. } => f.write_str("pause a lesson"),
+            Self::PauseLesson { paused: false, .. } => f.write_str("go on with a lesson"),
+            Self::EndLesson { keep: true, .. } => f.write_str("end a lesson and keep its work"),
+            Self::EndLesson { keep: false, .. } => f.write_str("end a lesson and remove its work"),
+        }
+    }
+}

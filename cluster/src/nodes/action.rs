@@ -1,0 +1,287 @@
+//! The actions that change nodes and membership.
+
+use std::{collections::BTreeMap, fmt};
+
+use api::{Devices, NodeFacts, NodeId, Timestamp, join::BrambleId, power::PowerAction};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    nodes::{Authority, NodePhase, autopilot::ControllerPreference},
+    roles::{Permission, Requirement},
+    sealed::Sealed,
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to nodes and membership.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeAction {
+    /// Found the bramble, once.
+    Found {
+        /// Its name.
+        name: String,
+    },
+    /// Admit a node, also one that was removed.
+    AdmitNode {
+        /// Id of the node.
+        id: NodeId,
+        /// Facts about it.
+        facts: Box<NodeFacts>,
+        /// Whether it runs a controller.
+        controller: bool,
+        /// Whether its agent has yet to report for the first time: it was admitted, and takes part from then on.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        awaited: bool,
+    },
+    /// Refuse a node that waits to be admitted, also when it asks again.
+    RefuseNode {
+        /// Id of the node.
+        id: NodeId,
+        /// The name it gives itself.
+        name: String,
+    },
+    /// Record a rejected join attempt in the activity list.
+    NoteAttempt {
+        /// Which node was rejected, and why: a sentence.
+        text: String,
+    },
+    /// Start or stop the controller of a node.
+    SetController {
+        /// Id of the node.
+        id: NodeId,
+        /// Whether it runs one from now on.
+        controller: bool,
+    },
+    /// Set whether a user wants a node to be a controller.
+    WishController {
+        /// Id of the node.
+        id: NodeId,
+        /// The preference.
+        wish: ControllerPreference,
+    },
+    /// Set the number of controllers.
+    WantControllers {
+        /// The number; `None` chooses it by the number of nodes.
+        count: Option<u8>,
+    },
+    /// Rename a node.
+    NameNode {
+        /// Id of the node.
+        id: NodeId,
+        /// Its name from now on.
+        name: String,
+    },
+    /// Update a node's facts: new address, more memory, another version.
+    UpdateFacts {
+        /// Id of the node.
+        id: NodeId,
+        /// Its present facts.
+        facts: Box<NodeFacts>,
+    },
+    /// Mark a node as down or up. Up ends an order to its machine: that was carried out, or does not count any more.
+    MarkNode {
+        /// Id of the node.
+        id: NodeId,
+        /// Whether it reports to the leader.
+        phase: NodePhase,
+    },
+    /// Cordon a node, so that no new replica is placed on it, or uncordon it.
+    Cordon {
+        /// Id of the node.
+        id: NodeId,
+        /// Whether it is cordoned from now on.
+        cordoned: bool,
+    },
+    /// Cordon a node, and move its replicas to other nodes, as far as these have room. Uncordoning it ends both.
+    DrainNode {
+        /// Id of the node.
+        id: NodeId,
+    },
+    /// Have machines shut down or reboot, once others have taken over the work of their nodes.
+    Power {
+        /// What they do.
+        action: PowerAction,
+        /// The nodes, each with the [incarnation](api::sync::SyncRequest::incarnation) of its program: the order does not count
+        /// for a later one.
+        nodes: BTreeMap<NodeId, u64>,
+    },
+    /// Set which devices of a node functions may use.
+    AllowDevices {
+        /// Id of the node.
+        id: NodeId,
+        /// The complete set from now on; an empty one revokes all.
+        devices: Devices,
+    },
+    /// Remove a node from the bramble for good.
+    RemoveNode {
+        /// Id of the node.
+        id: NodeId,
+    },
+    /// Replace a node whose card was flashed anew: the new node takes over the settings of the old one, which is
+    /// removed.
+    ReplaceNode {
+        /// The new node.
+        id: NodeId,
+        /// The old node.
+        old: NodeId,
+    },
+    /// Record that a node has become the leader.
+    Lead {
+        /// Id of the node.
+        id: NodeId,
+    },
+    /// Store the authority that issues certificates to new nodes.
+    PutAuthority {
+        /// Certificate of the bramble's authority, PEM.
+        certificate: String,
+        /// Its key, sealed with the bramble's key.
+        key: Sealed,
+    },
+    /// Have a node identify itself with its light, or end that.
+    Identify {
+        /// Id of the node.
+        id: NodeId,
+        /// Until when, by the proposer's clock; `None` ends it.
+        until: Option<Timestamp>,
+    },
+    /// Dissolve this bramble: its nodes move to another one.
+    Dissolve {
+        /// The other bramble.
+        into: BrambleId,
+        /// Whether a user agreed to lose what this bramble holds; without that, the command is refused if there is
+        /// anything.
+        give_up: bool,
+    },
+}
+
+impl FeatureAction for NodeAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::Found { name } => change.found(name),
+            Self::AdmitNode {
+                id,
+                facts,
+                controller,
+                awaited,
+            } => {
+                change.admit_node(id, *facts, controller, awaited);
+                Ok(())
+            }
+            Self::RefuseNode { id, name } => {
+                change.refuse_node(id, &name);
+                Ok(())
+            }
+            Self::NoteAttempt { text } => {
+                change.record(None, None, text);
+                Ok(())
+            }
+            Self::SetController { id, controller } => change.set_controller(id, controller),
+            Self::WishController { id, wish } => change.set_controller_preference(id, wish),
+            Self::WantControllers { count } => {
+                change.state.controllers_wanted = count;
+                Ok(())
+            }
+            Self::NameNode { id, name } => change.name_node(id, name),
+            Self::UpdateFacts { id, facts } => change.update_facts(id, *facts),
+            Self::MarkNode { id, phase } => change.mark_node(id, phase),
+            Self::Cordon { id, cordoned } => change.cordon(id, cordoned),
+            Self::DrainNode { id } => change.drain_node(id),
+            Self::Power { action, nodes } => change.power(action, nodes),
+            Self::AllowDevices { id, devices } => change.allow_devices(id, devices),
+            Self::RemoveNode { id } => change.remove_node(id),
+            Self::ReplaceNode { id, old } => change.replace_node(id, old),
+            Self::Lead { id } => change.lead(id),
+            Self::PutAuthority { certificate, key } => {
+                change.state.authority = Some(Authority { certificate, key });
+                Ok(())
+            }
+            Self::Identify { id, until } => change.identify(id, until),
+            Self::Dissolve { into, give_up } => change.dissolve(into, give_up),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::ChangeNodes)
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::Found { .. }
+            | Self::AdmitNode { .. }
+            | Self::RefuseNode { .. }
+            | Self::NoteAttempt { .. }
+            | Self::SetController { .. }
+            | Self::WishController { .. }
+            | Self::WantControllers { .. }
+            | Self::NameNode { .. }
+            | Self::UpdateFacts { .. }
+            | Self::MarkNode { .. }
+            | Self::Cordon { .. }
+            | Self::AllowDevices { .. }
+            | Self::RemoveNode { .. }
+            | Self::ReplaceNode { .. }
+            | Self::Lead { .. }
+            | Self::PutAuthority { .. }
+            | Self::Identify { .. }
+            | Self::Dissolve { .. } => Release::V0_1,
+            Self::DrainNode { .. } | Self::Power { .. } => Release::V0_6,
+        }
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::NoteAttempt { .. })
+    }
+}
+
+impl fmt::Display for NodeAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Found { name } => write!(f, "found the bramble {name}"),
+            Self::AdmitNode { facts, .. } => write!(f, "admit {}", facts.name),
+            Self::RefuseNode { name, .. } => write!(f, "refuse {name}"),
+            Self::NoteAttempt { text } => write!(f, "note: {text}"),
+            Self::SetController { id, controller: true } => write!(f, "run a controller on node {id}"),
+            Self::SetController {
+                id,
+                controller: false,
+            } => write!(f, "run no controller on node {id}"),
+            Self::WishController {
+                id,
+                wish: ControllerPreference::Pinned,
+            } => write!(f, "pin node {id} as a controller"),
+            Self::WishController {
+                id,
+                wish: ControllerPreference::Excluded,
+            } => write!(f, "exclude node {id} from being a controller"),
+            Self::WishController {
+                id,
+                wish: ControllerPreference::None,
+            } => {
+                write!(f, "remove the controller preference of node {id}")
+            }
+            Self::WantControllers { count: Some(count) } => write!(f, "want {count} controllers"),
+            Self::WantControllers { count: None } => write!(f, "want as many controllers as fit"),
+            Self::NameNode { id, name } => write!(f, "name node {id} {name}"),
+            Self::UpdateFacts { facts, .. } => write!(f, "update facts of {}", facts.name),
+            Self::MarkNode { id, phase } => match phase {
+                NodePhase::Up => write!(f, "mark node {id} as up"),
+                NodePhase::Down => write!(f, "mark node {id} as down"),
+            },
+            Self::Cordon { id, cordoned: true } => write!(f, "cordon node {id}"),
+            Self::Cordon { id, cordoned: false } => write!(f, "uncordon node {id}"),
+            Self::DrainNode { id } => write!(f, "drain node {id}"),
+            Self::Power { action, nodes } => write!(f, "have {} nodes {action}", nodes.len()),
+            Self::AllowDevices { id, devices } if devices.is_empty() => {
+                write!(f, "allow no devices on node {id}")
+            }
+            Self::AllowDevices { id, devices } => write!(f, "allow {devices} on node {id}"),
+            Self::RemoveNode { id } => write!(f, "remove node {id}"),
+            Self::ReplaceNode { id, old } => write!(f, "replace node {old} with node {id}"),
+            Self::Lead { id } => write!(f, "node {id} leads"),
+            Self::PutAuthority { .. } => f.write_str("store the bramble's authority"),
+            Self::Identify { id, until: Some(_) } => write!(f, "identify node {id}"),
+            Self::Identify { id, until: None } => write!(f, "stop identifying node {id}"),
+            Self::Dissolve { into, .. } => write!(f, "dissolve into the bramble {into}"),
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The actions that change the number and placement of replicas.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use api::{FunctionName, NodeId, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions},
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to the number and placement of replicas.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PlacementAction {
+    /// Set the number of replicas of a function, within the limits of its labels.
+    ScaleFunction {
+        /// The function.
+        name: FunctionName,
+        /// The number; 0 is allowed.
+        replicas: u32,
+        /// The load that needs this number; empty where a user set it, or an invocation woke the function.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        reason: String,
+    },
+    /// The same by a decision of the bramble, which a user's comes before: refused once the function has changed.
+    Rescale {
+        /// The function.
+        name: FunctionName,
+        /// What the decision relied on.
+        relies_on: FunctionPrecondition,
+        /// The same: [`crate::functions::Function::scaled_by_load`].
+        scaled_by_load: bool,
+        /// The number; 0 is allowed.
+        replicas: u32,
+        /// The load that needs this number; empty where an invocation woke the function.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        reason: String,
+    },
+    /// Place replicas and drain others, if what the planner relied on still holds.
+    Assign {
+        /// What the planner relied on.
+        relies_on: Preconditions,
+        /// New replicas.
+        place: Vec<Placement>,
+        /// Replicas to drain.
+        drain: BTreeSet<ReplicaId>,
+    },
+    /// Update a node's replicas from its report: only what differs from the state.
+    ReplicaPhases {
+        /// The node that reports; replicas elsewhere are not affected.
+        node: NodeId,
+        /// Phases that changed.
+        changes: BTreeMap<ReplicaId, PhaseChange>,
+        /// Draining replicas that no longer exist.
+        gone: BTreeSet<ReplicaId>,
+    },
+}
+
+impl FeatureAction for PlacementAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::ScaleFunction {
+                name,
+                replicas,
+                reason,
+            } => change.scale_function(&name, replicas, &reason),
+            Self::Rescale {
+                name,
+                relies_on,
+                scaled_by_load,
+                replicas,
+                reason,
+            } => {
+                change.still_is(&name, relies_on, scaled_by_load)?;
+                change.scale_function(&name, replicas, &reason)
+            }
+            Self::Assign {
+                relies_on,
+                place,
+                drain,
+            } => change.assign(&relies_on, place, &drain),
+            Self::ReplicaPhases { node, changes, gone } => change.replica_phases(node, changes, &gone),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        match self {
+            Self::ScaleFunction { name, .. } | Self::Rescale { name, .. } => {
+                Requirement::functions_in([name.namespace()])
+            }
+            Self::Assign { .. } | Self::ReplicaPhases { .. } => Requirement::global(Permission::ChangeNodes),
+        }
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::ScaleFunction { .. } | Self::Assign { .. } | Self::ReplicaPhases { .. } => Release::V0_1,
+            Self::Rescale { .. } => Release::V0_6,
+        }
+    }
+}
+
+impl fmt::Display for PlacementAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ScaleFunction { name, replicas, .. } | Self::Rescale { name, replicas, .. } => {
+                write!(f, "scale {name} to {replicas}")
+            }
+            Self::Assign { place, drain, .. } => write!(f, "place {} and drain {}", place.len(), drain.len()),
+            Self::ReplicaPhases { node, changes, gone } => {
+                write!(
+                    f,
+                    "node {node}: {} replicas changed, {} gone",
+                    changes.len(),
+                    gone.len()
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The actions that change queued calls and MQTT subscriptions.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
+
+use api::{FunctionName, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    queue::QueuedCall,
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to queued calls and MQTT subscriptions.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum QueueAction {
+    /// Queue calls whose requests a majority of the controllers has.
+    QueueCalls {
+        /// Name of the file with the requests.
+        file: String,
+        /// Its size.
+        bytes: u64,
+        /// The calls, in the order of the file.
+        calls: Vec<QueuedCall>,
+        /// The functions that are called by their schedules, and since when that is so.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        fired: BTreeMap<FunctionName, Timestamp>,
+    },
+    /// Note how queued calls ended.
+    SettleCalls {
+        /// Calls that are done, or deleted by a user.
+        done: BTreeSet<u64>,
+        /// Calls that were given up, and why.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        failed: BTreeMap<u64, String>,
+    },
+    /// Try calls again that were given up.
+    RetryCalls {
+        /// Their numbers.
+        calls: BTreeSet<u64>,
+    },
+    /// Record the session at the MQTT broker for the next leader.
+    RecordMqtt {
+        /// The whole record.
+        record: Arc<super::topics::Record>,
+    },
+}
+
+impl FeatureAction for QueueAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::QueueCalls {
+                file,
+                bytes,
+                calls,
+                fired,
+            } => change.queue_calls(file, bytes, calls, fired),
+            Self::SettleCalls { done, failed } => change.settle_calls(&done, failed),
+            Self::RetryCalls { calls } => change.retry_calls(&calls),
+            Self::RecordMqtt { record } => change.state.mqtt = Some(record),
+        }
+        Ok(())
+    }
+
+    fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {
+        let namespace_of = |number: &u64| Some(state.queue().call(*number)?.0.function.namespace());
+        match self {
+            Self::QueueCalls { calls, .. } => {
+                Requirement::functions_in(calls.iter().map(|call| call.function.namespace()))
+            }
+            Self::SettleCalls { done, failed } => {
+                Requirement::functions_in(done.iter().chain(failed.keys()).filter_map(namespace_of))
+            }
+            Self::RetryCalls { calls } => Requirement::functions_in(calls.iter().filter_map(namespace_of)),
+            Self::RecordMqtt { .. } => Requirement::global(Permission::ChangeNodes),
+        }
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::QueueCalls { .. } | Self::SettleCalls { .. } | Self::RetryCalls { .. } => Release::V0_6,
+            Self::RecordMqtt { .. } => Release::V0_7,
+        }
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::QueueCalls { .. })
+    }
+}
+
+impl fmt::Display for QueueAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::QueueCalls { calls, .. } => write!(f, "queue {} calls", calls.len()),
+            Self::SettleCalls { done, failed } => {
+                write!(f, "{} queued calls ended, {} given up", done.len(), failed.len())
+            }
+            Self::RetryCalls { calls } => write!(f, "try {} queued calls again", calls.len()),
+            Self::RecordMqtt { .. } => f.write_str("record the MQTT subscriptions"),
+        }
+    }
+}

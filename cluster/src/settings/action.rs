@@ -1,0 +1,126 @@
+//! The actions that change settings.
+
+use std::fmt;
+
+use api::{gateway::GatewaySettings, light::LightSettings};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    roles::{Permission, Requirement},
+    settings::{https::HttpsChange, sticks::StickBackups},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to settings.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SettingsAction {
+    /// Set how all lights shine.
+    SetLights {
+        /// The settings.
+        settings: LightSettings,
+    },
+    /// Set whether functions sleep whose labels do not say so.
+    SetSleep {
+        /// How many seconds nobody has to have called them; `None` lets them stay.
+        after_s: Option<u32>,
+    },
+    /// Set how all gateways work.
+    SetGateway {
+        /// The settings.
+        settings: GatewaySettings,
+    },
+    /// Switch backups to USB sticks on or off.
+    SetStickBackups {
+        /// What they are sealed with; `None` switches them off.
+        sticks: Option<StickBackups>,
+    },
+    /// Set the name that the portal shows.
+    SetPortalName {
+        /// The name; `None` is that of the bramble.
+        name: Option<String>,
+    },
+    /// Set the time zone of quiet hours, and of schedules that name none.
+    SetTimeZone {
+        /// Its name, such as `Europe/Berlin`; `None` is that of the leader's card.
+        zone: Option<String>,
+    },
+    /// Set the code in the projector's link, with which anybody may watch.
+    SetShowCode {
+        /// The code; `None` ends the link.
+        code: Option<String>,
+    },
+    /// Change certificates or settings of HTTPS.
+    ChangeHttps {
+        /// What changes.
+        change: HttpsChange,
+    },
+}
+
+impl FeatureAction for SettingsAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::SetLights { settings } => change.set_lights(settings),
+            Self::SetSleep { after_s } => change.set_sleep(after_s),
+            Self::SetGateway { settings } => change.set_gateway(settings),
+            Self::SetStickBackups { sticks } => change.set_stick_backups(sticks),
+            Self::SetPortalName { name } => change.set_portal_name(name),
+            Self::SetTimeZone { zone } => change.set_time_zone(zone),
+            Self::SetShowCode { code } => change.set_show_code(code),
+            Self::ChangeHttps { change: how } => change.change_https(how),
+        }
+        Ok(())
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(match self {
+            Self::SetSleep { .. } => Permission::ChangeFunctions,
+            Self::SetShowCode { .. } => Permission::Teach,
+            Self::SetLights { .. }
+            | Self::SetGateway { .. }
+            | Self::SetStickBackups { .. }
+            | Self::SetPortalName { .. }
+            | Self::SetTimeZone { .. }
+            | Self::ChangeHttps { .. } => Permission::ChangeNodes,
+        })
+    }
+
+    fn first_release(&self) -> Release {
+        match self {
+            Self::SetLights { .. } => Release::V0_1,
+            Self::SetSleep { .. }
+            | Self::SetGateway { .. }
+            | Self::SetStickBackups { .. }
+            | Self::SetPortalName { .. }
+            | Self::SetTimeZone { .. }
+            | Self::SetShowCode { .. }
+            | Self::ChangeHttps { .. } => Release::V0_6,
+        }
+    }
+}
+
+impl fmt::Display for SettingsAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SetLights { settings } => {
+                write!(f, "set the brightness of the lights to {} %", settings.brightness)
+            }
+            Self::SetSleep { after_s: Some(after) } => write!(f, "let functions sleep after {after} s"),
+            Self::SetSleep { after_s: None } => f.write_str("let functions sleep only by their labels"),
+            Self::SetGateway { .. } => f.write_str("set how gateways work"),
+            Self::SetStickBackups { sticks: Some(_) } => f.write_str("back up to USB sticks"),
+            Self::SetStickBackups { sticks: None } => f.write_str("no longer back up to USB sticks"),
+            Self::SetPortalName { .. } => f.write_str("set the name of the portal"),
+            Self::SetTimeZone { .. } => f.write_str("set the time zone"),
+            Self::SetShowCode { code: Some(_) } => f.write_str("make a link for the projector"),
+            Self::SetShowCode { code: None } => f.write_str("end the link for the projector"),
+            Self::ChangeHttps { change } => f.write_str(match change {
+                HttpsChange::Authority(_) => "store the authority for HTTPS",
+                HttpsChange::Given(Some(_)) => "store a certificate for HTTPS",
+                HttpsChange::Given(None) => "remove the certificate for HTTPS",
+                HttpsChange::Only(true) => "serve only HTTPS",
+                HttpsChange::Only(false) => "serve HTTP beside HTTPS",
+            }),
+        }
+    }
+}

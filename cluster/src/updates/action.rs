@@ -1,0 +1,51 @@
+//! The actions that change updates.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    updates::UpdateChange,
+};
+
+/// A change to updates.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UpdateAction {
+    /// Bring another version of this program to all nodes, one after another.
+    ChangeUpdate {
+        /// What changes.
+        change: UpdateChange,
+    },
+}
+
+impl FeatureAction for UpdateAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::ChangeUpdate { change: how } => change.change_update(how),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::ChangeNodes)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_6
+    }
+}
+
+impl fmt::Display for UpdateAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ChangeUpdate { change } => match change {
+                UpdateChange::Start { version, .. } => write!(f, "bring version {version} to all nodes"),
+                UpdateChange::Turn { node, .. } => write!(f, "update node {node}"),
+                UpdateChange::Stop { reason, .. } => write!(f, "stop the update: {reason}"),
+                UpdateChange::SetAddress { .. } => f.write_str("set the address for updates"),
+            },
+        }
+    }
+}
