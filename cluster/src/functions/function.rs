@@ -127,16 +127,16 @@ impl State {
 
     /// How many replicas `function` has while nothing is in their way: none while its lesson is paused.
     pub fn wanted(&self, function: &Function) -> u32 {
-        match self.paused_lesson(function.spec.name.namespace()) {
-            Some(_) => 0,
-            None => function.wanted,
+        match self.is_suspended(&function.spec.name) {
+            true => 0,
+            false => function.wanted,
         }
     }
 
     /// Why no call starts a replica of `function`, whatever room the nodes have; `None` where one does.
     pub(crate) fn held_back(&self, function: &Function) -> Option<String> {
-        if let Some(lesson) = self.paused_lesson(function.spec.name.namespace()) {
-            return Some(format!("the lesson {} is paused", lesson.title));
+        if let Some(suspension) = self.suspension(&function.spec.name) {
+            return Some(suspension.to_string());
         }
         let sleeps = function.wanted == 0;
         sleeps

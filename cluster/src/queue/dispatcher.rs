@@ -105,8 +105,8 @@ impl Dispatcher {
                 line.later.remove(&(at, number));
                 line.waiting.insert(number);
             }
-            // The calls of a paused lesson wait until it goes on.
-            if line.waiting.is_empty() || state.paused_lesson(name.namespace()).is_some() {
+            // The calls of a suspended function wait until it resumes.
+            if line.waiting.is_empty() || state.is_suspended(name) {
                 continue;
             }
             let replicas = state.replicas_of(name);

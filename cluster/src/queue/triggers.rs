@@ -42,8 +42,7 @@ pub struct Due {
 pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
     let mut due = Due::default();
     for (name, function) in state.functions() {
-        let is_paused = state.paused_lesson(name.namespace()).is_some();
-        let Some(schedule) = function.spec.schedule().filter(|_| !is_paused) else {
+        let Some(schedule) = function.spec.schedule().filter(|_| !state.is_suspended(name)) else {
             continue;
         };
         let (last, after) = since(state, memory, name, function, now);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use api::{FunctionSpec, text::duration};
 
 use super::Load;
+use crate::functions::Mobility;
 
 /// The maximum without a label.
 pub(super) const MAX: u32 = 20;
@@ -72,8 +73,11 @@ impl Policy {
         let positive = |key: &str, usual: f64| number(key).filter(|number| *number > 0.0).unwrap_or(usual);
         let min = spec.scale_min().unwrap_or(1).max(1);
         let max = spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX);
-        // A device that one replica uses may be busy for the next.
-        let is_bound = spec.scale_max().is_none() && !spec.devices().is_empty();
+        let is_bound = match Mobility::of(spec) {
+            Mobility::Free => false,
+            // A second replica may find the device busy, so scaling needs an explicit maximum.
+            Mobility::DeviceBound => spec.scale_max().is_none(),
+        };
         if max <= min || is_bound || number("factor") == Some(0.0) {
             return None;
         }

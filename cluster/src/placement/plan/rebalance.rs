@@ -13,7 +13,7 @@ use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, sync::Phase};
 
 use super::rollout::{Replicas, assign, choose, placement};
 use crate::{
-    functions::Function,
+    functions::{Function, Mobility},
     placement::{
         Replica, capacity,
         schedule::{self, Draft, PlacementRequest},
@@ -137,8 +137,11 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
         replica.version == function.version && state.is_serving(replica)
     };
     let is_complete = u32::try_from(replicas.len()) == Ok(function.wanted);
-    // What is connected to a device stays with it.
-    if !is_complete || !replicas.iter().all(is_settled) || !function.spec.devices().is_empty() {
+    let may_move = match Mobility::of(&function.spec) {
+        Mobility::Free => true,
+        Mobility::DeviceBound => false,
+    };
+    if !is_complete || !replicas.iter().all(is_settled) || !may_move {
         return None;
     }
     let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();

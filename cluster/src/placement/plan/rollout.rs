@@ -15,7 +15,7 @@ use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
 
 use crate::{
     PlacementAction,
-    functions::Function,
+    functions::{Function, Mobility},
     nodes::NodePhase,
     placement::{
         FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
@@ -83,7 +83,10 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 let wish = PlacementRequest::of_version(function, replica.version);
                 let unfit = wish.is_none_or(|wish| schedule::unfit(node, wish).is_some())
                     || rollout.draft.has_failed_card(replica.node);
-                let forbidden = wish.is_some_and(|wish| schedule::forbidden(node, wish).is_some());
+                let forbidden = wish.is_some_and(|wish| match Mobility::of(wish.spec) {
+                    Mobility::Free => false,
+                    Mobility::DeviceBound => schedule::forbidden(node, wish).is_some(),
+                });
                 forbidden || (replica.phase == Phase::Failing && unfit)
             };
             // A replica that is ready may still fail each call there, if the card cannot be read either.
@@ -127,7 +130,10 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     fn place_missing(&mut self) {
-        let surge = usize::from(!self.old.is_empty());
+        let surge = match Mobility::of(&self.function.spec) {
+            // A new replica may run alongside the one that it replaces.
+            Mobility::Free | Mobility::DeviceBound => usize::from(!self.old.is_empty()),
+        };
         let missing = self.wanted().saturating_sub(self.fresh.len());
         let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
         let spec = &self.function.spec;

@@ -237,9 +237,7 @@ impl Session {
         self.follow(state);
         (self.is_active, self.quiet_s) = (true, 0);
         let mut functions = self.delivery.recipients(&self.record, message);
-        functions.retain(|name| {
-            self.retained.admits(name, message) && state.paused_lesson(name.namespace()).is_none()
-        });
+        functions.retain(|name| self.retained.admits(name, message) && !state.is_suspended(name));
         functions
     }
 

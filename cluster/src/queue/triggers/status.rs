@@ -139,9 +139,8 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     if found.by.is_empty() && found.problems.is_empty() {
         return None;
     }
-    if let Some(lesson) = state.paused_lesson(name.namespace()) {
-        let title = &lesson.title;
-        found.problems.push(format!("the lesson {title} is paused"));
+    if let Some(suspension) = state.suspension(name) {
+        found.problems.push(suspension.to_string());
     }
     let sentences = |parts: Vec<String>| (!parts.is_empty()).then(|| parts.join(". "));
     let last = state.queue().fired(name).max(runs.and_then(|runs| runs.message));

@@ -1,0 +1,33 @@
+//! A suspended function has no replicas. Its queued calls wait, and neither schedules nor MQTT messages trigger it.
+
+use std::fmt;
+
+use api::FunctionName;
+
+use crate::{lessons::Lesson, state::State};
+
+/// The reason why a function is suspended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Suspension<'a> {
+    /// The function belongs to a pupil whose lesson is paused.
+    PausedLesson(&'a Lesson),
+}
+
+impl fmt::Display for Suspension<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PausedLesson(lesson) => write!(f, "the lesson {} is paused", lesson.title),
+        }
+    }
+}
+
+impl State {
+    /// Returns the reason why the function `name` is suspended, if it is.
+    pub(crate) fn suspension(&self, name: &FunctionName) -> Option<Suspension<'_>> {
+        self.paused_lesson(name.namespace()).map(Suspension::PausedLesson)
+    }
+
+    pub(crate) fn is_suspended(&self, name: &FunctionName) -> bool {
+        self.suspension(name).is_some()
+    }
+}
