@@ -79,7 +79,7 @@ impl Change<'_> {
         for namespace in user.namespaces.iter().flatten() {
             self.check_namespace(namespace)?;
         }
-        if user.is_pupil() && !self.is_for_pupils(&user) {
+        if user.is_pupil() && !self.has_only_pupil_rights(&user) {
             return Err(Refusal::NeedsPassword(name));
         }
         if user.role != Role::Admin {
@@ -106,7 +106,7 @@ impl Change<'_> {
     }
 
     /// Whether `user` may do no more than any pupil of a lesson.
-    pub(crate) fn is_for_pupils(&self, user: &User) -> bool {
+    pub(crate) fn has_only_pupil_rights(&self, user: &User) -> bool {
         let of_pupil = |name: &String| {
             let namespace = self.state.namespaces.get(name);
             namespace.is_some_and(|namespace| namespace.pupil.is_some())

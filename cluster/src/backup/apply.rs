@@ -72,7 +72,7 @@ impl Change<'_> {
     /// Leaves out a pupil whose namespace belongs to no pupil here: the code of a lesson would open it to the whole class.
     fn add_user(&mut self, name: String, user: User) -> Result<(), Refusal> {
         self.check_room_for_user()?;
-        if !user.is_pupil() || self.is_for_pupils(&user) {
+        if !user.is_pupil() || self.has_only_pupil_rights(&user) {
             self.state.users.insert(name, user);
         }
         Ok(())

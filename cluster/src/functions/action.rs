@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Action,
-    functions::secrets::{SecretName, is_for_all},
+    functions::secrets::{SecretName, is_global},
     roles::{Permission, Requirement},
     sealed::Sealed,
     state::{
@@ -160,7 +160,7 @@ impl FeatureAction for FunctionAction {
                 Requirement::functions_in([name.namespace()])
             }
             Self::PutSecret { name, .. } | Self::RemoveSecret { name } => {
-                match is_for_all(name.namespace(), name.name()) {
+                match is_global(name.namespace(), name.name()) {
                     true => Requirement::global(Permission::ChangeFunctions),
                     false => Requirement::functions_in([name.namespace()]),
                 }
@@ -207,7 +207,7 @@ impl FeatureAction for FunctionAction {
 /// Returns the requirement for controlling what a function does. A function that reads a global secret affects the whole bramble.
 fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
     let namespace = spec.name.namespace();
-    match spec.secrets.iter().any(|secret| is_for_all(namespace, secret)) {
+    match spec.secrets.iter().any(|secret| is_global(namespace, secret)) {
         true => Requirement::global(Permission::ChangeFunctions),
         false => Requirement::functions_in([namespace]),
     }

@@ -134,7 +134,7 @@ impl State {
     }
 
     /// Why no call starts a replica of `function`, whatever room the nodes have; `None` where one does.
-    pub(crate) fn held_back(&self, function: &Function) -> Option<String> {
+    pub(crate) fn start_blocker(&self, function: &Function) -> Option<String> {
         if let Some(suspension) = self.suspension(&function.spec.name) {
             return Some(suspension.to_string());
         }

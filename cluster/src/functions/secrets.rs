@@ -50,7 +50,7 @@ pub const CERTIFICATE: &str = "mqtt-broker-ca";
 
 /// Whether a secret counts for the whole bramble, and not only for the functions of its namespace. Whoever knows or changes one has
 /// a say everywhere.
-pub(crate) fn is_for_all(namespace: &str, name: &str) -> bool {
+pub(crate) fn is_global(namespace: &str, name: &str) -> bool {
     namespace == DEFAULT_NAMESPACE && [PAYLOAD, BROKER, CERTIFICATE].contains(&name)
 }
 

@@ -38,7 +38,7 @@ pub struct SourceVersion {
 }
 
 /// The versions of `function` that are kept beside a new one, the oldest first.
-pub(crate) fn kept_beside(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
+pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
     let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
     let newest = function.sources().rev().take(MAX_VERSIONS - 1);
     let fitting = newest.take_while(|version| {

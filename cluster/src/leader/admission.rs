@@ -5,7 +5,7 @@ use api::{FunctionName, FunctionSpec, source::Source};
 use crate::{
     Action, BackupAction, Command, FunctionAction, LeaderAction, Outcome,
     access::shares::{Exhausted, Resource, Usage, secret_bytes, settings_bytes, share},
-    functions::source::{self, bytes, kept_beside},
+    functions::source::{self, bytes, retained_versions},
     state::State,
 };
 
@@ -137,7 +137,7 @@ impl<'a> Check<'a> {
 
         let room = usage.room(namespace);
         self.claim(Resource::Source, namespace, room.min(new.bytes() as u64));
-        let kept = function.map_or(0, |function| bytes(&kept_beside(new, function)));
+        let kept = function.map_or(0, |function| bytes(&retained_versions(new, function)));
         let own = (kept + new.bytes()) as u64;
         let fits = nearby + own <= used + room && all + own <= source::MAX_BYTES as u64;
         // `apply` will see the pending changes too, so the budget includes them.

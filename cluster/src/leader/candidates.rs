@@ -12,7 +12,7 @@ use crate::{
     nodes::{
         Node, NodePhase,
         autopilot::{ControllerCandidate, ControllerPreference, Membership, Patience},
-        power::{RETURN, has_heir},
+        power::{RETURN, has_successor},
     },
     state::{State, versions::Release},
     time::Moment,
@@ -28,7 +28,7 @@ pub fn candidates(
     patience: &mut Patience,
     now: Moment,
 ) -> Vec<ControllerCandidate> {
-    let has_heir = has_heir(state);
+    let has_successor = has_successor(state);
     let silent_for = |id: NodeId| absence(id, state, memory, membership.leader, now);
     // Whoever has just been admitted was not gone.
     let nodes = state.nodes().iter().filter(|(_, node)| !node.awaited);
@@ -43,9 +43,9 @@ pub fn candidates(
     nodes
         .map(|(id, node)| {
             let candidate = candidate(*id, node, memory, patience, silent_for(*id), now);
-            match has_heir && node.is_leaving() {
+            match has_successor && node.is_leaving() {
                 true => ControllerCandidate {
-                    wish: ControllerPreference::Excluded,
+                    preference: ControllerPreference::Excluded,
                     ..candidate
                 },
                 false => candidate,
@@ -87,7 +87,7 @@ fn candidate(
         throttled: memory.reports.was_strained(id, now),
         fsync_p50: fsync(|card| card.write_p50_us),
         fsync_p99: fsync(|card| card.write_p99_us),
-        wish: node.wish,
+        preference: node.preference,
         // An old version that could not read the log cannot do so later either.
         set_aside: patience.is_set_aside(id, now)
             || patience.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,

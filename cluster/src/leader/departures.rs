@@ -13,7 +13,7 @@ use api::{
 
 use crate::{
     Action, NodeAction, PlacementAction, Plan,
-    nodes::{Node, NodePhase, liveness::Liveness, power::has_heir},
+    nodes::{Node, NodePhase, liveness::Liveness, power::has_successor},
     placement::Replica,
     state::State,
     time::Moment,
@@ -49,7 +49,7 @@ impl Departures {
         if leaving.is_empty() {
             return Vec::new();
         }
-        let (busy, has_heir) = (busy(state, plan), has_heir(state));
+        let (busy, has_successor) = (busy(state, plan), has_successor(state));
         let others_go_first = state.nodes().iter().any(|(id, node)| {
             let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
             !node.controller && node.power.is_some() && is_on
@@ -57,7 +57,7 @@ impl Departures {
         let mut due: Vec<NodeId> = Vec::new();
         for (id, node) in leaving {
             let since = *self.since.entry(id).or_insert(now);
-            let waits = busy.contains(&id) || (node.controller && (has_heir || others_go_first));
+            let waits = busy.contains(&id) || (node.controller && (has_successor || others_go_first));
             if !waits || now.since(since) >= PATIENCE {
                 due.push(id);
             }

@@ -31,7 +31,7 @@ pub struct Now {
 /// Adds the signal of its light to `orders` for `node`, and remembers it.
 pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, node: NodeId, now: Now) {
     orders.light = light(state, memory, node, now);
-    memory.told_light(node, orders.light.clone());
+    memory.record_light(node, orders.light.clone());
 }
 
 /// The light of `node`.

@@ -24,7 +24,7 @@ use crate::{
         NodePhase,
         autopilot::Membership,
         liveness::Liveness,
-        power::{RETURN, left_over},
+        power::{RETURN, overdue_order},
         reports::Reports,
     },
     placement::{
@@ -175,7 +175,7 @@ impl LeaderMemory {
             let draft = Draft::from_reports(state, &self.reports);
             actions.extend(self.autoscaler.decide(draft, &loads, now));
             let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
-            let is_crowded = reasons.any(Reason::is_for_now);
+            let is_crowded = reasons.any(Reason::is_temporary);
             actions.extend(self.idle.decide(state, &self.calls(state), is_crowded, now));
         }
         if actions.is_empty() && plan.actions.is_empty() {
@@ -209,7 +209,7 @@ impl LeaderMemory {
         images::add_image_holders(orders, state, &self.reports, to);
         lights::add_light(orders, state, self, to, now);
         if self.standstill && orders.power.is_none() {
-            orders.power = left_over(state, to, self.reports.incarnation(to));
+            orders.power = overdue_order(state, to, self.reports.incarnation(to));
         }
     }
 
@@ -249,7 +249,7 @@ impl LeaderMemory {
     }
 
     /// Stores the last signal sent to the light of `node`.
-    pub(crate) fn told_light(&mut self, node: NodeId, light: Light) {
+    pub(crate) fn record_light(&mut self, node: NodeId, light: Light) {
         self.lights.insert(node, light);
     }
 

@@ -53,11 +53,13 @@ pub enum NodeAction {
         controller: bool,
     },
     /// Set whether a user wants a node to be a controller.
-    WishController {
+    #[serde(rename = "wish_controller")]
+    SetControllerPreference {
         /// Id of the node.
         id: NodeId,
         /// The preference.
-        wish: ControllerPreference,
+        #[serde(rename = "wish")]
+        preference: ControllerPreference,
     },
     /// Set the number of controllers.
     WantControllers {
@@ -176,7 +178,9 @@ impl FeatureAction for NodeAction {
                 Ok(())
             }
             Self::SetController { id, controller } => change.set_controller(id, controller),
-            Self::WishController { id, wish } => change.set_controller_preference(id, wish),
+            Self::SetControllerPreference { id, preference } => {
+                change.set_controller_preference(id, preference)
+            }
             Self::WantControllers { count } => {
                 change.state.controllers_wanted = count;
                 Ok(())
@@ -211,7 +215,7 @@ impl FeatureAction for NodeAction {
             | Self::RefuseNode { .. }
             | Self::NoteAttempt { .. }
             | Self::SetController { .. }
-            | Self::WishController { .. }
+            | Self::SetControllerPreference { .. }
             | Self::WantControllers { .. }
             | Self::NameNode { .. }
             | Self::UpdateFacts { .. }
@@ -245,17 +249,17 @@ impl fmt::Display for NodeAction {
                 id,
                 controller: false,
             } => write!(f, "run no controller on node {id}"),
-            Self::WishController {
+            Self::SetControllerPreference {
                 id,
-                wish: ControllerPreference::Pinned,
+                preference: ControllerPreference::Pinned,
             } => write!(f, "pin node {id} as a controller"),
-            Self::WishController {
+            Self::SetControllerPreference {
                 id,
-                wish: ControllerPreference::Excluded,
+                preference: ControllerPreference::Excluded,
             } => write!(f, "exclude node {id} from being a controller"),
-            Self::WishController {
+            Self::SetControllerPreference {
                 id,
-                wish: ControllerPreference::None,
+                preference: ControllerPreference::None,
             } => {
                 write!(f, "remove the controller preference of node {id}")
             }

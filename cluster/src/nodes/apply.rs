@@ -53,7 +53,7 @@ impl Change<'_> {
             power: None,
             controller,
             given_name: None,
-            wish: ControllerPreference::None,
+            preference: ControllerPreference::None,
             devices_allowed: Devices::default(),
             joined: self.at,
             generation: self.revision,
@@ -97,9 +97,9 @@ impl Change<'_> {
     pub(crate) fn set_controller_preference(
         &mut self,
         id: NodeId,
-        wish: ControllerPreference,
+        preference: ControllerPreference,
     ) -> Result<(), Refusal> {
-        self.node(id)?.wish = wish;
+        self.node(id)?.preference = preference;
         Ok(())
     }
 
@@ -248,7 +248,7 @@ impl Change<'_> {
         let node = self.node(id)?;
         node.facts.name.clone_from(&was.facts.name);
         node.given_name = Some(was.facts.name.clone());
-        node.wish = was.wish;
+        node.preference = was.preference;
         node.cordoned |= was.cordoned;
         node.devices_allowed = was.devices_allowed;
         node.epoch = revision;

@@ -85,7 +85,7 @@ impl ControllerPreference {
     const ALL: [Self; 3] = [Self::None, Self::Pinned, Self::Excluded];
 
     /// Its name in the API.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
             Self::Pinned => "pinned",
@@ -94,8 +94,10 @@ impl ControllerPreference {
     }
 
     /// Parses the name used in the API.
-    pub fn of_word(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|wish| wish.word() == word)
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|preference| preference.as_str() == name)
     }
 
     /// Whether there is no preference.
@@ -133,14 +135,14 @@ pub struct ControllerCandidate {
     /// Whether its controller should run but does not: because its card is full, for instance.
     pub fails: bool,
     /// The user's preference.
-    pub wish: ControllerPreference,
+    pub preference: ControllerPreference,
 }
 
 impl ControllerCandidate {
     /// Whether it can become a controller at all.
     pub(crate) fn is_eligible(&self) -> bool {
         self.up
-            && self.wish != ControllerPreference::Excluded
+            && self.preference != ControllerPreference::Excluded
             && !self.set_aside
             && !self.returned
             && !self.fails
@@ -166,7 +168,7 @@ impl ControllerCandidate {
     /// Sort key: the smaller, the better.
     fn rank(&self) -> impl Ord + use<> {
         (
-            self.wish != ControllerPreference::Pinned,
+            self.preference != ControllerPreference::Pinned,
             self.throttled,
             self.wired == Some(false),
             self.has_slow_card(),
@@ -248,7 +250,9 @@ pub fn step(
         // are needed.
         let voters = &membership.voters;
         return match voters.iter().find(is_up) {
-            Some(heir) if !voters.contains(&membership.leader) => MembershipStep::TransferLeadership(*heir),
+            Some(successor) if !voters.contains(&membership.leader) => {
+                MembershipStep::TransferLeadership(*successor)
+            }
             _ => MembershipStep::SetVoters(voters.clone()),
         };
     }
@@ -282,9 +286,9 @@ pub fn step(
     }
     let mut next = target.clone();
     if !target.contains(&membership.leader) {
-        let heir = membership.voters.intersection(&target).find(is_up);
-        if let Some(heir) = heir {
-            return MembershipStep::TransferLeadership(*heir);
+        let successor = membership.voters.intersection(&target).find(is_up);
+        if let Some(successor) = successor {
+            return MembershipStep::TransferLeadership(*successor);
         }
         // If none of the present voters stays, keep the leader for one more step.
         next.insert(membership.leader);

@@ -47,7 +47,7 @@ use api::{
     join::{BrambleId, KeyTag, Role, Sighting, Standing},
 };
 
-pub use meeting::{Meeting, SeenBramble, better, goes_over, meet};
+pub use meeting::{Meeting, SeenBramble, better, meet, should_switch};
 pub use timings::BootstrapTimings;
 
 use crate::Moment;
@@ -167,7 +167,7 @@ impl Bootstrap {
         let standing = sighting.announcement.standing;
         if let Some(seen) = self.seen.get_mut(&node) {
             seen.says(standing, &sighting.addresses, now);
-        } else if self.seen.len() < MAX_IN_SIGHT || self.forget_the_least() {
+        } else if self.seen.len() < MAX_IN_SIGHT || self.evict_unverified() {
             let seen = Seen::new(standing, sighting.addresses.clone(), now);
             self.seen.insert(node, seen);
         }
@@ -248,7 +248,7 @@ impl Bootstrap {
         if self.sees_joinable_bramble() {
             return self.next_join_request(now);
         }
-        if let Some(until) = self.keyed_candidates_hold_up(now) {
+        if let Some(until) = self.deferred_until(now) {
             return sleep(until);
         }
         self.elect(link_since, now)
@@ -336,7 +336,7 @@ impl Bootstrap {
     }
 
     /// Without a key, this node leaves founding to candidates that have one, for as long as founding can take.
-    fn keyed_candidates_hold_up(&self, now: Moment) -> Option<Moment> {
+    fn deferred_until(&self, now: Moment) -> Option<Moment> {
         if self.key.is_some() {
             return None;
         }
@@ -452,7 +452,7 @@ impl Bootstrap {
     }
 
     /// Makes room for one more node in sight; `false` if every remembered one has proved its claims.
-    fn forget_the_least(&mut self) -> bool {
+    fn evict_unverified(&mut self) -> bool {
         let least = self
             .seen
             .iter()

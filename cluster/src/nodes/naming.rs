@@ -18,8 +18,8 @@ impl State {
     /// The name for the node `id`, which calls itself `name`. If another node has that name, as much of the id is
     /// appended as is needed; a name once assigned stays. An invalid host name is replaced.
     pub fn name_for(&self, id: NodeId, name: &str) -> String {
-        let stands_in = format!("node-{}", id.tail());
-        let name = if self.is_node_name(name) { name } else { &stands_in };
+        let fallback = format!("node-{}", id.tail());
+        let name = if self.is_node_name(name) { name } else { &fallback };
         let holders = |wanted: &str| {
             let others = self.nodes().iter().filter(|(other, _)| **other != id);
             let holders = others.filter(|(_, node)| node.facts.name == wanted);

@@ -39,8 +39,12 @@ pub struct Node {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given_name: Option<String>,
     /// The user's preference for it as a controller.
-    #[serde(default, skip_serializing_if = "ControllerPreference::is_none")]
-    pub wish: ControllerPreference,
+    #[serde(
+        rename = "wish",
+        default,
+        skip_serializing_if = "ControllerPreference::is_none"
+    )]
+    pub preference: ControllerPreference,
     /// Devices that an admin permitted functions to use on it, whether it has them or not.
     #[serde(default, skip_serializing_if = "Devices::is_empty")]
     pub devices_allowed: Devices,

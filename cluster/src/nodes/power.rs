@@ -85,17 +85,19 @@ pub fn order(
 }
 
 /// Whether a node stays on that could take over a controller.
-pub(crate) fn has_heir(state: &State) -> bool {
+pub(crate) fn has_successor(state: &State) -> bool {
     state.nodes().values().any(|node| {
-        node.phase == NodePhase::Up && node.power.is_none() && node.wish != ControllerPreference::Excluded
+        node.phase == NodePhase::Up
+            && node.power.is_none()
+            && node.preference != ControllerPreference::Excluded
     })
 }
 
 /// What the machine of `node` has to do though nobody can mark it as down any more: all were told to go off, and too many of the other
 /// controllers did so already. `incarnation` is the start of its program that reports.
-pub(crate) fn left_over(state: &State, node: NodeId, incarnation: Option<u64>) -> Option<PowerAction> {
+pub(crate) fn overdue_order(state: &State, node: NodeId, incarnation: Option<u64>) -> Option<PowerAction> {
     let order = state.node(node)?.power?;
-    let is_due = Some(order.incarnation) == incarnation && !has_heir(state);
+    let is_due = Some(order.incarnation) == incarnation && !has_successor(state);
     is_due.then_some(order.action)
 }
 

@@ -81,28 +81,27 @@ mod tests {
 
     #[test]
     fn what_people_said_of_a_node_holds_for_the_one_that_takes_its_place() {
-        let wish = NodeAction::WishController {
+        let preference = NodeAction::SetControllerPreference {
             id: pi(2),
-            wish: ControllerPreference::Pinned,
+            preference: ControllerPreference::Pinned,
         };
         let name = NodeAction::NameNode {
             id: pi(2),
             name: "window-left".to_owned(),
         };
-        let world =
-            bramble()
-                .nodes(3)
-                .does(wish)
-                .does(name)
-                .cordoned(2)
-                .down(2)
-                .does(NodeAction::ReplaceNode {
-                    id: pi(3),
-                    old: pi(2),
-                });
+        let world = bramble()
+            .nodes(3)
+            .does(preference)
+            .does(name)
+            .cordoned(2)
+            .down(2)
+            .does(NodeAction::ReplaceNode {
+                id: pi(3),
+                old: pi(2),
+            });
         let node = world.state.node(pi(3)).unwrap();
         assert_eq!(
-            (node.facts.name.as_str(), node.wish),
+            (node.facts.name.as_str(), node.preference),
             ("window-left", ControllerPreference::Pinned)
         );
         assert_eq!(

@@ -77,7 +77,7 @@ impl FeatureAction for PlacementAction {
                 replicas,
                 reason,
             } => {
-                change.still_is(&name, relies_on, scaled_by_load)?;
+                change.check_unchanged(&name, relies_on, scaled_by_load)?;
                 change.scale_function(&name, replicas, &reason)
             }
             Self::Assign {

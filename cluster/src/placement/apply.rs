@@ -26,7 +26,7 @@ impl Change<'_> {
         place: Vec<Placement>,
         drain: &BTreeSet<ReplicaId>,
     ) -> Result<(), Refusal> {
-        self.still_holds(relies_on, &place, drain)
+        self.check_preconditions(relies_on, &place, drain)
             .map_err(Refusal::Stale)?;
         for id in drain {
             self.drain(*id);
@@ -38,7 +38,7 @@ impl Change<'_> {
     }
 
     /// Refuses a decision of the bramble that relied on what somebody has changed since.
-    pub(crate) fn still_is(
+    pub(crate) fn check_unchanged(
         &self,
         name: &FunctionName,
         relied: FunctionPrecondition,
@@ -53,7 +53,7 @@ impl Change<'_> {
         }
     }
 
-    fn still_holds(
+    fn check_preconditions(
         &self,
         relies_on: &Preconditions,
         place: &[Placement],
@@ -226,12 +226,12 @@ impl Change<'_> {
         if before == Phase::Ready || change.phase == Phase::Ready {
             self.routes_changed();
         }
-        let where_ = self.state.node_name(node);
+        let node_name = self.state.node_name(node);
         let text = match change.phase {
             Phase::Ready if self.is_scaled_by_load(&function) => return,
-            Phase::Ready => format!("Replica {id} is ready on {where_}."),
-            Phase::Failing if reason.is_empty() => format!("Replica {id} fails on {where_}."),
-            Phase::Failing => format!("Replica {id} fails on {where_}: {reason}."),
+            Phase::Ready => format!("Replica {id} is ready on {node_name}."),
+            Phase::Failing if reason.is_empty() => format!("Replica {id} fails on {node_name}."),
+            Phase::Failing => format!("Replica {id} fails on {node_name}: {reason}."),
             Phase::Starting | Phase::Frozen | Phase::Stopped | Phase::Draining => return,
         };
         self.record(Some(function), Some(node), text);

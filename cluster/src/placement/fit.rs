@@ -104,13 +104,13 @@ impl Trial<'_> {
         };
         let deployed = self.state.function(&spec.name).filter(|_| fit.problem.is_none());
         let wanted = deployed.map_or(spec.scale_min().unwrap_or(1), |function| function.wanted);
-        let wish = PlacementRequest {
+        let request = PlacementRequest {
             spec: &spec,
             image: image.as_ref(),
         };
-        let room = self.room(wish, wanted, false, image_known);
+        let room = self.room(request, wanted, false, image_known);
         if fit.problem.is_none() {
-            self.nodes.take(wish, wanted);
+            self.nodes.take(request, wanted);
         }
         fit.room = Some(room);
         fit
@@ -129,11 +129,11 @@ impl Trial<'_> {
             Some(pinned) => (Some(pinned.clone()), true),
             None => self.image(&function.spec),
         };
-        let wish = PlacementRequest {
+        let request = PlacementRequest {
             spec: &function.spec,
             image: image.as_ref(),
         };
-        Some(self.room(wish, function.wanted, true, image_known))
+        Some(self.room(request, function.wanted, true, image_known))
     }
 
     fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), String> {
@@ -185,9 +185,9 @@ impl Trial<'_> {
     }
 
     /// `stays`: whether the replicas that the function has are those of `wish`.
-    fn room(&self, wish: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
-        let spec = wish.spec;
-        let nodes = self.nodes.room(wish, stays);
+    fn room(&self, request: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
+        let spec = request.spec;
+        let nodes = self.nodes.room(request, stays);
         let on_nodes = nodes
             .iter()
             .fold(0, |sum: u32, node| sum.saturating_add(node.most));

@@ -80,7 +80,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     }
     for (name, function) in state.functions() {
         let waiting = observed.waiting.get(name).copied().unwrap_or(0);
-        if function.wanted == 0 && waiting > 0 && state.held_back(function).is_none() {
+        if function.wanted == 0 && waiting > 0 && state.start_blocker(function).is_none() {
             plan.actions
                 .push(Action::Placement(PlacementAction::ScaleFunction {
                     name: name.clone(),
@@ -91,7 +91,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         }
         let its = replicas.remove(name).unwrap_or_default();
         let is_moving = observed.moving.as_ref() == Some(name);
-        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).carry_on(is_moving);
+        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(is_moving);
         plan.actions.extend(done.assign);
         if !done.refusals.is_empty() {
             plan.refusals.insert(name.clone(), done.refusals);

@@ -152,7 +152,7 @@ pub enum Reason {
 
 impl Reason {
     /// Whether the node lacks only room that other replicas have.
-    pub fn is_for_now(&self) -> bool {
+    pub fn is_temporary(&self) -> bool {
         match self {
             Self::Memory { wanted, of, .. } => wanted <= of,
             Self::Cpu { wanted, of, .. } => wanted <= of,
@@ -361,7 +361,7 @@ impl<'a> Draft<'a> {
     /// The reason, for every node.
     pub fn schedule(
         &self,
-        wish: PlacementRequest<'_>,
+        request: PlacementRequest<'_>,
         counts: &BTreeMap<NodeId, u32>,
     ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
         let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
@@ -369,28 +369,28 @@ impl<'a> Draft<'a> {
             .state
             .nodes()
             .iter()
-            .filter(|(id, node)| self.refusal(**id, node, wish).is_none());
+            .filter(|(id, node)| self.refusal(**id, node, request).is_none());
         let best = able.min_by_key(|(id, _)| (count(id), Reverse(self.free_memory(**id)), **id));
-        best.map(|(id, _)| *id).ok_or_else(|| self.refusals(wish))
+        best.map(|(id, _)| *id).ok_or_else(|| self.refusals(request))
     }
 
     /// The reason of every node that cannot take one more replica of `wish`.
-    pub fn refusals(&self, wish: PlacementRequest<'_>) -> BTreeMap<NodeId, Reason> {
+    pub fn refusals(&self, request: PlacementRequest<'_>) -> BTreeMap<NodeId, Reason> {
         let nodes = self.state.nodes().iter();
         nodes
-            .filter_map(|(id, node)| Some((*id, self.refusal(*id, node, wish)?)))
+            .filter_map(|(id, node)| Some((*id, self.refusal(*id, node, request)?)))
             .collect()
     }
 
-    fn refusal(&self, id: NodeId, node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
+    fn refusal(&self, id: NodeId, node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
         closed(node)
             .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
-            .or_else(|| unfit(node, wish))
-            .or_else(|| self.unguarded(node, wish.spec))
-            .or_else(|| not_found(wish))
-            .or_else(|| no_room(node, self.requested(id), capacity::request(wish.spec)))
+            .or_else(|| unfit(node, request))
+            .or_else(|| self.unguarded(node, request.spec))
+            .or_else(|| not_found(request))
+            .or_else(|| no_room(node, self.requested(id), capacity::request(request.spec)))
             .or_else(|| {
-                let is_refused = self.is_short_of_memory(id) && !self.replaces(id, wish.spec);
+                let is_refused = self.is_short_of_memory(id) && !self.replaces(id, request.spec);
                 is_refused.then_some(Reason::ShortOfMemory)
             })
     }
@@ -429,18 +429,18 @@ pub fn closed(node: &Node) -> Option<Reason> {
 }
 
 /// Why no node can run `wish` yet, if so: its image was not found.
-pub fn not_found(wish: PlacementRequest<'_>) -> Option<Reason> {
-    if wish.is_built_in() || wish.found().is_some() {
+pub fn not_found(request: PlacementRequest<'_>) -> Option<Reason> {
+    if request.is_built_in() || request.found().is_some() {
         return None;
     }
-    let problem = wish.image.and_then(|facts| facts.problem.clone());
+    let problem = request.image.and_then(|facts| facts.problem.clone());
     Some(problem.map_or(Reason::ImageUnknown, Reason::NoImage))
 }
 
 /// Why `node` could not run `wish` even if it were empty, if so.
-pub fn unfit(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
-    let (facts, spec) = (&node.facts, wish.spec);
-    if facts.engine == EngineKind::Process && !wish.is_built_in() {
+pub fn unfit(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
+    let (facts, spec) = (&node.facts, request.spec);
+    if facts.engine == EngineKind::Process && !request.is_built_in() {
         return Some(Reason::BuiltInOnly {
             engine: facts.engine,
             image: spec.image.clone(),
@@ -451,7 +451,7 @@ pub fn unfit(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
             version: facts.version.clone(),
         });
     }
-    if let Some(image) = wish.found() {
+    if let Some(image) = request.found() {
         let Some((_, variant)) = image.variant_for(&facts.platforms) else {
             return Some(Reason::Platform {
                 node: facts.platforms.first().cloned(),
@@ -471,12 +471,12 @@ pub fn unfit(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
         .find(|constraint| !meets(node, constraint));
     unmet
         .map(|constraint| Reason::Constraint(constraint.text.clone()))
-        .or_else(|| no_devices(node, wish))
-        .or_else(|| forbidden(node, wish))
+        .or_else(|| no_devices(node, request))
+        .or_else(|| forbidden(node, request))
 }
 
-fn no_devices(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
-    let lacking = wish.spec.devices().without(&node.facts.devices);
+fn no_devices(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
+    let lacking = request.spec.devices().without(&node.facts.devices);
     (!lacking.is_empty()).then_some(Reason::NoDevices {
         engine: node.facts.engine,
         lacking,
@@ -484,8 +484,8 @@ fn no_devices(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
 }
 
 /// Why `wish` must not run on `node` though it could, if so: it requests devices that no admin has permitted.
-pub fn forbidden(node: &Node, wish: PlacementRequest<'_>) -> Option<Reason> {
-    let asked = wish.spec.devices();
+pub fn forbidden(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
+    let asked = request.spec.devices();
     let refused = asked.without(&node.devices_allowed);
     (!refused.is_empty()).then(|| Reason::DevicesNotAllowed {
         node: node.facts.name.clone(),

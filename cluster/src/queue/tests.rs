@@ -150,8 +150,8 @@ fn a_new_leader_starts_again_what_was_under_way_and_nothing_that_was_done() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b", "c"])));
     assert_eq!(leader.next(), [0, 1, 2]);
     leader.answer(1, FINE);
-    let mut heir = Leader::new(leader.world);
-    assert_eq!(heir.next(), [0, 2]);
+    let mut successor = Leader::new(leader.world);
+    assert_eq!(successor.next(), [0, 2]);
 }
 
 #[test]

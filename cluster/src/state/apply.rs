@@ -29,7 +29,7 @@ impl State {
         match change.checked(command.action) {
             Ok(()) => {
                 self.revision = Revision(revision);
-                self.worked |= matches!(command.actor, Actor::User(_));
+                self.modified_by_user |= matches!(command.actor, Actor::User(_));
                 Outcome::Applied(self.revision)
             }
             Err(refusal) => Outcome::Refused(refusal),

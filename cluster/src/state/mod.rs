@@ -77,8 +77,8 @@ pub struct State {
     pub(crate) authority: Option<Authority>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_visit_code: Option<String>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) worked: bool,
+    #[serde(rename = "worked", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) modified_by_user: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) dissolved: Option<BrambleId>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -160,6 +160,6 @@ impl State {
     /// Whether a user has ever changed anything: an unmodified bramble can dissolve into another one without loss.
     /// Never reset.
     pub fn is_modified_by_user(&self) -> bool {
-        self.worked
+        self.modified_by_user
     }
 }

@@ -124,7 +124,8 @@ pub enum Refusal {
     /// Secrets are sealed with another key than this one.
     AnotherKey,
     /// A user has modified this bramble: it does not dissolve by itself.
-    HasWork,
+    #[serde(rename = "has_work")]
+    ModifiedByUser,
     /// This bramble has dissolved into that one.
     Dissolved(BrambleId),
     /// What the plan relied on has changed; the next one will do better.
@@ -209,7 +210,7 @@ impl fmt::Display for Refusal {
                 )
             }
             Self::AnotherKey => f.write_str("the bramble's secrets are sealed with another key"),
-            Self::HasWork => {
+            Self::ModifiedByUser => {
                 f.write_str("this bramble is in use, and its functions and settings would be lost")
             }
             Self::Dissolved(into) => write!(

@@ -150,7 +150,7 @@ fn is_too_old(node: &Node) -> bool {
 }
 
 /// A function with several replicas that nobody would serve while `node` starts anew.
-fn away_without(state: &State, node: NodeId) -> Option<&FunctionName> {
+fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
     let serving = state
         .replicas()
         .values()
@@ -193,7 +193,7 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     };
     if let Some((before, _)) = turn
         && now.since(reports.reports_since(before)) < SETTLE
-        && let Some(function) = away_without(state, id)
+        && let Some(function) = unserved_without(state, id)
     {
         return UpdateStep::Wait(format!(
             "{} waits until {function} is ready on another Pi, too.",
@@ -212,9 +212,11 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
             ));
         }
         if id == members.leader {
-            let heir = others.into_iter().find(|heir| members.caught_up.contains(heir));
+            let successor = others
+                .into_iter()
+                .find(|successor| members.caught_up.contains(successor));
             let wait = || UpdateStep::Wait("Another controller is about to lead.".to_owned());
-            return heir.map_or_else(wait, UpdateStep::HandOver);
+            return successor.map_or_else(wait, UpdateStep::HandOver);
         }
     }
     UpdateStep::Propose(UpdateChange::Turn { number, node: id })
@@ -243,7 +245,7 @@ pub fn check(state: &State, version: Version) -> Result<(), String> {
 }
 
 /// Whether `version` is newer than what runs, and than what all nodes get anyway.
-fn is_news(state: &State, version: Version) -> bool {
+fn is_newer(state: &State, version: Version) -> bool {
     let wanted = state.updates().wanted();
     check(state, version).is_ok() && wanted.is_none_or(|update| update.version < version)
 }
@@ -252,7 +254,7 @@ fn is_news(state: &State, version: Version) -> bool {
 pub fn on_stick(state: &State, reports: &Reports) -> Option<(Version, NodeId)> {
     let up = state.nodes().keys().filter(|id| is_up(state, **id));
     let found = up.filter_map(|id| Some((reports.update_on_stick(*id)?, *id)));
-    found.filter(|(version, _)| is_news(state, *version)).max()
+    found.filter(|(version, _)| is_newer(state, *version)).max()
 }
 
 fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
@@ -269,7 +271,7 @@ pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Opti
         node: Some(node),
         saved: false,
     });
-    (is_news(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
+    (is_newer(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
 }
 
 /// The order for the node `to`, if it is its turn.

@@ -100,9 +100,9 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
                 turns.push(number);
                 world = runs_now(world, number, "0.7.0");
             }
-            UpdateStep::HandOver(heir) => {
+            UpdateStep::HandOver(successor) => {
                 assert_eq!(turns, [4, 5, 2, 3], "all others were first");
-                members.leader = heir;
+                members.leader = successor;
             }
             UpdateStep::Wait(words) => panic!("{words}"),
             UpdateStep::Nothing => break,

@@ -176,7 +176,7 @@ fn refusals(
 }
 
 /// How long a replica has to have failed until invocations wait for it no longer: many that die once soon serve again.
-const FAILS_FOR_GOOD: Duration = Duration::from_secs(15);
+const LASTING_FAILURE: Duration = Duration::from_secs(15);
 
 /// How long an update may take to stop replicas that are in its way.
 const UPDATES: Duration = Duration::from_secs(2);
@@ -191,7 +191,7 @@ pub fn problem(
     wall: Timestamp,
 ) -> Option<String> {
     let function = state.function(name)?;
-    if state.held_back(function).is_some() {
+    if state.start_blocker(function).is_some() {
         return Some(sentences(state, memory, name).join(" "));
     }
     let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
@@ -199,7 +199,7 @@ pub fn problem(
         .replicas_of(name)
         .filter(|(_, replica)| is_up(replica.node) && !replica.is_draining());
     let fails =
-        |replica: &Replica| replica.phase == Phase::Failing && wall.since(replica.since) >= FAILS_FOR_GOOD;
+        |replica: &Replica| replica.phase == Phase::Failing && wall.since(replica.since) >= LASTING_FAILURE;
     if running.any(|(_, replica)| !fails(replica)) {
         return None;
     }
@@ -210,7 +210,7 @@ pub fn problem(
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
             || wall.since(function.updated) < UPDATES
             || memory.has_idle(now);
-        let is_soon = gets_room && refused.values().any(Reason::is_for_now);
+        let is_soon = gets_room && refused.values().any(Reason::is_temporary);
         if is_looked_up || refused.is_empty() || is_soon {
             return None;
         }
@@ -225,7 +225,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     };
     let mut sentences = Vec::new();
     let wanted = state.wanted(function);
-    if let Some(reason) = state.held_back(function) {
+    if let Some(reason) = state.start_blocker(function) {
         sentences.push(format!("It has no replicas: {reason}."));
     } else if wanted == 0 {
         sentences.push("It is scaled to zero: the next call starts a replica.".to_owned());
@@ -330,7 +330,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             controller: node.controller,
             votes: memory.has_vote(*id),
             keep_on: memory.is_needed(state, *id),
-            controller_preference: node.wish.word().to_owned(),
+            controller_preference: node.preference.as_str().to_owned(),
             cordoned: node.cordoned,
             power: node.power.map(|order| order.action),
             memory_bytes: facts.memory.bytes(),

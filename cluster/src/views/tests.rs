@@ -175,9 +175,9 @@ fn nodes_show_what_they_are_and_how_they_are() {
         .settled()
         .cordoned(2)
         .down(3)
-        .does(NodeAction::WishController {
+        .does(NodeAction::SetControllerPreference {
             id: pi(3),
-            wish: crate::nodes::autopilot::ControllerPreference::Excluded,
+            preference: crate::nodes::autopilot::ControllerPreference::Excluded,
         });
     let nodes = nodes(&world.state, &heard(&world));
     assert_eq!(nodes[0].name, "pi-3b-plus-0001");

@@ -108,7 +108,7 @@ impl From<Refusal> for ApiError {
             | Refusal::SecretExists(_)
             | Refusal::SourceChanged { .. }
             | Refusal::AnotherKey
-            | Refusal::HasWork
+            | Refusal::ModifiedByUser
             | Refusal::Dissolved(_)
             | Refusal::UserExists(_)
             | Refusal::NamespaceExists(_)

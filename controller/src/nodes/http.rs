@@ -315,12 +315,15 @@ pub(crate) async fn set_controller_preference(
     body: Bytes,
 ) -> Changed {
     let v1::NewControllerPreference { preference: wish } = read(&body)?;
-    let wish = ControllerPreference::of_word(&wish).ok_or_else(|| {
+    let wish = ControllerPreference::from_name(&wish).ok_or_else(|| {
         ApiError::bad_request(format!("`wish` must be pinned, excluded or none, not `{wish}`"))
     })?;
     let id = node(&controller, &name)?;
     controller
-        .change(&user, NodeAction::WishController { id, wish })
+        .change(
+            &user,
+            NodeAction::SetControllerPreference { id, preference: wish },
+        )
         .await?;
     DONE
 }

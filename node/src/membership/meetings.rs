@@ -16,7 +16,7 @@ use api::{
     join::{BrambleId, Sighting},
     v1,
 };
-use cluster::nodes::bootstrap::{BootstrapTimings, Meeting, SeenBramble, goes_over, meet};
+use cluster::nodes::bootstrap::{BootstrapTimings, Meeting, SeenBramble, meet, should_switch};
 use controller::Controller;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
@@ -103,11 +103,11 @@ impl Meetings {
             for (bramble, sightings) in in_turn(brambles, last) {
                 let claims = sightings.iter().filter_map(|one| SeenBramble::of(&one.announcement.standing));
                 // One of its nodes may not know yet that a person has worked with it.
-                let Some(theirs) = claims.max_by_key(|claim| claim.work) else {
+                let Some(theirs) = claims.max_by_key(|claim| claim.modified_by_user) else {
                     continue;
                 };
                 let meeting = own.leader.as_ref().map(|_| meet(own.bramble, theirs));
-                let alone = own.leader.is_none() && goes_over(own.bramble, own.silence, theirs, &own.timings);
+                let alone = own.leader.is_none() && should_switch(own.bramble, own.silence, theirs, &own.timings);
                 if !alone && !matches!(meeting, Some(Meeting::Dissolve | Meeting::Ask)) {
                     continue;
                 }

@@ -6,7 +6,7 @@ use api::{FunctionName, FunctionSpec, NodeId, source::Source};
 
 use crate::{
     access::shares::{Exhausted, Resource},
-    functions::source::{MAX_BYTES, SourceVersion, bytes, kept_beside},
+    functions::source::{MAX_BYTES, SourceVersion, bytes, retained_versions},
     state::{
         activity::{Event, QUIET},
         apply::{Change, Limits},
@@ -85,7 +85,7 @@ impl Change<'_> {
                 return Err(Refusal::Quota(Exhausted { resource, share }.to_string()));
             }
         }
-        let mut kept = function.map_or_else(Vec::new, |function| kept_beside(new, function));
+        let mut kept = function.map_or_else(Vec::new, |function| retained_versions(new, function));
         let others = self.state.functions().iter().filter(|(other, _)| *other != name);
         let others: usize = others.map(|(_, function)| function.source_bytes()).sum();
         let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());

@@ -58,7 +58,7 @@ fn said(world: &World, problems: &[Warning], number: u128) -> LightSignal {
 }
 
 #[test]
-fn the_master_and_the_others_at_rest_say_who_they_are() {
+fn idle_nodes_show_whether_they_are_the_leader() {
     let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     assert_eq!(
         (said(&world, &[], 1), said(&world, &[], 2)),

@@ -14,7 +14,7 @@ impl Change<'_> {
             return Err(Refusal::Dissolved(into));
         }
         if self.state.is_modified_by_user() && !give_up {
-            return Err(Refusal::HasWork);
+            return Err(Refusal::ModifiedByUser);
         }
         self.state.dissolved = Some(into);
         self.state.functions.clear();

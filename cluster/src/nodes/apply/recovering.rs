@@ -42,7 +42,7 @@ impl State {
         };
         change.recovered(recovery.on);
         self.revision = Revision(revision);
-        self.worked = true;
+        self.modified_by_user = true;
         self.epoch
     }
 }

@@ -23,8 +23,8 @@ pub(super) fn choose(
     wanted: usize,
 ) -> BTreeSet<NodeId> {
     let works = |candidate: &&ControllerCandidate| {
-        let learns_in_vain = candidate.set_aside && !membership.voters.contains(&candidate.id);
-        !candidate.is_gone() && candidate.wish != ControllerPreference::Excluded && !learns_in_vain
+        let failed_to_catch_up = candidate.set_aside && !membership.voters.contains(&candidate.id);
+        !candidate.is_gone() && candidate.preference != ControllerPreference::Excluded && !failed_to_catch_up
     };
     let mut staying: Vec<&ControllerCandidate> = candidates
         .iter()
@@ -34,7 +34,7 @@ pub(super) fn choose(
     // Pinned nodes first, then the leader, voters, nodes that are up.
     staying.sort_by_key(|candidate| {
         (
-            candidate.wish != ControllerPreference::Pinned,
+            candidate.preference != ControllerPreference::Pinned,
             candidate.id != membership.leader,
             !membership.voters.contains(&candidate.id),
             !candidate.up,
@@ -48,10 +48,10 @@ pub(super) fn choose(
     others.sort_by_key(|candidate| candidate.rank());
     let (pinned, others): (Vec<_>, Vec<_>) = others
         .into_iter()
-        .partition(|it| it.wish == ControllerPreference::Pinned);
+        .partition(|it| it.preference == ControllerPreference::Pinned);
     let split = staying
         .iter()
-        .take_while(|it| it.wish == ControllerPreference::Pinned)
+        .take_while(|it| it.preference == ControllerPreference::Pinned)
         .count();
     let (first, rest) = staying.split_at(split);
     let in_order = first
@@ -97,7 +97,7 @@ fn rank_last(
         .collect();
     chosen.sort_by_key(|candidate| {
         (
-            candidate.wish != ControllerPreference::Pinned,
+            candidate.preference != ControllerPreference::Pinned,
             !membership.voters.contains(&candidate.id),
             !membership.learners.contains(&candidate.id),
             !candidate.up,
@@ -116,7 +116,7 @@ pub(super) fn copy_keeper(
 ) -> Option<NodeId> {
     let is_able = |candidate: &&ControllerCandidate| {
         let stays = membership.has(&candidate.id)
-            && candidate.wish != ControllerPreference::Excluded
+            && candidate.preference != ControllerPreference::Excluded
             && !candidate.set_aside;
         !target.contains(&candidate.id) && (stays || candidate.is_eligible())
     };

@@ -94,8 +94,8 @@ impl Table {
         if !self.can_decide() {
             self.led = None;
         } else if self.led.is_none() || !on(&&self.membership.leader) {
-            let heir = *self.membership.voters.iter().find(on).expect("a majority is on");
-            self.membership.leader = heir;
+            let successor = *self.membership.voters.iter().find(on).expect("a majority is on");
+            self.membership.leader = successor;
             self.led = Some(self.now + self.election);
             self.patience = Patience::default();
         }

@@ -26,7 +26,7 @@ pub(super) fn node(number: u8) -> ControllerCandidate {
         set_aside: false,
         returned: false,
         fails: false,
-        wish: ControllerPreference::None,
+        preference: ControllerPreference::None,
     }
 }
 
@@ -245,7 +245,7 @@ fn beside_a_single_voter_another_node_keeps_a_copy() {
     (candidates[1].up, candidates[1].silent_for) = (false, GONE);
     settle(&candidates, &mut membership, Some(1));
     assert_eq!(membership.learners, ids(&[3]));
-    candidates[2].wish = ControllerPreference::Excluded;
+    candidates[2].preference = ControllerPreference::Excluded;
     settle(&candidates, &mut membership, Some(1));
     assert_eq!(membership.learners, ids(&[4]));
     settle(&candidates, &mut membership, None);
@@ -293,8 +293,8 @@ fn while_a_new_voter_learns_for_long_fewer_vote_so_that_the_next_plug_may_be_pul
 #[test]
 fn somebody_may_pin_or_exclude_nodes_even_the_one_that_leads() {
     let mut candidates = nodes(6);
-    candidates[5].wish = ControllerPreference::Pinned;
-    candidates[0].wish = ControllerPreference::Excluded;
+    candidates[5].preference = ControllerPreference::Pinned;
+    candidates[0].preference = ControllerPreference::Excluded;
     let mut membership = three();
     settle(&candidates, &mut membership, None);
     assert!(membership.voters.contains(&id(6)) && !membership.voters.contains(&id(1)));
@@ -374,8 +374,8 @@ proptest! {
                 0 => *known = node(number),
                 1 if !leads => (known.up, known.silent_for) = (false, GONE / 2),
                 2 if !leads && !known.up => known.silent_for = GONE,
-                3 => known.wish = ControllerPreference::Excluded,
-                4 => known.wish = ControllerPreference::Pinned,
+                3 => known.preference = ControllerPreference::Excluded,
+                4 => known.preference = ControllerPreference::Pinned,
                 5 => known.throttled = !known.throttled,
                 _ => {}
             }

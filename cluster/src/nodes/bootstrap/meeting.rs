@@ -22,7 +22,7 @@ pub struct SeenBramble {
     /// The join key with which nodes join it.
     pub key: Option<KeyTag>,
     /// Whether a user has ever modified it.
-    pub work: bool,
+    pub modified_by_user: bool,
 }
 
 impl SeenBramble {
@@ -34,7 +34,11 @@ impl SeenBramble {
                 key,
                 modified_by_user: work,
                 ..
-            } => Some(Self { bramble, key, work }),
+            } => Some(Self {
+                bramble,
+                key,
+                modified_by_user: work,
+            }),
             Standing::Candidate { .. } => None,
         }
     }
@@ -42,7 +46,7 @@ impl SeenBramble {
 
 /// The one of two brambles that stays if only one can.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
-    let rank = |it: &SeenBramble| (!it.work, it.bramble);
+    let rank = |it: &SeenBramble| (!it.modified_by_user, it.bramble);
     if rank(&one) <= rank(&other) { one } else { other }
 }
 
@@ -69,13 +73,15 @@ pub fn meet(ours: SeenBramble, theirs: SeenBramble) -> Meeting {
         return Meeting::Unrelated;
     }
     match (ours.key, theirs.key) {
-        (ours_key, theirs_key) if ours_key == theirs_key => match (ours.work, theirs.work) {
-            (true, true) => Meeting::Ask,
-            _ if better(ours, theirs) == ours => Meeting::TheyDissolve,
-            _ => Meeting::Dissolve,
-        },
-        (None, Some(_)) if !ours.work => Meeting::Dissolve,
-        (Some(_), None) if !theirs.work => Meeting::TheyDissolve,
+        (ours_key, theirs_key) if ours_key == theirs_key => {
+            match (ours.modified_by_user, theirs.modified_by_user) {
+                (true, true) => Meeting::Ask,
+                _ if better(ours, theirs) == ours => Meeting::TheyDissolve,
+                _ => Meeting::Dissolve,
+            }
+        }
+        (None, Some(_)) if !ours.modified_by_user => Meeting::Dissolve,
+        (Some(_), None) if !theirs.modified_by_user => Meeting::TheyDissolve,
         _ => Meeting::Unrelated,
     }
 }
@@ -85,14 +91,14 @@ pub fn meet(ours: SeenBramble, theirs: SeenBramble) -> Meeting {
 /// This is for nodes that were switched off while their bramble dissolved, and could not be told. Users' work is
 /// never abandoned: a node stays if it knows of any. Only for holders of the same join key, which `theirs` has to
 /// prove.
-pub fn goes_over(
+pub fn should_switch(
     ours: SeenBramble,
     silence: Duration,
     theirs: SeenBramble,
     timings: &BootstrapTimings,
 ) -> bool {
     silence >= timings.orphan_timeout
-        && !ours.work
+        && !ours.modified_by_user
         && ours.bramble != theirs.bramble
         && ours.key.is_some()
         && ours.key == theirs.key

@@ -363,11 +363,11 @@ fn what_strangers_invent_is_remembered_only_so_far() {
 mod when_brambles_meet {
     use super::*;
 
-    fn in_sight(number: u128, key: Option<KeyTag>, work: bool) -> SeenBramble {
+    fn in_sight(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> SeenBramble {
         SeenBramble {
             bramble: bramble(number),
             key,
-            work,
+            modified_by_user,
         }
     }
 
@@ -404,7 +404,10 @@ mod when_brambles_meet {
         for ours in all() {
             for theirs in all().into_iter().filter(|theirs| theirs.bramble != ours.bramble) {
                 let (here, there) = (meet(ours, theirs), meet(theirs, ours));
-                assert!(!(ours.work && here == Meeting::Dissolve), "{ours:?} {theirs:?}");
+                assert!(
+                    !(ours.modified_by_user && here == Meeting::Dissolve),
+                    "{ours:?} {theirs:?}"
+                );
                 let mirrored = match here {
                     Meeting::Dissolve => Meeting::TheyDissolve,
                     Meeting::TheyDissolve => Meeting::Dissolve,
@@ -420,21 +423,29 @@ mod when_brambles_meet {
         let timings = BootstrapTimings::usual();
         let silence = timings.orphan_timeout;
         let theirs = in_sight(2, Some(KEY), true);
-        assert!(goes_over(
+        assert!(should_switch(
             in_sight(1, Some(KEY), false),
             silence,
             theirs,
             &timings
         ));
         let soon = silence.checked_sub(Duration::from_secs(1)).unwrap();
-        assert!(!goes_over(in_sight(1, Some(KEY), false), soon, theirs, &timings));
+        assert!(!should_switch(
+            in_sight(1, Some(KEY), false),
+            soon,
+            theirs,
+            &timings
+        ));
         for stays in [
             in_sight(1, Some(KEY), true),
             in_sight(1, Some(OTHER_KEY), false),
             in_sight(1, None, false),
             in_sight(2, Some(KEY), false),
         ] {
-            assert!(!goes_over(stays, silence * 100, theirs, &timings), "{stays:?}");
+            assert!(
+                !should_switch(stays, silence * 100, theirs, &timings),
+                "{stays:?}"
+            );
         }
     }
 

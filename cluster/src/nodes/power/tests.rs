@@ -9,16 +9,16 @@ use crate::{
 #[test]
 fn a_leader_that_the_others_left_alone_goes_off_all_the_same() {
     let world = bramble().nodes(3).ordered_off(&[1, 2, 3]);
-    let left_over = |world: &World, start| left_over(&world.state, pi(1), Some(start));
-    assert_eq!(left_over(&world, 1), Some(PowerAction::Shutdown));
-    assert_eq!(left_over(&world, 2), None, "it was switched on again");
+    let overdue_order = |world: &World, start| overdue_order(&world.state, pi(1), Some(start));
+    assert_eq!(overdue_order(&world, 1), Some(PowerAction::Shutdown));
+    assert_eq!(overdue_order(&world, 2), None, "it was switched on again");
     let world = bramble().nodes(3).ordered_off(&[1, 2]);
-    assert_eq!(left_over(&world, 1), None, "the third one is to take over");
+    assert_eq!(overdue_order(&world, 1), None, "the third one is to take over");
 }
 
 #[test]
 fn a_node_that_is_to_go_off_gives_up_its_controller_if_another_one_stays() {
-    let wishes = |world: &World| -> Vec<ControllerPreference> {
+    let preferences = |world: &World| -> Vec<ControllerPreference> {
         let memory = LeaderMemory::new(&world.state, moment(0));
         let membership = Membership {
             voters: [pi(1)].into(),
@@ -29,12 +29,12 @@ fn a_node_that_is_to_go_off_gives_up_its_controller_if_another_one_stays() {
         };
         let mut patience = Patience::default();
         let all = candidates(&world.state, &memory, &membership, &mut patience, moment(0));
-        all.into_iter().map(|candidate| candidate.wish).collect()
+        all.into_iter().map(|candidate| candidate.preference).collect()
     };
     let (none, excluded) = (ControllerPreference::None, ControllerPreference::Excluded);
     let world = bramble().nodes(2).ordered_off(&[1]);
-    assert_eq!(wishes(&world), [excluded, none]);
-    assert_eq!(wishes(&world.ordered_off(&[2])), [none, none]);
+    assert_eq!(preferences(&world), [excluded, none]);
+    assert_eq!(preferences(&world.ordered_off(&[2])), [none, none]);
 }
 
 #[test]

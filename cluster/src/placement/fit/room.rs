@@ -53,7 +53,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// The room for `wish` on every node, by name. `stays`: whether the replicas that the function has are those of `wish`.
-    pub(super) fn room(&self, wish: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
+    pub(super) fn room(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
         let room = |place: Place| {
             let reason = place.reason.filter(|_| place.most == 0);
             NodeRoom {
@@ -67,20 +67,20 @@ impl<'a> Nodes<'a> {
                 reason_i18n: None,
             }
         };
-        let mut all: Vec<_> = self.places(wish, stays).into_iter().map(room).collect();
+        let mut all: Vec<_> = self.places(request, stays).into_iter().map(room).collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
         all
     }
 
     /// Counts `replicas` of `wish` in place of those that the function has: evenly, as the scheduler spreads them.
-    pub(super) fn take(&mut self, wish: PlacementRequest<'_>, mut replicas: u32) {
-        let mut places = self.places(wish, false);
+    pub(super) fn take(&mut self, request: PlacementRequest<'_>, mut replicas: u32) {
+        let mut places = self.places(request, false);
         // What small nodes cannot take is left to the larger ones, and so is a remainder.
         places.sort_by_key(|place| (place.most, Reverse(place.id)));
         let mut left = u32::try_from(places.len()).unwrap_or(u32::MAX);
         for place in places {
             let share = place.most.min(replicas / left);
-            let taken = times(capacity::request(wish.spec), share);
+            let taken = times(capacity::request(request.spec), share);
             self.requested.insert(place.id, place.others.plus(taken));
             replicas -= share;
             left -= 1;
@@ -98,9 +98,9 @@ impl<'a> Nodes<'a> {
         own
     }
 
-    fn places(&self, wish: PlacementRequest<'_>, stays: bool) -> Vec<Place> {
-        let (own, each) = (self.own(&wish.spec.name), capacity::request(wish.spec));
-        let mut refusals = self.draft.refusals(wish);
+    fn places(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<Place> {
+        let (own, each) = (self.own(&request.spec.name), capacity::request(request.spec));
+        let mut refusals = self.draft.refusals(request);
         // The function's own replicas give their room back.
         refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
         let nodes = self.draft.state.nodes().iter();

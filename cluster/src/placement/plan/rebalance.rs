@@ -38,7 +38,7 @@ pub struct Rebalancer {
     /// Since when the routes are the same, and no replica stops.
     since: Moment,
     /// Whether the last look found a move.
-    goes_on: bool,
+    found_move: bool,
     moving: Option<Move>,
     /// Moves of which no success is known: a replica that cannot start on a node is not sent there again and again.
     made: BTreeSet<Move>,
@@ -94,7 +94,7 @@ impl Rebalancer {
         if is_busy || self.routes != state.routes_revision() {
             (self.routes, self.since) = (state.routes_revision(), now);
         }
-        let pause = if self.goes_on { PAUSE } else { QUIET };
+        let pause = if self.found_move { PAUSE } else { QUIET };
         if now.since(self.since) < pause {
             return None;
         }
@@ -102,7 +102,7 @@ impl Rebalancer {
         self.made.retain(|made| made.is_valid(state));
         let draft = Draft::new(state).with_short_of_memory(take_none);
         let next = next(&draft, &self.made);
-        self.goes_on = next.is_some();
+        self.found_move = next.is_some();
         let (next, action) = next?;
         self.made.insert(next.clone());
         self.moving = Some(next);

@@ -80,12 +80,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 continue;
             };
             let misplaced = || {
-                let wish = PlacementRequest::of_version(function, replica.version);
-                let unfit = wish.is_none_or(|wish| schedule::unfit(node, wish).is_some())
+                let request = PlacementRequest::of_version(function, replica.version);
+                let unfit = request.is_none_or(|request| schedule::unfit(node, request).is_some())
                     || rollout.draft.has_failed_card(replica.node);
-                let forbidden = wish.is_some_and(|wish| match Mobility::of(wish.spec) {
+                let forbidden = request.is_some_and(|request| match Mobility::of(request.spec) {
                     Mobility::Free => false,
-                    Mobility::DeviceBound => schedule::forbidden(node, wish).is_some(),
+                    Mobility::DeviceBound => schedule::forbidden(node, request).is_some(),
                 });
                 forbidden || (replica.phase == Phase::Failing && unfit)
             };
@@ -110,7 +110,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     /// Takes the next step. `is_moving`: one replica is being moved to another node ([`super::rebalance`]).
-    pub(super) fn carry_on(mut self, is_moving: bool) -> Done {
+    pub(super) fn next_step(mut self, is_moving: bool) -> Done {
         self.place_missing();
         if !self.refusals.is_empty() && self.place.is_empty() {
             self.take_place();
@@ -208,11 +208,11 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let state = self.draft.state;
         let node = state.node(node_id)?;
         let spec = &self.function.spec;
-        let wish = PlacementRequest::of(self.function);
+        let request = PlacementRequest::of(self.function);
         if schedule::closed(node)
-            .or_else(|| schedule::unfit(node, wish))
+            .or_else(|| schedule::unfit(node, request))
             .or_else(|| self.draft.unguarded(node, spec))
-            .or_else(|| schedule::not_found(wish))
+            .or_else(|| schedule::not_found(request))
             .is_some()
             // Without the old one, it would take no new one.
             || self.draft.is_short_of_memory(node_id)
@@ -247,7 +247,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             return;
         }
         let fails = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Failing;
-        let may_change = |reason: &Reason| reason.is_for_now() || *reason == Reason::ShortOfMemory;
+        let may_change = |reason: &Reason| reason.is_temporary() || *reason == Reason::ShortOfMemory;
         let is_stuck =
             self.place.is_empty() && !self.refusals.is_empty() && !self.refusals.values().any(may_change);
         if !is_stuck && !self.fresh.iter().any(fails) {

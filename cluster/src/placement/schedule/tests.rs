@@ -16,12 +16,12 @@ fn schedule(world: &World, text: &str) -> Result<NodeId, BTreeMap<NodeId, String
             .collect()
     };
     let function = world.state.function(&spec.name);
-    let wish = PlacementRequest {
+    let request = PlacementRequest {
         spec: &spec,
         image: function.and_then(|function| function.image.as_deref()),
     };
     Draft::new(&world.state)
-        .schedule(wish, &counts)
+        .schedule(request, &counts)
         .map_err(sentences)
 }
 

@@ -342,9 +342,9 @@ fn later_actions() -> Vec<(&'static str, Action)> {
         ),
         (
             "wish-controller",
-            Action::Node(NodeAction::WishController {
+            Action::Node(NodeAction::SetControllerPreference {
                 id: id(),
-                wish: ControllerPreference::Pinned,
+                preference: ControllerPreference::Pinned,
             }),
         ),
         (

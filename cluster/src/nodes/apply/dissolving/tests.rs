@@ -31,7 +31,10 @@ fn it_is_refused_by_itself_once_a_person_has_changed_anything() {
         Action::Node(NodeAction::WantControllers { count: None }),
     );
     assert!(world.state.is_modified_by_user(), "and that never turns back");
-    assert_eq!(world.apply(dissolve(false)), Outcome::Refused(Refusal::HasWork));
+    assert_eq!(
+        world.apply(dissolve(false)),
+        Outcome::Refused(Refusal::ModifiedByUser)
+    );
     assert_eq!(world.state.dissolved(), None);
 }
 

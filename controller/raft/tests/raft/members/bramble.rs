@@ -160,7 +160,7 @@ impl Bramble {
             set_aside: false,
             returned: false,
             fails: false,
-            wish: ControllerPreference::None,
+            preference: ControllerPreference::None,
         });
         let until = Instant::now() + Duration::from_secs(20);
         loop {

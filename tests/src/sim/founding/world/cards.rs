@@ -255,7 +255,8 @@ impl World {
         SeenBramble {
             bramble,
             key: self.scene.keyed.then_some(KEY),
-            work: self.used.contains(&bramble) && self.scene.bug != Some(FoundingBug::WorkIsNotAsked),
+            modified_by_user: self.used.contains(&bramble)
+                && self.scene.bug != Some(FoundingBug::WorkIsNotAsked),
         }
     }
 }
