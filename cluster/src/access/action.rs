@@ -55,7 +55,7 @@ pub enum AccessAction {
         /// Whether the user must exist.
         expect: Expect,
     },
-    /// Give an admin the password on the card of a node, for people who forgot theirs. Each counts once.
+    /// Reset an admin's forgotten password to the one on a node's SD card. Each reset password works only once.
     TakeCardPassword {
         /// The node.
         node: NodeId,
@@ -73,7 +73,7 @@ pub enum AccessAction {
     PutToken {
         /// The hash of the token.
         id: SessionId,
-        /// What belongs to it.
+        /// The token's details.
         token: Token,
     },
     /// Remove tokens.
@@ -202,7 +202,8 @@ impl FeatureAction for AccessAction {
 }
 
 impl AccessAction {
-    /// Whether it concerns nobody but the user: everybody changes their own password, and ends their own sessions and tokens.
+    /// Whether the action affects only the user's own account. All users may change their own password and manage
+    /// their own sessions and tokens.
     pub(super) fn is_own(&self, state: &State, name: &str, who: &User) -> bool {
         match self {
             Self::SaveUser {

@@ -37,8 +37,8 @@ impl Change<'_> {
         self.store_user(name, user);
     }
 
-    /// Does nothing for a password that has counted before: it is read at each start of the node, also after somebody chose
-    /// another one.
+    /// Ignores a password that was used before. The node reads its card at every start, even after the password has
+    /// been changed again.
     pub(crate) fn take_card_password(&mut self, node: NodeId, name: String, password_hash: String) {
         if self.state.has_taken(&password_hash) {
             return;
@@ -54,7 +54,7 @@ impl Change<'_> {
         self.record(None, Some(node), text);
     }
 
-    /// Who knew the password before is signed out.
+    /// Changing the password signs out all of the user's sessions and tokens.
     pub(crate) fn save_user(&mut self, name: String, user: User, expect: Expect) -> Result<(), Refusal> {
         let before = self.state.users.get(&name).cloned();
         let is_own = matches!(self.actor, Actor::User(actor) if *actor == name);

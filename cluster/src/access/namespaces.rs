@@ -29,7 +29,7 @@ pub struct Namespace {
     /// The shares that an admin has set; the others have their defaults.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: Shares,
-    /// What functions without the annotation [`api::namespaces::ANNOTATION`] reach.
+    /// The egress of functions without the annotation [`api::namespaces::ANNOTATION`].
     pub egress: Egress,
     /// The most that this annotation can open.
     pub egress_allowed: Egress,
@@ -76,7 +76,7 @@ impl State {
         all
     }
 
-    /// The same for new replicas with `spec`.
+    /// Returns the egress of new replicas with `spec`, or `None` if it is unrestricted.
     pub fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
         let namespace = self.namespaces.get(spec.name.namespace())?;
         let egress = match spec.egress() {

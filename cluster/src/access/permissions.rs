@@ -14,7 +14,7 @@ use crate::{
 /// Why a user may not change something: what is missing, and who can help.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Denied {
-    /// Somebody removed the user.
+    /// The user was removed.
     Removed(String),
     /// Their role does not allow it.
     Role {
@@ -35,7 +35,7 @@ pub enum Denied {
         /// Its title.
         lesson: String,
     },
-    /// Only a teacher does this for functions of a lesson: how the sentence goes on.
+    /// Only a teacher may do this to a lesson's functions. The string completes the message.
     OnlyTeacher(&'static str),
 }
 
@@ -111,8 +111,8 @@ pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
         .map_or(Ok(()), |spec| stays_in_lesson(state, spec))
 }
 
-/// Refuses pupils' functions that people elsewhere, machines or wires would meet, unless a teacher has made them so: whoever knows the
-/// code of a lesson is a pupil.
+/// Keeps pupils from making a function public, giving it devices or subscribing it to MQTT topics, because anyone with
+/// the lesson's code can become a pupil. Anything that a teacher has already set is allowed.
 fn stays_in_lesson(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
     let namespace = state.namespace(spec.name.namespace());
     if namespace.is_none_or(|namespace| namespace.pupil.is_none()) {

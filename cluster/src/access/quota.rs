@@ -8,10 +8,11 @@ use api::{Cpu, FunctionSpec, Memory, Quota, spec::Resources};
 
 use crate::state::State;
 
-/// What functions take together: their number, their replicas, the memory and the CPU that these request.
+/// A namespace's usage: functions, replicas, requested memory and requested CPU.
 type Taken = [u64; 4];
 
-/// What each replica takes at least: whoever requests nothing would have as many as they like. No runtime requests less.
+/// The minimum charge per replica, so that requesting nothing does not allow unlimited replicas. No runtime requests
+/// less.
 const LEAST: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 
 /// The most that a replica may take without requesting it, where memory has a limit: the limit of one with source code, of which ten
@@ -70,7 +71,7 @@ impl State {
         })
     }
 
-    /// What the functions of `namespace` take together, in the form of a quota that has all limits.
+    /// Returns the usage of `namespace`, as a quota with every field set.
     pub fn used(&self, namespace: &str) -> Quota {
         let [functions, replicas, memory, millis] = self.taken(namespace);
         let count = |number| Some(u32::try_from(number).unwrap_or(u32::MAX));
@@ -101,8 +102,8 @@ impl State {
         spec
     }
 
-    /// Which limit of its namespace a function with `spec` and so many replicas exceeds, in words. It may always take what it
-    /// has, also after somebody lowered the quota.
+    /// Returns a message if a function with this spec and number of replicas would exceed its namespace's quota. A
+    /// function may always keep its current usage, even after the quota was lowered.
     pub(crate) fn exceeded(&self, spec: &FunctionSpec, replicas: u32) -> Option<String> {
         let name = spec.name.namespace();
         let namespace = self.namespaces.get(name)?;

@@ -46,7 +46,7 @@ impl State {
 /// When each session was last used.
 #[derive(Clone, Debug)]
 pub struct Uses {
-    /// Start of this record. It counts as the last use of every session that was open before.
+    /// The start of this record, which is treated as the last use of all older sessions.
     since: Moment,
     at: BTreeMap<SessionId, Moment>,
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{state::State, time::CLOCK_IS_SET_FROM};
 
-/// How far the clocks of two leaders may differ: a token that one of them has just created counts with the next one, too.
+/// The allowed clock difference between leaders, so that a new token remains valid after an election.
 const DIFFERENCE: Duration = Duration::from_secs(24 * 3600);
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -23,7 +23,7 @@ pub const MAX_TOKENS: usize = 16;
 pub struct Token {
     /// The user.
     pub user: String,
-    /// What it is for, as its user named it.
+    /// The token's purpose, as entered by its user.
     pub name: String,
     /// When it was created.
     pub created: Timestamp,
@@ -39,7 +39,7 @@ impl State {
     }
 }
 
-/// Why a token does not count at present.
+/// The reason why a token is currently not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unusable {
     /// Its end has passed.
@@ -61,10 +61,10 @@ impl fmt::Display for Unusable {
 
 impl Error for Unusable {}
 
-/// Whether `token` counts at `now`.
+/// Checks whether `token` is valid at `now`.
 ///
 /// # Errors
-/// [`Unusable`] if not.
+/// [`Unusable`] if it is not.
 pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
     match token.expires {
         Some(end) if now >= end => Err(Unusable::Ended),
@@ -73,7 +73,7 @@ pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
     }
 }
 
-/// The end of a token that is created `now` for so many days; `None` while the clock is not set.
+/// Returns the expiry time of a token that is valid for `days` from `now`, or `None` if the clock is not set.
 pub fn end(now: Timestamp, days: u32) -> Option<Timestamp> {
     (now >= CLOCK_IS_SET_FROM).then(|| now.after(DAY * days))
 }

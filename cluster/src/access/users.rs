@@ -10,7 +10,7 @@ use crate::{access::permissions::Role, state::State};
 /// Maximum number of users: a school's classes.
 pub const MAX_USERS: usize = 512;
 
-/// How many passwords on cards are remembered, so that none counts twice.
+/// The number of used reset passwords that are remembered, so that none works twice.
 pub const MAX_CARD_PASSWORDS: usize = 64;
 
 /// A user.

@@ -18,13 +18,13 @@ pub enum BackupAction {
     /// Add what a backup holds and this bramble lacks. A large backup takes several commands; one without items follows once the
     /// queued calls are there, too.
     Restore {
-        /// Revision of the bramble that the backup was made of. This one's goes on behind it, so that versions of source code stay in
-        /// order.
+        /// The revision of the backed-up bramble. This bramble continues above it, so that source code versions stay
+        /// in order.
         revision: Revision,
         /// A part of what the backup holds.
         items: Vec<Item>,
     },
-    /// Tell in the activity list what came of a backup, or what else is on a USB stick.
+    /// Add an event about a backup or a USB stick to the activity list.
     NoteBackup {
         /// A sentence.
         text: String,

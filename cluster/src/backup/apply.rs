@@ -105,7 +105,7 @@ impl Change<'_> {
             version: self.revision,
             wanted: kept.wanted,
             scaled_by_load: false,
-            // Counts and schedules begin anew.
+            // Totals and schedules start again.
             created: self.at,
             updated: self.at,
             image: None,

@@ -69,13 +69,13 @@ pub struct KeptFunction {
     pub spec: Arc<FunctionSpec>,
     /// How many replicas it has.
     pub wanted: u32,
-    /// Its source code, if it has that in place of an image of its own.
+    /// Its source code, if it runs source code instead of an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
     /// Earlier versions of the source code, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_sources: Vec<Arc<SourceVersion>>,
-    /// What it keeps in the key-value store.
+    /// Its data in the key-value store.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub keys: BTreeMap<String, Value>,
 }

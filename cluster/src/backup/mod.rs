@@ -23,7 +23,7 @@ pub use item::{Item, KeptFunction};
 
 use crate::{settings::SavedSetting, state::State};
 
-/// What items are called when they are counted: one, and several.
+/// The singular and plural name of each kind of item.
 const KINDS: [(&str, &str); 6] = [
     ("function", "functions"),
     ("secret", "secrets"),
@@ -86,7 +86,8 @@ pub fn items(state: &State) -> Vec<Item> {
     settings.chain(made).chain(functions).collect()
 }
 
-/// The images of functions that came by hand. A backup only names them: they are large, and whoever built them can send them again.
+/// Returns the images in use that were built or pushed manually. A backup only lists them, because they are large and
+/// can be pushed again.
 pub fn images(state: &State) -> BTreeSet<String> {
     let by_hand = |source: &ImageSource| matches!(source, ImageSource::Engine(_) | ImageSource::Pushed(_));
     let functions = state.functions.values();
@@ -128,21 +129,21 @@ pub fn with_calls<'a>(
     functions.filter(is_due).cloned().collect()
 }
 
-/// Whether nobody has made anything in a bramble yet, but for the user who restores a backup.
+/// Whether the bramble is empty apart from the user who restores a backup.
 pub fn is_fresh(state: &State) -> bool {
     matches!(&items(state)[..], [] | [Item::User { .. }])
 }
 
-/// What restoring a backup does, in words.
+/// A description of the effects of restoring a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// What is added: `2 functions`, `1 user`.
+    /// The items that will be added: `2 functions`, `1 user`.
     pub added: Vec<String>,
-    /// What is there already, and stays as it is: `the user admin`.
+    /// The items that already exist and stay unchanged: `the user admin`.
     pub kept: Vec<String>,
 }
 
-/// What restoring these items would do to `state`.
+/// Describes the effects of restoring `items` to `state`.
 pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Changes {
     let (there, missing): (Vec<&Item>, Vec<&Item>) = items.partition(|item| is_there(state, item));
     let count = |kind: usize| missing.iter().filter(|item| item.kind() == kind).count();

@@ -66,16 +66,16 @@ pub enum FunctionAction {
     PinImage {
         /// The function.
         function: FunctionName,
-        /// Version of the function; the next version is looked up anew.
+        /// The function's version. Each new version is looked up again.
         version: u64,
-        /// What its name refers to, or why it was not found.
+        /// The image, or the reason why it was not found.
         facts: Arc<ImageFacts>,
     },
     /// Register an image that a user pushed to this bramble.
     PutImage {
         /// Its name, as users write it.
         name: String,
-        /// What the name refers to from now on.
+        /// The image that the name now refers to.
         facts: Arc<ImageFacts>,
     },
     /// Forget a pushed image.
@@ -87,7 +87,7 @@ pub enum FunctionAction {
     CleanImages {
         /// The node.
         node: NodeId,
-        /// What it removed.
+        /// The removed images.
         cleaned: Cleaned,
     },
     /// Create or change a secret.

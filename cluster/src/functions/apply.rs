@@ -74,8 +74,8 @@ impl Change<'_> {
             None => format!("{name} was deployed: {image}."),
             Some(_) => format!("{name} was deployed again: {image}."),
         };
-        // Whoever takes a function back from the public need not wait for new replicas. Controllers that know no such port never
-        // see one, and apply this as they always did.
+        // Making a function private takes effect without waiting for new replicas. Older controllers never see a
+        // public port, so their result is the same.
         let has_port = self.state.settings.gateway.public_port.is_some();
         if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
             self.routes_changed();

@@ -36,7 +36,7 @@ pub struct Function {
     /// The image that the name refers to for each of these.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_images: BTreeMap<u64, Arc<ImageFacts>>,
-    /// Its source code, if it has that in place of an image of its own.
+    /// Its source code, if it runs source code instead of an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
     /// Earlier versions of the source code, the oldest first.
@@ -45,8 +45,8 @@ pub struct Function {
     /// The source code for each of `older` that has any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
-    /// What replicas of `older` versions reach because they did when their namespace changed that. Controllers before version
-    /// 0.5 do not know it, and order the change for all replicas at once.
+    /// The egress that `older` versions retain after their namespace's egress changed. Controllers of release 0.1
+    /// ignore it and change all replicas at once.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_egress: BTreeMap<u64, Egress>,
 }
@@ -133,7 +133,7 @@ impl State {
         }
     }
 
-    /// Why no call starts a replica of `function`, whatever room the nodes have; `None` where one does.
+    /// Returns the reason why a call cannot start a replica of `function`, regardless of free capacity.
     pub(crate) fn start_blocker(&self, function: &Function) -> Option<String> {
         if let Some(suspension) = self.suspension(&function.spec.name) {
             return Some(suspension.to_string());
@@ -144,7 +144,7 @@ impl State {
             .flatten()
     }
 
-    /// What replicas of `function` reach that run this version of it, besides the gateway; `None` is everything.
+    /// Returns the egress of this version of `function`, or `None` if it is unrestricted.
     pub(crate) fn egress_of(&self, function: &Function, version: u64) -> Option<Egress> {
         match function.older_egress.get(&version) {
             Some(egress) => (!egress.is_all()).then(|| egress.clone()),

@@ -43,7 +43,7 @@ use crate::{
 pub use building::{PlannedBuild, builders, built};
 pub use list::{copies, list};
 
-/// What a name refers to, as far as the bramble itself knows.
+/// The result of resolving an image name without contacting a registry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Meaning {
     /// This image.

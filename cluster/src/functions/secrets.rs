@@ -48,8 +48,7 @@ pub const BROKER: &str = "mqtt-broker";
 /// The secret with the broker's certificate, or that of its authority.
 pub const CERTIFICATE: &str = "mqtt-broker-ca";
 
-/// Whether a secret counts for the whole bramble, and not only for the functions of its namespace. Whoever knows or changes one has
-/// a say everywhere.
+/// Whether a secret applies to the whole bramble. Reading or changing such a secret affects every namespace.
 pub(crate) fn is_global(namespace: &str, name: &str) -> bool {
     namespace == DEFAULT_NAMESPACE && [PAYLOAD, BROKER, CERTIFICATE].contains(&name)
 }
@@ -103,7 +102,7 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// Whether `node` could lead as far as the key is concerned: it has a copy, or there is no key yet.
+    /// Whether `node` has the key that it needs to lead, or no key exists yet.
     pub fn serves(&self, node: NodeId) -> bool {
         self.is_empty() || self.keys.contains_key(&node)
     }
@@ -113,7 +112,7 @@ impl Keyring {
     }
 }
 
-/// Versions of the secrets that `function` uses, by name, as far as they exist.
+/// Returns the versions of the existing secrets that `function` uses, by name.
 pub(crate) fn versions(state: &State, function: &Function, version: u64) -> BTreeMap<String, u64> {
     let Some(spec) = function.spec_of(version) else {
         return BTreeMap::new();

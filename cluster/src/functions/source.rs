@@ -33,7 +33,7 @@ pub struct SourceVersion {
     pub source: Arc<Source>,
     /// When it was saved.
     pub at: Timestamp,
-    /// Who saved it.
+    /// The author.
     pub by: Actor,
 }
 

@@ -14,8 +14,7 @@ const BYTES_PER_SECOND: u64 = 4 << 10;
 /// For how long in advance: 4 MB at once.
 const AHEAD: Duration = Duration::from_secs(1024);
 
-/// What functions have written lately. Each is allowed so many bytes per second; what it writes beyond that is paid off
-/// later.
+/// A write rate limit for each function. Writes above the rate become a debt that is paid off over time.
 #[derive(Debug, Default)]
 pub struct Allowances {
     /// When each function will have paid off what it wrote; only those that have not yet.

@@ -45,10 +45,10 @@ pub const MAX_OF_FUNCTION: usize = 1 << 20;
 /// Most bytes in the store after a plain [`crate::BackupAction::Restore`]. Writes are limited by [`crate::access::shares`].
 pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
-/// What an entry takes besides its key and value, so that a million empty values have a size, too.
+/// The overhead charged per entry, so that empty values are limited too.
 const PER_ENTRY: usize = 64;
 
-/// What one function keeps.
+/// One function's stored data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Keys {
     /// Revision at which it changed last.
@@ -67,12 +67,12 @@ impl Keys {
     }
 }
 
-/// What an entry counts for.
+/// Returns the size charged for an entry.
 fn size(key: &str, value: &Value) -> usize {
     key.len() + value.0.len() + PER_ENTRY
 }
 
-/// What changes of what one function keeps.
+/// The changes to one function's data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct KeyChanges {
     /// Revision at which it had changed last when the new values were found; 0 if it kept nothing.
@@ -143,7 +143,7 @@ impl<'de> Deserialize<'de> for Value {
 }
 
 impl State {
-    /// What the function `name` keeps in the key-value store, if anything.
+    /// Returns the stored data of the function `name`, if any.
     pub fn keys(&self, name: &FunctionName) -> Option<&Keys> {
         self.kv.get(name).map(Arc::as_ref)
     }

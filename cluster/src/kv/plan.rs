@@ -18,13 +18,13 @@ pub struct Write {
     pub function: FunctionName,
     /// The key.
     pub key: String,
-    /// What has to hold, or else nothing is changed.
+    /// A precondition. If it fails, nothing changes.
     pub condition: Option<Condition>,
     /// The change.
     pub change: Change,
 }
 
-/// What has to hold for a write.
+/// A precondition for a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// The value has one of these tags, as `If-Match` lists them; `*` is any value.
@@ -40,7 +40,7 @@ pub enum Change {
     Put(Value),
     /// Delete it.
     Delete,
-    /// Add to it; an absent one counts as 0.
+    /// Add to it. A missing value is treated as 0.
     Add(i64),
 }
 
@@ -89,10 +89,10 @@ impl fmt::Display for Refused {
 
 impl Error for Refused {}
 
-/// What writes come to.
+/// The result of a batch of writes.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// What changes, for [`crate::KvAction::WriteKeys`]; empty if nothing does.
+    /// The changes for [`crate::KvAction::WriteKeys`], which may be empty.
     pub functions: BTreeMap<FunctionName, KeyChanges>,
     /// The answer to each write, once that is applied: the sum, if something was added.
     pub answers: Vec<Result<Option<i64>, Refused>>,
@@ -125,7 +125,7 @@ pub fn plan(state: &State, allowances: &Allowances, writes: &[Write], now: Momen
     Plan { functions, answers }
 }
 
-/// What a function keeps after some writes.
+/// A function's data partway through a batch.
 struct Draft<'a> {
     before: Option<&'a Keys>,
     bytes: usize,
@@ -188,7 +188,7 @@ impl<'a> Draft<'a> {
         Ok(sum)
     }
 
-    /// What differs in the end: who writes the same value again wears out no card.
+    /// Returns the net changes, so that rewriting the same value causes no card wear.
     fn changes(self) -> KeyChanges {
         let before = |key: &str| self.before.and_then(|before| before.values.get(key));
         let values = self.written.into_iter();

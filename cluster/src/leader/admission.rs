@@ -22,7 +22,7 @@ pub struct Claim {
 pub struct Admission {
     /// The action to propose. It is an [`crate::LeaderAction::Admitted`] only if the plain action would give another result.
     pub action: Action,
-    /// What to count as `pending` until the action is applied.
+    /// The claims to pass as `pending` until the action is applied.
     pub claims: Vec<Claim>,
 }
 

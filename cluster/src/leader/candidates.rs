@@ -30,7 +30,7 @@ pub fn candidates(
 ) -> Vec<ControllerCandidate> {
     let has_successor = has_successor(state);
     let silent_for = |id: NodeId| absence(id, state, memory, membership.leader, now);
-    // Whoever has just been admitted was not gone.
+    // A node that was just admitted has not been absent.
     let nodes = state.nodes().iter().filter(|(_, node)| !node.awaited);
     let silence: BTreeMap<NodeId, Option<Duration>> = nodes
         .map(|(id, node)| {

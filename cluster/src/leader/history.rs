@@ -34,7 +34,7 @@ type Series<T> = VecDeque<Option<T>>;
 /// The samples of the last hour.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// Since when the next samples count.
+    /// The start of the current sampling interval.
     since: Option<Moment>,
     /// Whether another controller may have led since then.
     was_interrupted: bool,
@@ -57,7 +57,7 @@ impl History {
         if due == 0 {
             return;
         }
-        // Where nobody listened all the time, there is a gap, and the next samples count from now.
+        // An interval that was not fully observed leaves a gap, and the next one starts now.
         let is_whole = !std::mem::take(&mut self.was_interrupted) && due == 1;
         self.since = Some(if is_whole { since.after(EVERY) } else { now });
         self.functions.retain(|name, _| state.function(name).is_some());

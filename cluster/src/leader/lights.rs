@@ -46,7 +46,7 @@ pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Li
     let calls_per_second = calls_per_second(state, memory, &its);
     let says = light_signal(state, memory, node, &its, calls_per_second, now.wall);
     Light {
-        // A leader that nobody follows is cut off itself.
+        // A leader without followers is itself cut off.
         says: match memory.standstill {
             true => says.max(LightSignal::CutOff),
             false => says,

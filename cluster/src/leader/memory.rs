@@ -54,9 +54,9 @@ pub struct LeaderMemory {
     pub liveness: Liveness,
     /// Running invocation totals.
     pub totals: LiveTotals,
-    /// How often functions are invoked at present.
+    /// The current call rates.
     pub rates: Rates,
-    /// What functions have used of their nodes.
+    /// The CPU and memory that functions have used.
     pub usage: UsageTotals,
     /// The last hour of functions and nodes.
     pub history: History,
@@ -74,7 +74,7 @@ pub struct LeaderMemory {
     voters: BTreeSet<NodeId>,
     /// The nodes whose controllers are not catching up.
     pub stuck: BTreeSet<NodeId>,
-    /// Whether nobody can lead at present ([`crate::nodes::standstill`]).
+    /// Whether quorum is lost ([`crate::nodes::standstill`]).
     pub standstill: bool,
 }
 
@@ -110,7 +110,7 @@ impl LeaderMemory {
         }
     }
 
-    /// Starts anew after an election: a new leader has heard from no node. Counts and history are kept.
+    /// Resets the memory after an election, except for counters and history.
     pub fn renew(&mut self, state: &State, now: Moment) {
         let totals = self.totals.news(state);
         self.history.interrupt();
@@ -195,7 +195,7 @@ impl LeaderMemory {
     /// Whether `node` may be about to start, as after a power cut of all: `leader`, whose memory this is, was switched on a moment
     /// ago, too, and has not heard from it yet.
     pub(crate) fn may_start(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
-        // Zero is said by machines that do not know.
+        // Machines report zero if their uptime is unknown.
         let is_just_on = |vitals: &NodeVitals| (1..JUST_ON_S).contains(&vitals.uptime_s);
         self.all_start(now)
             && self.reports.vitals(node).is_none()
@@ -279,7 +279,7 @@ impl LeaderMemory {
         }
     }
 
-    /// Whether functions that nobody calls are about to make room for others.
+    /// Whether idle functions are about to sleep and free their memory.
     pub fn has_idle(&self, now: Moment) -> bool {
         self.idle.makes_room(now)
     }
@@ -322,7 +322,7 @@ impl LeaderMemory {
                 let sum = calls.entry(counters.function.clone()).or_default();
                 sum.started = sum.started.saturating_add(counters.started);
                 let under_way = counters.in_flight.saturating_add(counters.waiting);
-                // The last word of a node that is down says nothing of now.
+                // The last report of a node that is down is out of date.
                 sum.under_way = sum.under_way.saturating_add(if is_up { under_way } else { 0 });
             }
         }
@@ -344,7 +344,7 @@ impl LeaderMemory {
         waiting
     }
 
-    /// What the source code of functions last failed with, on any node, as far as they have not worked since.
+    /// Returns the latest source code error of each function that has not succeeded since.
     pub(crate) fn code_errors(&self, state: &State) -> BTreeMap<&FunctionName, &CodeError> {
         let mut latest = BTreeMap::<&FunctionName, &CodeError>::new();
         for counters in self.heard.values().flat_map(|heard| &heard.counters) {

@@ -63,14 +63,14 @@ type Counted = BTreeMap<(FunctionName, Option<Timestamp>), Ended>;
 pub struct Rates {
     /// The last report of each node: its time, the process that counted, and the counts.
     heard: BTreeMap<NodeId, (Moment, u64, Counted)>,
-    /// Invocations that ended while this leader listened. A node's counts from before its first report are excluded:
-    /// those may be old.
+    /// Calls that ended under this leader. The counters in a node's first report are excluded, because they may be
+    /// old.
     ended: BTreeMap<FunctionName, Ended>,
     looks: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
 }
 
 impl Rates {
-    /// Takes the counts of the process `incarnation` of `node`.
+    /// Records the counters of the process `incarnation` on `node`.
     pub(crate) fn record(
         &mut self,
         node: NodeId,
@@ -78,7 +78,7 @@ impl Rates {
         counters: &[FunctionCounters],
         now: Moment,
     ) {
-        // What was counted in a long silence did not happen in the last seconds.
+        // Calls made during a long silence do not belong to the current rate.
         let last = self.heard.remove(&node);
         let last = last.filter(|(at, process, _)| *process == incarnation && now.since(*at) < WINDOW);
         let is_known = last.is_some();
@@ -86,7 +86,7 @@ impl Rates {
         let mut counted = Counted::new();
         for counters in counters {
             let function = (counters.function.clone(), counters.created);
-            // A node that was updated just now did not say before when the function was created.
+            // Before its update, a node may not have reported the function's creation time.
             let last = before.get(&function);
             let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
             let last = last.copied().unwrap_or_default();
@@ -145,7 +145,7 @@ impl Rates {
 }
 
 impl Rates {
-    /// The same over the whole window: a few invocations in the last moment do not make a high rate.
+    /// Returns the rate averaged over the whole window, so that a short burst does not look like a high rate.
     pub(crate) fn lasting_rate(&self, function: &FunctionName) -> f64 {
         let (Some((first, _)), Some((last, _))) = (self.looks.front(), self.looks.back()) else {
             return 0.0;

@@ -28,7 +28,7 @@ use crate::{
     updates,
 };
 
-/// The sender was removed from the bramble: it has to be told so, and its report is ignored.
+/// The sender was removed from the bramble. Its report is ignored, and it must be notified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotAdmitted;
 
@@ -48,7 +48,7 @@ pub fn receive(
         return Err(NotAdmitted);
     }
     memory.forget_removed(state);
-    // A new leader does not tell again what people know.
+    // A new leader does not repeat earlier notices.
     let was_heard = memory.reports.incarnation(from).is_some();
     let on_stick = memory.reports.update_on_stick(from);
     memory.record_report(state, from, request, now);
@@ -64,7 +64,7 @@ pub fn receive(
     };
     let order = order(node, request);
     if order.is_some() && node.phase == NodePhase::Down {
-        // Its turn has come, and the answer says so.
+        // It is this node's turn to power off, and the response carries the order.
         return Ok(Vec::new());
     }
     // A name given by a user takes precedence over the one in the report.
@@ -89,7 +89,7 @@ pub fn receive(
     Ok(actions)
 }
 
-/// What the machine of `node` was told to do, if that counts for the program that sent `request`.
+/// Returns the node's power order, if it applies to the process that sent `request`.
 fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
     let order = node
         .power
@@ -121,9 +121,8 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
     }))
 }
 
-/// The part of a report that goes into the log: another phase, another restart. Progress texts change all the time
-/// ("41 % of the image fetched") and stay in the leader's memory. A replica that does not exist yet, or no longer
-/// (its node has just booted), counts as starting.
+/// Returns the part of a report that goes into the log: a new phase or a restart. Progress messages change constantly
+/// and stay in the leader's memory. A missing replica, for example after a reboot, is treated as starting.
 fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
     let (phase, reason, restarts) = match report {
         Some(report) if report.phase == Phase::Draining => return None,
@@ -170,8 +169,8 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
     .collect()
 }
 
-/// The answer to `request` if there is news for `from`; `None` while there is none, or while the node is not admitted
-/// yet: then the request is held.
+/// Returns the response to `request` if anything changed for `from`. On `None`, which includes a node that is not
+/// admitted yet, the caller holds the request.
 pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let orders = orders_now(state, from, request)?;
     let news = orders.desired.is_some()

@@ -15,7 +15,7 @@ use crate::{
     time::Moment,
 };
 
-/// What every replica uses at present, as far as nodes that are reachable have measured it.
+/// Returns the current usage of each measured replica on a node that is up.
 pub fn of_replicas<'a>(
     state: &'a State,
     memory: &'a LeaderMemory,
@@ -27,7 +27,7 @@ pub fn of_replicas<'a>(
     })
 }
 
-/// The same for every function of which a replica was measured.
+/// Returns the current usage of each function that has a measured replica.
 pub fn of_functions(state: &State, memory: &LeaderMemory) -> BTreeMap<FunctionName, Amounts> {
     let mut functions: BTreeMap<FunctionName, Amounts> = BTreeMap::new();
     for (_, replica, ReplicaUsage { cpu, memory, .. }) in of_replicas(state, memory) {
@@ -37,7 +37,7 @@ pub fn of_functions(state: &State, memory: &LeaderMemory) -> BTreeMap<FunctionNa
     functions
 }
 
-/// What a function has used.
+/// A function's accumulated usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Used {
     /// Processor time.
@@ -46,7 +46,7 @@ pub struct Used {
     pub gigabyte_seconds: f64,
 }
 
-/// What functions have used since this leader began.
+/// The usage that functions have accumulated under this leader.
 #[derive(Clone, Debug, Default)]
 pub struct UsageTotals {
     functions: BTreeMap<FunctionName, Used>,
@@ -57,7 +57,7 @@ pub struct UsageTotals {
 }
 
 impl UsageTotals {
-    /// What `function` has used.
+    /// Returns the accumulated usage of `function`.
     pub fn of(&self, function: &FunctionName) -> Used {
         self.functions.get(function).copied().unwrap_or_default()
     }
@@ -71,7 +71,7 @@ impl UsageTotals {
         now: Moment,
     ) {
         let last = self.heard.insert(node, now);
-        // Nobody knows whether its replicas ran during a longer silence.
+        // It is unknown whether replicas ran during a longer silence.
         let seconds = last.map_or(Duration::ZERO, |last| now.since(last).min(SILENCE));
         for (id, report) in reports {
             let Some(replica) = state.replica(*id) else {

@@ -37,7 +37,7 @@ pub enum LessonAction {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<String>,
     },
-    /// Pause a lesson, or go on with it.
+    /// Pause or resume a lesson.
     PauseLesson {
         /// The code of the lesson.
         code: String,

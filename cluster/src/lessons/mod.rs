@@ -18,10 +18,10 @@ use crate::state::State;
 /// Maximum number of lessons.
 pub const MAX_LESSONS: usize = 32;
 
-/// Maximum number of pupils in one lesson: whoever knows its code can join it.
+/// The maximum number of pupils per lesson. Anyone with the code can join, so a limit is needed.
 pub const MAX_PUPILS: usize = 100;
 
-/// A lesson: whoever knows its code can join it, and has a namespace of their own.
+/// A lesson. Anyone with its code can join and gets a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lesson {
     /// Its title.

@@ -94,14 +94,14 @@ pub enum NodeAction {
         /// Whether it is cordoned from now on.
         cordoned: bool,
     },
-    /// Cordon a node, and move its replicas to other nodes, as far as these have room. Uncordoning it ends both.
+    /// Cordon a node and move its replicas to other nodes that have room. Uncordoning ends both.
     DrainNode {
         /// Id of the node.
         id: NodeId,
     },
     /// Have machines shut down or reboot, once others have taken over the work of their nodes.
     Power {
-        /// What they do.
+        /// Whether they shut down or reboot.
         action: PowerAction,
         /// The nodes, each with the [incarnation](api::sync::SyncRequest::incarnation) of its program: the order does not count
         /// for a later one.
@@ -114,12 +114,12 @@ pub enum NodeAction {
         /// The complete set from now on; an empty one revokes all.
         devices: Devices,
     },
-    /// Remove a node from the bramble for good.
+    /// Permanently remove a node from the bramble.
     RemoveNode {
         /// Id of the node.
         id: NodeId,
     },
-    /// Replace a node whose card was flashed anew: the new node takes over the settings of the old one, which is
+    /// Replace a node whose card was reflashed. The new node inherits the old node's settings, and the old node is
     /// removed.
     ReplaceNode {
         /// The new node.

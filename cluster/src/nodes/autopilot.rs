@@ -55,7 +55,7 @@ const STEADY: Duration = Duration::from_secs(600);
 /// A card on which half of all small writes take longer than this slows every change down.
 pub const SLOW_CARD: Duration = Duration::from_millis(50);
 
-/// The same limit for the slowest one in a hundred writes: such a card stalls.
+/// A card is considered to stall if its 99th percentile for small writes exceeds this.
 pub const STALLING_CARD: Duration = Duration::from_millis(200);
 
 /// Cards that finish 99 of 100 small writes within this time rank equally.
@@ -157,8 +157,8 @@ impl ControllerCandidate {
             || self.fsync_p99.is_some_and(|fsync| fsync > STALLING_CARD)
     }
 
-    /// Coarse class of its card's write latency: 0 up to 12.5 ms, and one more for each doubling. Measurements of two
-    /// cards of one kind mostly differ by less. A card without measurements counts as an ordinary one.
+    /// Returns a coarse class of write latency: 0 up to 12.5 ms, plus one per doubling. Cards of the same model
+    /// usually share a class. An unmeasured card is treated as average.
     fn card_class(&self) -> u32 {
         let fsync = self.fsync_p99.or(self.fsync_p50).unwrap_or(ORDINARY_CARD);
         let times = fsync.as_micros().div_ceil(SWIFT_CARD.as_micros());
@@ -246,8 +246,7 @@ pub fn step(
     let find = |id: &NodeId| candidates.iter().find(|candidate| candidate.id == *id);
     let is_up = |id: &&NodeId| find(id).is_some_and(|candidate| candidate.up);
     if membership.voters_before.is_some() {
-        // Finish this first, whoever should vote by now: until then, majorities of both the old and the new voters
-        // are needed.
+        // Finish the change first. Until then, both the old and the new voters must form a majority.
         let voters = &membership.voters;
         return match voters.iter().find(is_up) {
             Some(successor) if !voters.contains(&membership.leader) => {
@@ -301,8 +300,8 @@ pub fn step(
     }
 }
 
-/// What is to be done while a new voter still learns. Mostly nothing; but if a present voter has been silent for long, and the
-/// loss of one more would be too much, only those vote that are there: then the next plug may be pulled.
+/// Returns the step to take while a new voter catches up, which is usually none. If a voter has long been silent and
+/// one more loss would break quorum, the voters shrink to those that are up.
 fn until_caught_up(
     candidates: &[ControllerCandidate],
     membership: &Membership,

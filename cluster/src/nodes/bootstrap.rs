@@ -129,7 +129,7 @@ pub struct Bootstrap {
 }
 
 impl Bootstrap {
-    /// The candidate `me`, which holds the join key with this tag, or none. Its link counts as down until
+    /// Creates the candidate `me`, with the tag of its join key if it has one. The link is assumed to be down until
     /// [`link`](Self::link) reports otherwise.
     pub fn new(me: NodeId, key: Option<KeyTag>, timings: BootstrapTimings) -> Self {
         Self {
@@ -145,7 +145,7 @@ impl Bootstrap {
         }
     }
 
-    /// What this node announces about itself in the meantime.
+    /// Returns this node's announcement while it is a candidate.
     pub fn standing(&self) -> Standing {
         Standing::Candidate { key: self.key }
     }
@@ -173,13 +173,13 @@ impl Bootstrap {
         }
     }
 
-    /// A node is out of sight: it said goodbye, or its announcement expired.
+    /// Forgets a node whose announcement was withdrawn or has expired.
     pub fn lost(&mut self, node: NodeId) {
         self.seen.remove(&node);
     }
 
-    /// Another candidate sent a join request, and proved that it holds our key (or none, if we have none). `sighting`
-    /// is what it said, with the address it came from; `vote` whether it votes for this node to found.
+    /// Records a join request from a candidate that proved it has our key, or that is keyless like us. `sighting`
+    /// holds its announcement and address, and `vote` is whether it votes for this node as founder.
     pub fn join_requested(&mut self, sighting: &Sighting, vote: bool, now: Moment) {
         self.sighted(sighting, now);
         if let Some(seen) = self.seen.get_mut(&sighting.announcement.node) {
@@ -422,7 +422,7 @@ impl Bootstrap {
         may_found.then_some(founder)
     }
 
-    /// Takes the addresses of a bramble's controllers, as told by one of its members.
+    /// Records the controller addresses that a member reported.
     fn learn(&mut self, teller: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
         let Standing::Member {
             bramble,

@@ -11,15 +11,15 @@ use crate::{
     time::Moment,
 };
 
-/// Maximum time between two checks for silent nodes, or reports of any. After a longer gap the leader was itself asleep (a
-/// paused process) and cannot tell which nodes reported meanwhile.
+/// The maximum time between checks or reports. A longer gap means that the leader itself was paused and may have
+/// missed reports.
 pub const LOOK_EVERY: Duration = Duration::from_millis(1500);
 
 /// When the leader last heard from each node; not replicated.
 #[derive(Clone, Debug)]
 pub struct Liveness {
     heard: BTreeMap<NodeId, Moment>,
-    /// No node counts as silent before this.
+    /// Silence is measured from this moment at the earliest.
     listening_since: Moment,
     /// When the leader was last seen to be awake.
     awake: Moment,
@@ -49,7 +49,7 @@ impl Liveness {
         self.awake = now;
     }
 
-    /// How long `node` has been silent, as far as this leader can tell.
+    /// Returns how long this leader has not heard from `node`.
     pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let heard = self.heard.get(&node).copied().unwrap_or_default();
         now.since(heard.max(self.listening_since))

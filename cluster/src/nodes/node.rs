@@ -58,7 +58,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Whether its replicas move to other nodes, as far as these have room.
+    /// Whether its replicas should move to other nodes that have room.
     pub fn is_emptied(&self) -> bool {
         self.drained || self.power.is_some()
     }

@@ -23,17 +23,17 @@ use crate::{
 /// replicas (those that could run elsewhere do so already, unless all were shut down together), and nodes that start their controllers.
 pub(crate) const RETURN: Duration = Duration::from_secs(60);
 
-/// An order to the machine of a node. It counts for one start of the node's program, so that a Pi which was switched on again
+/// An order to shut down or reboot. It applies to one run of the node's process, so a Pi that is switched on again
 /// stays on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerOrder {
-    /// What the machine is to do.
+    /// Whether to shut down or reboot.
     pub action: PowerAction,
     /// That start: [`api::sync::SyncRequest::incarnation`].
     pub incarnation: u64,
 }
 
-/// Why the machine of a node cannot be told to go off.
+/// The reason why a node cannot be shut down or rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CannotOrder {
     /// Its program is too old.
@@ -56,10 +56,10 @@ impl fmt::Display for CannotOrder {
 
 impl std::error::Error for CannotOrder {}
 
-/// The command that has the machine of `node` do `action`; without one, the machines of all nodes that are up.
+/// Returns the action that shuts down or reboots `node`, or all nodes that are up if it is `None`.
 ///
 /// # Errors
-/// [`CannotOrder`], if one of them cannot be told.
+/// [`CannotOrder`] if one of them cannot receive the order.
 pub fn order(
     state: &State,
     reports: &Reports,
@@ -93,8 +93,8 @@ pub(crate) fn has_successor(state: &State) -> bool {
     })
 }
 
-/// What the machine of `node` has to do though nobody can mark it as down any more: all were told to go off, and too many of the other
-/// controllers did so already. `incarnation` is the start of its program that reports.
+/// Returns the order for a node that can no longer be marked as down, because all nodes are powering off and quorum is
+/// already lost. `incarnation` identifies the reporting process.
 pub(crate) fn overdue_order(state: &State, node: NodeId, incarnation: Option<u64>) -> Option<PowerAction> {
     let order = state.node(node)?.power?;
     let is_due = Some(order.incarnation) == incarnation && !has_successor(state);

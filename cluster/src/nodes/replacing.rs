@@ -8,10 +8,10 @@ use crate::{
 };
 
 impl State {
-    /// Finds the node that `id`, with these facts, seems to have been before its card was flashed anew: it has the
-    /// same board, has reported before and is silent. The latest one, if there are several.
+    /// Finds the node that `id` appears to have been before its card was reflashed: the latest one that has the same
+    /// board, has reported before and is now down.
     ///
-    /// Anyone can claim a serial number, so the user is asked to confirm.
+    /// Serial numbers can be forged, so a user must confirm the match.
     pub fn formerly(&self, id: NodeId, facts: &NodeFacts) -> Option<(NodeId, &Node)> {
         let serial = facts.serial.as_ref()?;
         self.nodes()

@@ -17,7 +17,7 @@ use api::{
 
 use crate::{state::State, time::Moment};
 
-/// How long a node still counts as strained after it was undervolted or too hot: it may be so again.
+/// How long a node is considered strained after it was undervolted or too hot, because that may recur.
 const STRAINED: Duration = Duration::from_secs(600);
 
 /// The latest report of each node.
@@ -99,7 +99,8 @@ impl Reports {
         self.heard.get(&node).map(|heard| heard.incarnation)
     }
 
-    /// Since when the program of `node` reports that does so now; if none has yet, since this leader leads.
+    /// Returns the time of the first report from the node's current process, or the start of this leader's term if
+    /// there is none.
     pub(crate) fn reports_since(&self, node: NodeId) -> Moment {
         self.heard.get(&node).map_or(self.began, |heard| heard.since)
     }
@@ -109,7 +110,7 @@ impl Reports {
         self.heard.get(&node).map(|heard| &heard.vitals)
     }
 
-    /// What `node` last reported on an update.
+    /// Returns the node's latest report about an update.
     pub(crate) fn update_report(&self, node: NodeId) -> Option<&UpdateReport> {
         self.heard.get(&node)?.update.as_ref()
     }
@@ -147,7 +148,7 @@ impl Reports {
         strained.is_some_and(|strained| now.since(*strained) < STRAINED)
     }
 
-    /// Version of the image list of `node`, as far as this leader knows.
+    /// Returns the version of the node's last reported image list.
     pub fn holdings_version(&self, node: NodeId) -> Option<u64> {
         Some(self.heard.get(&node)?.holdings.as_ref()?.0)
     }

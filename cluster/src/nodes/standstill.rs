@@ -11,22 +11,22 @@ use crate::{
     time::Moment,
 };
 
-/// Silence after which people no longer see a node as up, and nobody counts on a leader.
+/// The silence after which a node is shown as down and a leader is presumed lost.
 pub const UNHEARD: Duration = Duration::from_secs(3);
 
 /// How long there may be no leader until that is a standstill, where too many controllers are silent.
 const CERTAIN: Duration = Duration::from_millis(500);
 
-/// The same where enough of them are there: with slow cards, an election takes some seconds.
+/// The corresponding wait if enough controllers are up. An election takes several seconds on slow cards.
 const ELECTION: Duration = Duration::from_secs(10);
 
-/// A standstill that lasts longer may not end by itself: a Pi that was plugged in again takes less to start.
+/// A longer standstill may need intervention, because a Pi that was plugged back in would have started by then.
 const LONG: Duration = Duration::from_secs(60);
 
-/// Tells a standstill from a change of the leader, for one controller that looks a few times a second.
+/// Distinguishes a standstill from an election. Each controller polls it several times per second.
 #[derive(Clone, Copy, Debug)]
 pub struct StandstillWatch {
-    /// When somebody led last.
+    /// The last time that there was a leader.
     led: Moment,
     looked: Moment,
 }
@@ -40,10 +40,10 @@ impl StandstillWatch {
         }
     }
 
-    /// Since when nobody leads, if that is a standstill. `is_led`: whether somebody leads, as far as the controller can tell;
-    /// `too_few`: whether so many controllers are silent that nobody could.
+    /// Returns the start of the standstill, if there is one. `is_led` is whether this controller knows of a leader,
+    /// and `too_few` whether too many controllers are silent to elect one.
     pub fn look(&mut self, is_led: bool, too_few: bool, now: Moment) -> Option<Moment> {
-        // After a longer gap, this controller was itself asleep, and has heard from nobody meanwhile.
+        // After a longer gap, this controller was itself paused and may have missed the leader.
         if is_led || now.since(self.looked) > LOOK_EVERY {
             self.led = now;
         }
@@ -53,12 +53,12 @@ impl StandstillWatch {
     }
 }
 
-/// What people are told of a standstill.
+/// The description of a standstill for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standstill {
-    /// Whether nobody leads because too many controllers are silent. Else their nodes answer, and something is wrong with them.
+    /// Whether too many controllers are silent. Otherwise their nodes respond, but the controllers have a fault.
     pub too_few: bool,
-    /// Names of the silent ones, as far as they are known.
+    /// The names of the silent controllers, where known.
     pub missed: Vec<String>,
     /// Whether it has lasted for long.
     pub is_long: bool,
@@ -113,8 +113,8 @@ pub fn unheard(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<
 }
 
 impl State {
-    /// The state as people see it: `silent` nodes are down and their replicas stopped, whether or not that is decided yet; and nobody
-    /// leads unless `is_led`. For views only.
+    /// Returns the state for display only. The `silent` nodes are down and their replicas stopped, even if that is not
+    /// committed yet, and there is no leader unless `is_led`.
     pub fn as_seen(self: &Arc<Self>, silent: &BTreeSet<NodeId>, is_led: bool) -> Arc<Self> {
         if silent.is_empty() && is_led {
             return Arc::clone(self);

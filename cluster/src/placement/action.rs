@@ -28,13 +28,14 @@ pub enum PlacementAction {
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
     },
-    /// The same by a decision of the bramble, which a user's comes before: refused once the function has changed.
+    /// Scale a function automatically. Refused if the function has changed since the decision, so that a user's change
+    /// takes precedence.
     Rescale {
         /// The function.
         name: FunctionName,
-        /// What the decision relied on.
+        /// The decision's precondition.
         relies_on: FunctionPrecondition,
-        /// The same: [`crate::functions::Function::scaled_by_load`].
+        /// The expected value of [`crate::functions::Function::scaled_by_load`].
         scaled_by_load: bool,
         /// The number; 0 is allowed.
         replicas: u32,
@@ -44,7 +45,7 @@ pub enum PlacementAction {
     },
     /// Place replicas and drain others, if what the planner relied on still holds.
     Assign {
-        /// What the planner relied on.
+        /// The plan's preconditions.
         relies_on: Preconditions,
         /// New replicas.
         place: Vec<Placement>,

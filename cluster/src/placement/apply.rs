@@ -37,7 +37,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses a decision of the bramble that relied on what somebody has changed since.
+    /// Refuses an automatic decision if the function has changed since it was made.
     pub(crate) fn check_unchanged(
         &self,
         name: &FunctionName,

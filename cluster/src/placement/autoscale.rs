@@ -90,7 +90,7 @@ impl Autoscaler {
         !is_early || newest(state) != self.newest
     }
 
-    /// The actions for the present load; `draft` says how many replicas fit.
+    /// Returns the actions for the current load. `draft` determines how many replicas fit.
     pub fn decide(
         &mut self,
         mut draft: Draft<'_>,
@@ -195,8 +195,8 @@ impl History {
     }
 }
 
-/// How many replicas of `function` the nodes can run, as far as `wanted`. Room for one more is left to other functions, and
-/// a version that does not serve yet gets no more replicas than serve now.
+/// Returns how many replicas of `function` fit, up to `wanted`. It leaves room for one replica of another function,
+/// and does not scale up a version that is not serving yet.
 fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
     let state = draft.state;
     let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);

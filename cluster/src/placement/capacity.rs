@@ -51,7 +51,7 @@ pub fn for_replicas(facts: &NodeFacts) -> Amounts {
     }
 }
 
-/// What one replica of `spec` requests.
+/// Returns the request of one replica of `spec`.
 pub fn request(spec: &FunctionSpec) -> Amounts {
     Amounts {
         memory: spec.memory_request(),
@@ -59,7 +59,7 @@ pub fn request(spec: &FunctionSpec) -> Amounts {
     }
 }
 
-/// What `replica` requested when it was placed.
+/// Returns the request with which `replica` was placed.
 pub fn request_of(replica: &Replica) -> Amounts {
     Amounts {
         memory: replica.memory,

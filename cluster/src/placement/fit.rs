@@ -35,7 +35,7 @@ use crate::{
 };
 use room::{Nodes, most};
 
-/// What would become of each deployment of `question`, if `user` made them one after the other.
+/// Predicts the result of each deployment in `question`, as if `user` made them in order.
 pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion) -> Vec<Fit> {
     let mut trial = Trial {
         before: state,
@@ -81,7 +81,7 @@ impl Trial<'_> {
             fit.room = Some(room);
             return fit;
         }
-        // All else is said of a function with the wrong name, too.
+        // Report the other problems even if the name is invalid.
         let mut deployment = written.clone();
         if !replaces {
             deployment.service.clone_from(&fit.free_name);
@@ -116,7 +116,7 @@ impl Trial<'_> {
         fit
     }
 
-    /// The room of the function that `written` names, if it says nothing else.
+    /// Returns the room for an existing function, if `written` contains only its name.
     fn as_deployed(&self, written: &FunctionDeployment) -> Option<Room> {
         let named = FunctionDeployment {
             service: written.service.clone(),
@@ -160,7 +160,7 @@ impl Trial<'_> {
         let known = match meaning(&self.state, self.reports, &spec.image, at) {
             Meaning::Found(facts) => Some(facts),
             Meaning::Nothing(problem) => Some(ImageFacts::nowhere(problem, at)),
-            // What nodes have fetched is only the part for their own processors; a function has all that the registry said.
+            // Nodes fetch only their own platform's variant, whereas a function has the registry's full response.
             Meaning::Ask { .. } => {
                 let functions = self.state.functions().values();
                 let mut same =
@@ -184,7 +184,7 @@ impl Trial<'_> {
         (Some(assumed), false)
     }
 
-    /// `stays`: whether the replicas that the function has are those of `wish`.
+    /// `stays` is whether the function's current replicas already match `request`.
     fn room(&self, request: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
         let spec = request.spec;
         let nodes = self.nodes.room(request, stays);

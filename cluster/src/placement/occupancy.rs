@@ -11,13 +11,14 @@ use api::{
 
 use crate::{state::State, time::Moment};
 
-/// After so long, a node's free memory tells of a replica that has started: it is measured every three seconds, and reported every second.
+/// The delay until a node's free memory reflects a new replica. It is measured every three seconds and reported every
+/// second.
 const MEASURED: Duration = Duration::from_secs(5);
 
 /// The memory of one node, as it last reported.
 #[derive(Clone, Debug, Default)]
 pub struct Occupancy {
-    /// What its programs leave.
+    /// The node's available memory.
     pub(crate) available: Memory,
     /// The requests of replicas that are too new to show in that.
     pub(crate) unmeasured: Memory,

@@ -43,7 +43,7 @@ pub struct Observed {
     pub failed_cards: BTreeSet<NodeId>,
     /// The function of which a replica is being moved to another node.
     pub moving: Option<FunctionName>,
-    /// The memory of each node, as far as it has reported that.
+    /// The memory of each node that has reported it.
     pub occupancy: BTreeMap<NodeId, Occupancy>,
     /// Whether the leader has just begun: nodes that were shut down may be about to start as well.
     pub all_start: bool,

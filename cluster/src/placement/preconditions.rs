@@ -26,7 +26,7 @@ pub struct FunctionPrecondition {
 }
 
 impl FunctionPrecondition {
-    /// What holds for `function` at present.
+    /// Returns the current values for `function`.
     pub(crate) fn of(function: &Function) -> Self {
         Self {
             version: function.version,
@@ -40,8 +40,8 @@ impl FunctionPrecondition {
 pub struct NodePrecondition {
     /// [`crate::nodes::Node::epoch`].
     pub epoch: u64,
-    /// Memory that all replicas on it may request together. It follows from the node's facts by a rule that may
-    /// change from version to version of this program, so the planner's result is what counts.
+    /// The total memory that its replicas may request. The command carries it because the rule that derives it may
+    /// change between versions.
     pub memory: Memory,
     /// CPU that all replicas on it may request together.
     pub cpu: Cpu,

@@ -22,7 +22,7 @@ pub struct Replica {
     pub cpu: Cpu,
     /// Its phase; [`Phase::Draining`] is final.
     pub phase: Phase,
-    /// The reason, in a plain sentence; empty if the phase says it all.
+    /// The reason for the phase, as a sentence. May be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// How often its node restarted it.

@@ -30,7 +30,7 @@ pub fn routes(state: &State) -> Routes {
             && let Some(route) = functions.get_mut(&replica.function)
         {
             route.ready.insert(*id, replica.node);
-            // That of its own version: then the limits change only together with the ready replicas.
+            // Use the replica's own version, so that limits change only when the ready replicas do.
             let spec = state
                 .function(&replica.function)
                 .and_then(|function| function.spec_of(replica.version));

@@ -76,7 +76,7 @@ pub enum Reason {
     Joining,
     /// It is cordoned.
     Cordoned,
-    /// Its machine was told to go off.
+    /// It was ordered to shut down or reboot.
     SwitchedOff,
     /// It runs only built-in functions.
     BuiltInOnly {
@@ -274,7 +274,7 @@ impl<'a> Draft<'a> {
             .with_failed_cards(reports.failed_cards())
     }
 
-    /// The same, with nodes that take no new replicas because they are short of memory.
+    /// Sets the nodes that take no new replicas because they are short of memory.
     pub fn with_short_of_memory(self, nodes: BTreeSet<NodeId>) -> Self {
         Self {
             short_of_memory: nodes,
@@ -282,7 +282,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same, with nodes where no replica can begin because their cards have failed.
+    /// Sets the nodes that cannot start replicas because their cards have failed.
     pub fn with_failed_cards(self, nodes: BTreeSet<NodeId>) -> Self {
         Self {
             failed_cards: nodes,
@@ -290,12 +290,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same, with what nodes have reported of their memory.
+    /// Sets the memory that nodes have reported.
     pub fn with_occupancy(self, occupancy: BTreeMap<NodeId, Occupancy>) -> Self {
         Self { occupancy, ..self }
     }
 
-    /// The same, at a time at which nodes that were shut down may be about to start.
+    /// Sets whether nodes that were shut down may be about to start.
     pub fn while_all_start(self, all_start: bool) -> Self {
         Self { all_start, ..self }
     }
@@ -305,7 +305,8 @@ impl<'a> Draft<'a> {
         self.all_start && node.power.is_some() && node.phase == NodePhase::Down
     }
 
-    /// Whether so much memory is free on `node` at present, and a tenth of all besides: more than its requests may tell.
+    /// Whether `node` currently has `memory` available, plus a tenth of its total. This may be more than its requests
+    /// suggest.
     pub fn has_available(&self, node: NodeId, memory: Memory) -> bool {
         let all = self.state.node(node).map(|node| node.facts.memory);
         let spare = Memory::from_bytes(all.unwrap_or_default().bytes() / 10);
@@ -314,7 +315,7 @@ impl<'a> Draft<'a> {
             .is_some_and(|its| its.available >= memory.saturating_add(spare))
     }
 
-    /// What the newest replicas on `node`, planned ones included, may still take of its free memory.
+    /// Returns the memory that new and planned replicas on `node` may still consume.
     pub fn unmeasured(&self, node: NodeId) -> Memory {
         self.occupancy
             .get(&node)
@@ -353,12 +354,11 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Chooses the node for one more replica of `wish`: among nodes that can run it, the one with the fewest replicas
-    /// of it (`counts`), then the most unrequested memory, then the lowest id, so that equal inputs give equal
-    /// answers.
+    /// Chooses the node for one more replica. Among suitable nodes, it prefers the fewest replicas of the function
+    /// (`counts`), then the most unrequested memory, then the lowest id, so the result is deterministic.
     ///
     /// # Errors
-    /// The reason, for every node.
+    /// The reason for each node.
     pub fn schedule(
         &self,
         request: PlacementRequest<'_>,
@@ -374,7 +374,7 @@ impl<'a> Draft<'a> {
         best.map(|(id, _)| *id).ok_or_else(|| self.refusals(request))
     }
 
-    /// The reason of every node that cannot take one more replica of `wish`.
+    /// Returns the reason for each node that cannot take one more replica.
     pub fn refusals(&self, request: PlacementRequest<'_>) -> BTreeMap<NodeId, Reason> {
         let nodes = self.state.nodes().iter();
         nodes
@@ -428,7 +428,7 @@ pub fn closed(node: &Node) -> Option<Reason> {
     }
 }
 
-/// Why no node can run `wish` yet, if so: its image was not found.
+/// Returns a reason if the image has not been found.
 pub fn not_found(request: PlacementRequest<'_>) -> Option<Reason> {
     if request.is_built_in() || request.found().is_some() {
         return None;
@@ -437,7 +437,7 @@ pub fn not_found(request: PlacementRequest<'_>) -> Option<Reason> {
     Some(problem.map_or(Reason::ImageUnknown, Reason::NoImage))
 }
 
-/// Why `node` could not run `wish` even if it were empty, if so.
+/// Returns a reason if `node` could not run the replica even when empty.
 pub fn unfit(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
     let (facts, spec) = (&node.facts, request.spec);
     if facts.engine == EngineKind::Process && !request.is_built_in() {
@@ -483,7 +483,7 @@ fn no_devices(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
     })
 }
 
-/// Why `wish` must not run on `node` though it could, if so: it requests devices that no admin has permitted.
+/// Returns a reason if the replica requests devices that no admin has allowed on `node`.
 pub fn forbidden(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
     let asked = request.spec.devices();
     let refused = asked.without(&node.devices_allowed);

@@ -13,7 +13,7 @@ use crate::{
     time::Moment,
 };
 
-/// How long nobody has to have called a function whose memory other functions need.
+/// The idle time after which a function sleeps if other functions need its memory.
 const IDLE: Duration = Duration::from_secs(60);
 
 /// The calls of a function, as all gateways count them.
@@ -25,7 +25,7 @@ pub struct Calls {
     pub under_way: u32,
 }
 
-/// Since when nobody has called each function that may sleep.
+/// Tracks how long each function that may sleep has been idle.
 #[derive(Clone, Debug, Default)]
 pub struct Idle(BTreeMap<FunctionName, Quiet>);
 
@@ -43,7 +43,7 @@ impl Idle {
         self.0.values().any(|quiet| now.since(quiet.since) >= IDLE)
     }
 
-    /// The functions whose replicas are to be taken away now. `is_crowded` says that replicas of other functions find no room.
+    /// Returns the actions that put idle functions to sleep. `is_crowded` is whether other functions lack room.
     pub fn decide(
         &mut self,
         state: &State,

@@ -35,11 +35,11 @@ pub enum QueueAction {
     SettleCalls {
         /// Calls that are done, or deleted by a user.
         done: BTreeSet<u64>,
-        /// Calls that were given up, and why.
+        /// The calls that failed permanently, with the reasons.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         failed: BTreeMap<u64, String>,
     },
-    /// Try calls again that were given up.
+    /// Retry dead letters.
     RetryCalls {
         /// Their numbers.
         calls: BTreeSet<u64>,

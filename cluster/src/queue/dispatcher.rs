@@ -23,7 +23,7 @@ const BYTES_PER_SLOT: u64 = 512 << 10;
 /// Attempts at a function that does not exist: enough for one that is deployed half a minute later.
 const ATTEMPTS_IF_UNKNOWN: u32 = 3;
 
-/// The leader's memory of queued calls: a new leader starts those again that ran, and counts their attempts anew.
+/// The leader's record of queued calls. A new leader restarts running calls and resets their attempt counters.
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
     /// The calls below this number are known, if no user had any tried again since.
@@ -39,7 +39,7 @@ pub struct Dispatcher {
 pub struct Figures {
     /// Those that were accepted.
     pub accepted: u64,
-    /// Those that ended for good: done, or given up.
+    /// The calls that succeeded or failed permanently.
     pub settled: u64,
     /// Those that run at this moment.
     pub running: usize,
@@ -154,7 +154,7 @@ impl Dispatcher {
         first.map(|(at, _)| *at).min()
     }
 
-    /// Takes in the answer to a call that runs; says what follows.
+    /// Records the response to a running call, and returns the verdict.
     pub fn answered(&mut self, state: &State, number: u64, answer: Answer, now: Moment) -> Verdict {
         let Some(name) = self.line_of(number) else {
             return Verdict::Done;
@@ -176,7 +176,7 @@ impl Dispatcher {
         verdict
     }
 
-    /// Takes slots for the result of the call `number`, which has been answered with so many `bytes`.
+    /// Reserves slots for the result of the call `number`, whose size is `bytes`.
     pub fn calls_back(&mut self, state: &State, number: u64, bytes: u64) -> Option<CallbackSlot> {
         let function = self.line_of(number)?;
         let line = self.lines.get_mut(&function)?;
@@ -193,7 +193,7 @@ impl Dispatcher {
         })
     }
 
-    /// Frees the slots of a result that was delivered or given up.
+    /// Frees the slots of a result that was delivered or abandoned.
     pub fn called_back(&mut self, slot: &CallbackSlot) {
         if let Some(line) = self.lines.get_mut(&slot.function) {
             line.callbacks = line.callbacks.saturating_sub(slot.slots);

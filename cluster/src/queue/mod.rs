@@ -72,7 +72,7 @@ pub struct QueuedCall {
     pub id: String,
     /// The function.
     pub function: FunctionName,
-    /// Why it was given up, if it was.
+    /// The reason for the failure, if this is a dead letter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
 }

@@ -25,14 +25,14 @@ pub struct Answer {
     pub retry_after: Option<Duration>,
 }
 
-/// What follows from an answer.
+/// The consequence of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The call is done: its answer is final.
     Done,
     /// It is tried again after this pause.
     Again(Duration),
-    /// It is given up, for this reason.
+    /// It failed permanently, for this reason.
     GivenUp(String),
 }
 
@@ -67,7 +67,7 @@ impl RetryPolicy {
         }
     }
 
-    /// What follows from the answer to the attempt number `attempts`.
+    /// Judges the response to attempt number `attempts`.
     pub fn judge(&self, answer: Answer, attempts: u32) -> Verdict {
         if !answer.by_gateway && !self.codes.contains(&answer.status) {
             return Verdict::Done;

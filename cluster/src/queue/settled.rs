@@ -11,12 +11,12 @@ use crate::{
     state::{State, action::Action},
 };
 
-/// Calls that ended for good, to be noted in the state.
+/// Finished calls that have yet to be recorded in the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settled {
     /// Calls that are done.
     pub done: BTreeSet<u64>,
-    /// Calls that were given up, and why.
+    /// The calls that failed permanently, with the reasons.
     pub failed: BTreeMap<u64, String>,
 }
 

@@ -29,7 +29,7 @@ impl State {
     }
 }
 
-/// What the schedules call for.
+/// The scheduled runs that are due.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Due {
     /// The functions that are to run now, each with the time to record for the run.
@@ -60,8 +60,8 @@ pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
     due
 }
 
-/// Since when runs of a function count: for rules that count from the last one, and for times of the day. The latter is absent
-/// while the clock is not set.
+/// Returns the reference times for a function's next run: one for intervals, and one for times of day. The second is
+/// `None` while the clock is not set.
 fn since(
     state: &State,
     memory: &Memory,
@@ -81,7 +81,7 @@ fn since(
     let after = if last > now.after(SET_BACK) {
         earliest
     } else if makes_up.is_some_and(|choice| choice.trim() == "once") {
-        // What a new schedule names in the past was not missed.
+        // Times before the deployment are not missed runs.
         let deployed = Some(function.updated).filter(|deployed| *deployed <= now);
         last.max(deployed.unwrap_or_default())
     } else {

@@ -20,9 +20,9 @@ pub enum SettingsAction {
         /// The settings.
         settings: LightSettings,
     },
-    /// Set whether functions sleep whose labels do not say so.
+    /// Set whether functions without a sleep label go to sleep.
     SetSleep {
-        /// How many seconds nobody has to have called them; `None` lets them stay.
+        /// The idle time in seconds, or `None` to keep them running.
         after_s: Option<u32>,
     },
     /// Set how all gateways work.
@@ -32,7 +32,7 @@ pub enum SettingsAction {
     },
     /// Switch backups to USB sticks on or off.
     SetStickBackups {
-        /// What they are sealed with; `None` switches them off.
+        /// The encryption key, or `None` to turn the backups off.
         sticks: Option<StickBackups>,
     },
     /// Set the name that the portal shows.
@@ -52,7 +52,7 @@ pub enum SettingsAction {
     },
     /// Change certificates or settings of HTTPS.
     ChangeHttps {
-        /// What changes.
+        /// The change.
         change: HttpsChange,
     },
 }

@@ -38,7 +38,7 @@ impl Change<'_> {
         self.record(None, None, text + ".");
     }
 
-    /// Every node gets new orders, which say whether its replicas may sleep.
+    /// Every node gets new orders, because these specify whether its replicas may sleep.
     pub(crate) fn set_sleep(&mut self, after_s: Option<u32>) {
         if std::mem::replace(&mut self.state.settings.sleep_after_s, after_s) == after_s {
             return;

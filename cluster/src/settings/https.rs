@@ -10,8 +10,8 @@ use crate::sealed::Sealed;
 pub struct Https {
     /// Revision at which any of this changed last; 0 if it never did.
     pub revision: u64,
-    /// The authority that certifies nodes to browsers, made when it is first needed. Not the one that admits nodes: what one of
-    /// them signs counts for nothing with those who trust the other.
+    /// The certificate authority for browsers, created on first use. It is separate from the one that admits nodes, so
+    /// trusting one does not imply trusting the other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<SealedChain>,
     /// The certificate that a user gave.

@@ -106,13 +106,13 @@ impl State {
         self.settings.lights
     }
 
-    /// How many seconds nobody has to have called a function until its replicas are taken away, if its labels do not say
-    /// whether it may sleep; `None` where it stays.
+    /// Returns the idle time in seconds after which functions without a sleep label go to sleep, or `None` if they
+    /// keep running.
     pub fn sleep_after_s(&self) -> Option<u32> {
         self.settings.sleep_after_s
     }
 
-    /// How long nobody has to have called the function of `spec` until its replicas are taken away; `None` where they stay.
+    /// Returns the idle time after which a function with `spec` goes to sleep, or `None` if it keeps running.
     pub fn idle_limit(&self, spec: &FunctionSpec) -> Option<Duration> {
         let unlabelled = self.settings.sleep_after_s.map(u64::from);
         spec.idle_limit(unlabelled.map(Duration::from_secs))

@@ -15,7 +15,7 @@ use crate::Action;
 pub struct Command {
     /// When it was proposed, by the proposer's clock.
     pub at: Timestamp,
-    /// Who requested it.
+    /// Its author.
     pub actor: Actor,
     /// The change.
     pub action: Action,

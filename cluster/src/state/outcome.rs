@@ -64,7 +64,7 @@ pub enum Refusal {
     NameTaken(String),
     /// No node with this id is in the bramble.
     NoSuchNode(NodeId),
-    /// The node of this name is up, so its card was not flashed anew.
+    /// The node with this name is up, so its card cannot have been reflashed.
     StillThere(String),
     /// No user has this name.
     NoSuchUser(String),
@@ -74,15 +74,15 @@ pub enum Refusal {
     SecretExists(SecretName),
     /// No secret of this name exists.
     NoSuchSecret(SecretName),
-    /// The function has an image of its own in place of source code.
+    /// The function runs an image and has no source code.
     NoSource(FunctionName),
-    /// Somebody has saved another version of the source code since.
+    /// Another version of the source code was saved in the meantime.
     SourceChanged {
         /// The current version.
         version: u64,
         /// When it was saved.
         at: Timestamp,
-        /// Who saved it.
+        /// Its author.
         by: Actor,
     },
     /// All functions' source code together would be longer than controllers keep.
@@ -103,7 +103,7 @@ pub enum Refusal {
     Quota(String),
     /// The function asks to reach more than its namespace allows.
     Egress {
-        /// What it asks for.
+        /// The requested egress.
         asked: Egress,
         /// The most that its namespace allows.
         allowed: Egress,
@@ -116,26 +116,26 @@ pub enum Refusal {
     AlreadyJoined(String),
     /// There are as many of something as there can be.
     TooMany {
-        /// What there is too much of, such as `users`.
+        /// The kind of object, such as `users`.
         what: String,
         /// The most there can be.
         most: u32,
     },
     /// Secrets are sealed with another key than this one.
     AnotherKey,
-    /// A user has modified this bramble: it does not dissolve by itself.
+    /// A user has modified this bramble, so it does not dissolve automatically.
     #[serde(rename = "has_work")]
     ModifiedByUser,
     /// This bramble has dissolved into that one.
     Dissolved(BrambleId),
-    /// What the plan relied on has changed; the next one will do better.
+    /// A precondition no longer holds, and the leader will plan again.
     Stale(Stale),
     /// For a reason that only the leader's newer version knows.
     #[serde(other)]
     Unknown,
 }
 
-/// What changed since a plan was made.
+/// The precondition that no longer holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stale {

@@ -16,7 +16,7 @@ use crate::{
 pub enum UpdateAction {
     /// Bring another version of this program to all nodes, one after another.
     ChangeUpdate {
-        /// What changes.
+        /// The change.
         change: UpdateChange,
     },
 }

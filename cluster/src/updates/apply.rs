@@ -7,7 +7,7 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// What concerns an earlier update than the latest changes nothing.
+    /// Ignores changes that refer to an earlier update.
     pub(crate) fn change_update(&mut self, change: UpdateChange) -> Result<(), Refusal> {
         match change {
             UpdateChange::Start { version, source } => {

@@ -43,7 +43,7 @@ const MAX_HOLDERS: usize = 4;
 /// meanwhile, they are spread again after a quiet minute.
 const SETTLE: Duration = Duration::from_secs(180);
 
-/// What is replicated about updates.
+/// The replicated data about updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Updates {
     /// The latest update.
@@ -85,7 +85,7 @@ pub struct Update {
     /// The node whose turn it is, or was last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<NodeId>,
-    /// Why no further node gets it: a sentence without a full stop.
+    /// The reason why the update stopped, as a sentence without a full stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
 }
@@ -122,7 +122,7 @@ pub enum UpdateChange {
     },
 }
 
-/// What the leader does next for an update.
+/// The leader's next step in an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateStep {
     /// Propose this change.
@@ -135,7 +135,7 @@ pub enum UpdateStep {
     Nothing,
 }
 
-/// The version that counts for a node: a new one does once it has proved itself.
+/// Returns the node's version. A node reports a new version only after its trial.
 fn runs(node: &Node) -> Version {
     Version::of(&node.facts.version)
 }
@@ -149,7 +149,7 @@ fn is_too_old(node: &Node) -> bool {
     Release::of(&node.facts.version) < Release::V0_6
 }
 
-/// A function with several replicas that nobody would serve while `node` starts anew.
+/// Returns a function with several replicas that would be unavailable while `node` restarts.
 fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
     let serving = state
         .replicas()
@@ -262,7 +262,7 @@ fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
     format!("bramble-{version}.update is on the USB stick in {node}.")
 }
 
-/// Has the activity list tell of the update on the USB stick in `node`, if there is one for the bramble.
+/// Returns an event about the USB stick in `node`, if it holds a newer version.
 pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
     let version = reports.update_on_stick(node)?;
     let sentence = stick_sentence(state, version, node);

@@ -62,7 +62,7 @@ fn status(state: &State, memory: &LeaderMemory, name: &FunctionName, function: &
     FunctionStatus::new(&function.spec, function.created, numbers)
 }
 
-/// What the function `name` uses at present; `None` while none of its replicas was measured.
+/// Returns the current usage of the function `name`, or `None` if no replica has been measured.
 pub fn function_usage(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<FunctionUsage> {
     let used = usage::of_functions(state, memory).remove(name)?;
     Some(FunctionUsage::new(used.cpu, used.memory))
@@ -157,7 +157,7 @@ fn unplaceable(
     refusals
 }
 
-/// The same, in words.
+/// Returns the result of [`unplaceable`] as messages.
 fn refusals(
     state: &State,
     memory: &LeaderMemory,
@@ -181,8 +181,8 @@ const LASTING_FAILURE: Duration = Duration::from_secs(15);
 /// How long an update may take to stop replicas that are in its way.
 const UPDATES: Duration = Duration::from_secs(2);
 
-/// Why no replica of the function `name` is going to serve soon; `None` if one does, or may. `memory` is the leader's, `now`
-/// its time, and `wall` its clock.
+/// Returns a message if no replica of the function `name` is likely to serve soon. `now` is the leader's monotonic
+/// time, and `wall` its clock.
 pub fn problem(
     state: &State,
     memory: &LeaderMemory,
@@ -286,7 +286,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     sentences
 }
 
-/// Why no node has room: in one sentence if all lack memory, else node by node.
+/// Explains the lack of room: in one sentence if all nodes lack memory, otherwise per node.
 fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> String {
     let lack = |reason: &Reason| match reason {
         Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),
@@ -309,7 +309,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
         let facts = &node.facts;
         let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
         let mut problems = vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default();
-        // A controller that does not run has a warning of its own, which names the cause.
+        // A stopped controller already has a warning that names the cause.
         let runs = problems
             .iter()
             .all(|it| it.code != api::sensors::CONTROLLER_STOPPED);

@@ -7,7 +7,7 @@ use crate::{
     state::State,
 };
 
-/// The current source code of the function `name`; `None` if it has an image of its own.
+/// Returns the current source code of the function `name`, or `None` if it runs an image.
 pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> {
     let function = state.function(name)?;
     let current = function.source.as_ref()?;
@@ -37,8 +37,8 @@ pub fn source_version(state: &State, name: &FunctionName, version: u64) -> Optio
     })
 }
 
-/// What differs in `version` of the source code of the function `name` from the version `since`, or from the one before, as a
-/// unified diff. `None` if one of them is not kept.
+/// Returns a unified diff to `version` from the version `since`, which defaults to the previous one. Returns `None` if
+/// either is no longer stored.
 pub fn source_changes(
     state: &State,
     name: &FunctionName,

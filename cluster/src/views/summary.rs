@@ -54,7 +54,7 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
     state.functions().iter().map(summary).collect()
 }
 
-/// What a function uses, rounded: pages are not sent the same again for every byte.
+/// Rounds the usage, so that live pages are not updated for every small change.
 fn roughly(used: &Amounts) -> FunctionUsage {
     FunctionUsage::new(
         Cpu::from_millis(used.cpu.millis() / 10 * 10),

@@ -85,7 +85,7 @@ pub(super) fn why(
     why
 }
 
-/// The event that tells why the bramble chose the present number of replicas. There is none where a user chose it.
+/// Returns the event that explains the current number of replicas, unless a user chose that number.
 fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<String> {
     let mut events = state.activity().rev();
     let event = events

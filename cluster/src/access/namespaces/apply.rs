@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// What replicas reach, each with its node; `None` is everything.
+/// The node and the egress of each replica. `None` means unrestricted.
 type Reached = BTreeMap<ReplicaId, (NodeId, Option<Egress>)>;
 
 impl Change<'_> {
@@ -130,7 +130,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// What the replicas of a namespace reach.
+    /// Returns the egress of a namespace's replicas.
     fn reached(&self, namespace: &str) -> Reached {
         let replicas = self.state.replicas.iter();
         let its = replicas.filter(|(_, r)| r.function.namespace() == namespace && !r.is_draining());
@@ -153,8 +153,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a namespace with all that is in it. Nobody may change anything in a later one of the same name because of
-    /// what they were allowed in this.
+    /// Removes a namespace and its contents. Users lose their rights to it, so they gain none in a later namespace
+    /// with the same name.
     pub(crate) fn delete_namespace(&mut self, name: &str) {
         let functions = self.state.functions.keys();
         let its: Vec<FunctionName> = functions

@@ -10,7 +10,7 @@ use crate::{sealed::Sealed, state::State};
 /// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
 const RESERVE: u64 = 1024;
 
-/// The least that a secret or a function counts for, so that their number has a limit too.
+/// The minimum charge for a secret or a function, which also limits their number.
 const SMALLEST: u64 = 1024;
 
 /// The bytes that sealing adds to a secret: a nonce and a tag.

@@ -16,7 +16,7 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// What is known of a build before it begins.
+/// The inputs for choosing a build's nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct PlannedBuild<'a> {
     /// The platforms to build for; none means all of the bramble.

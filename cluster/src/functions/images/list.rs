@@ -127,8 +127,7 @@ fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) 
     }
 }
 
-/// Whether a function's replicas run this image: what counts is what its name referred to when the function was
-/// deployed, not what it refers to now. Until it has been looked up, the name decides.
+/// Whether a function runs this image. The image pinned at deployment decides, or the name if none is pinned yet.
 fn uses(function: &Function, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) -> bool {
     let is_found = |facts: &&Arc<ImageFacts>| facts.problem.is_none();
     let is_this = |facts: &Arc<ImageFacts>| {

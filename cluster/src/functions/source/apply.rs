@@ -34,8 +34,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Gives the replicas another version of their source code, unless it is what they have. Refused if somebody has saved
-    /// another version than `based_on` since.
+    /// Gives the replicas new source code, unless it is unchanged. Refused if the current version is no longer
+    /// `based_on`.
     pub(crate) fn change_source(
         &mut self,
         name: &FunctionName,
@@ -69,8 +69,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The versions that are kept beside a new one, as far as all functions' source code together stays within its limit: a
-    /// function that is there can be changed also when there is no room for another.
+    /// Returns the earlier versions that fit alongside a new one within the total limit. Dropping history lets users
+    /// edit a function even when the storage is full.
     fn make_room(&self, name: &FunctionName, new: &Source) -> Result<Vec<Arc<SourceVersion>>, Refusal> {
         let function = self.state.function(name);
         if let Limits::Admitted {
@@ -141,7 +141,7 @@ impl Change<'_> {
         }
     }
 
-    /// Somebody who writes a function saves it again and again: one event tells it.
+    /// Records only one event for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
         let text = format!("The code of {name} was changed.");
         let lately = |event: &Event| {

@@ -8,7 +8,7 @@ use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
 
 impl Change<'_> {
-    /// Nodes leave as soon as they are told, so the desired set is emptied first and all replicas stop.
+    /// Nodes leave as soon as they are notified, so their desired sets are emptied first to stop all replicas.
     pub(crate) fn dissolve(&mut self, into: BrambleId, give_up: bool) -> Result<(), Refusal> {
         if let Some(into) = self.state.dissolved {
             return Err(Refusal::Dissolved(into));

@@ -22,7 +22,7 @@ pub struct Recovery {
     pub at: Timestamp,
     /// The latest epoch that any node knows, where that is later than the copy's.
     pub after: u64,
-    /// Tells it from another one at the same moment: the one with the larger number goes on.
+    /// Breaks the tie between simultaneous recoveries. The larger number wins.
     pub luck: u8,
 }
 
@@ -48,7 +48,7 @@ impl State {
 }
 
 impl Change<'_> {
-    /// The lost controllers stay members. If they return, they are told to stop what they know, and may become controllers
+    /// The lost controllers remain members. If they return, they discard their old state and may become controllers
     /// again.
     fn recovered(&mut self, on: NodeId) {
         for (id, node) in &mut self.state.nodes {

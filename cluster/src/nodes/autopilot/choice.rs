@@ -107,8 +107,8 @@ fn rank_last(
     chosen.last().map(|candidate| candidate.id)
 }
 
-/// The node that keeps a copy beside a single voter, without a vote: if the voter's card dies, the bramble can be recovered
-/// from it. One that is gone goes on as soon as it is back, unless another node can take its place.
+/// Chooses the learner that holds a copy for a single voter, so that the bramble can be recovered if that voter's card
+/// fails. An absent learner keeps the role unless another node can take it.
 pub(super) fn copy_keeper(
     candidates: &[ControllerCandidate],
     membership: &Membership,

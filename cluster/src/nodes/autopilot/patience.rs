@@ -21,10 +21,10 @@ const REST: (Duration, Duration) = (Duration::from_secs(120), Duration::from_sec
 /// on a single voter meanwhile.
 const FIRST_SETTLING: Duration = Duration::from_secs(2);
 
-/// The same when it was gone again: the second time, and at most; each time doubles it.
+/// The wait after a node's second absence, and the maximum. Each further absence doubles it.
 const SETTLING: (Duration, Duration) = (Duration::from_secs(32), Duration::from_secs(900));
 
-/// A node that has stayed for so long counts as one that was never gone.
+/// A node's absences are forgotten once it has been up for this long.
 const STAYED: Duration = Duration::from_secs(3600);
 
 /// The leader's record of learners, and of nodes that come and go; a new leader starts with an empty one.
@@ -53,7 +53,7 @@ struct PostponedNode {
 /// A node that was gone at least once.
 #[derive(Clone, Copy, Debug)]
 struct Return {
-    /// Since when it is back; `None` while it is gone.
+    /// The time of its return, or `None` while it is absent.
     back: Option<Moment>,
     /// How long it has to be back.
     settling: Duration,

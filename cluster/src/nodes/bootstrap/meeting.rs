@@ -86,11 +86,10 @@ pub fn meet(ours: SeenBramble, theirs: SeenBramble) -> Meeting {
     }
 }
 
-/// Whether a node that has not heard from its bramble for `silence` moves to `theirs` on its own.
+/// Whether a node that has not heard from its bramble for `silence` should switch to `theirs`.
 ///
-/// This is for nodes that were switched off while their bramble dissolved, and could not be told. Users' work is
-/// never abandoned: a node stays if it knows of any. Only for holders of the same join key, which `theirs` has to
-/// prove.
+/// This covers nodes that were off while their bramble dissolved. A node never leaves a bramble that it knows users
+/// have modified, and `theirs` must prove that it has the same join key.
 pub fn should_switch(
     ours: SeenBramble,
     silence: Duration,

@@ -12,13 +12,13 @@ pub(super) struct Seen {
     /// Its announcement.
     pub(super) standing: Standing,
     pub(super) addresses: Vec<SocketAddr>,
-    /// Since when it has announced this.
+    /// The time when this announcement was first seen.
     pub(super) first: Moment,
     /// Earliest time of the next join request.
     pub(super) next_try: Moment,
     /// Whether a join request is under way.
     pub(super) asking: bool,
-    /// Since when every attempt to reach it has failed.
+    /// The start of the current run of failed connection attempts.
     pub(super) failing_since: Option<Moment>,
     /// Whether it ever proved its claims, by an answer or by a join request.
     pub(super) verified: bool,

@@ -15,8 +15,8 @@ pub struct BootstrapTimings {
     pub join_interval: Duration,
     /// How long a candidate may be unreachable before it is ignored.
     pub candidate_timeout: Duration,
-    /// The same for a candidate that had our vote: it may have founded on the strength of it, just before it was cut
-    /// off.
+    /// The timeout for a candidate that had our vote, and may have founded a bramble just before it became
+    /// unreachable.
     pub promised: Duration,
     /// How long it is ignored.
     pub ignore_unreachable: Duration,
@@ -83,7 +83,7 @@ impl BootstrapTimings {
         self.join_interval.max(PER_JOIN_REQUEST.saturating_mul(others))
     }
 
-    /// How long a join request counts as a vote: the next one may get lost.
+    /// Returns how long a join request is valid as a vote, allowing for lost requests.
     pub(super) fn fresh_among(&self, others: usize) -> Duration {
         self.join_interval_among(others) * 3
     }

@@ -16,7 +16,7 @@ pub fn after_alert(function: &Function, fires: bool) -> u32 {
     let step = max.saturating_mul(factor.min(100)).div_ceil(100);
     match fires && step > 0 {
         true => function.wanted.saturating_add(step).min(max),
-        // One that sleeps goes on sleeping.
+        // A sleeping function stays asleep.
         false => function.wanted.min(min),
     }
 }

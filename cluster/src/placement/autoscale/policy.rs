@@ -17,7 +17,7 @@ const WINDOW: Duration = Duration::from_secs(30);
 const SHORTEST_WINDOW: Duration = Duration::from_secs(6);
 const LONGEST_WINDOW: Duration = Duration::from_secs(300);
 
-/// What is counted as load.
+/// A way to measure load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measure {
     /// Requests in flight: also right for slow functions.
@@ -33,7 +33,7 @@ pub enum Measure {
 /// The load that one replica should have.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Target {
-    /// What is counted.
+    /// The measure.
     pub measure: Measure,
     /// How much of it one replica should have.
     pub per_replica: f64,
@@ -55,7 +55,7 @@ const USUAL: [Target; 2] = [
 /// How a function is scaled.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
-    /// The one that needs most replicas counts.
+    /// The target that needs the most replicas applies.
     pub targets: Vec<Target>,
     /// The smallest number of replicas.
     pub min: u32,

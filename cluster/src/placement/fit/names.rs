@@ -10,7 +10,7 @@ const STEM: usize = 55;
 /// Whether a function of `namespace` can be called `name`.
 pub(super) fn judge(state: &State, name: &str, namespace: &str) -> NameIs {
     let is_taken = |name: FunctionName| state.function(&name).is_some();
-    // The namespace is judged by itself.
+    // The namespace is validated separately.
     if FunctionName::new(name, "").is_err() {
         NameIs::Invalid
     } else if FunctionName::new(name, namespace).is_ok_and(is_taken) {

@@ -38,7 +38,7 @@ pub(super) struct Nodes<'a> {
 /// One node, as a function finds it.
 struct Place {
     id: NodeId,
-    /// What all other functions request there.
+    /// The total requests of other functions on the node.
     others: Amounts,
     most: u32,
     /// Why it takes no replica, or none besides those that it has.
@@ -52,7 +52,8 @@ impl<'a> Nodes<'a> {
         Self { draft, requested }
     }
 
-    /// The room for `wish` on every node, by name. `stays`: whether the replicas that the function has are those of `wish`.
+    /// Returns the room for `request` on each node, sorted by name. `stays` is whether the function's current replicas
+    /// already match it.
     pub(super) fn room(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
         let room = |place: Place| {
             let reason = place.reason.filter(|_| place.most == 0);
@@ -72,10 +73,10 @@ impl<'a> Nodes<'a> {
         all
     }
 
-    /// Counts `replicas` of `wish` in place of those that the function has: evenly, as the scheduler spreads them.
+    /// Replaces the function's replicas with `replicas` new ones, spread evenly as the scheduler would.
     pub(super) fn take(&mut self, request: PlacementRequest<'_>, mut replicas: u32) {
         let mut places = self.places(request, false);
-        // What small nodes cannot take is left to the larger ones, and so is a remainder.
+        // Larger nodes take the remainder and whatever small nodes cannot hold.
         places.sort_by_key(|place| (place.most, Reverse(place.id)));
         let mut left = u32::try_from(places.len()).unwrap_or(u32::MAX);
         for place in places {

@@ -25,17 +25,17 @@ use crate::{
 /// How long the routes must not have changed before the first move: a node with a loose cable comes and goes.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// The same before each further one.
+/// The quiet time before each further move.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// Which part of its memory for replicas a node must have free beyond what another one has, to take a replica from it.
 const MUCH: u64 = 8;
 
-/// The leader's memory of the moves. A new leader drains the replica that a move has just started, and decides anew.
+/// The leader's record of moves. A new leader drains a replica that a move has just started, and decides again.
 #[derive(Clone, Debug, Default)]
 pub struct Rebalancer {
     routes: Generation,
-    /// Since when the routes are the same, and no replica stops.
+    /// The last time that the routes changed or a replica was draining.
     since: Moment,
     /// Whether the last look found a move.
     found_move: bool,

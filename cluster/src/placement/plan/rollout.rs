@@ -263,8 +263,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
         self.drain.extend(forbidden.into_iter().map(|(id, _)| id));
     }
 
-    /// Old replicas that are not ready serve no requests, so they are drained as soon as new ones are placed; ready
-    /// ones only as far as enough others are ready. While one is being moved there is one more, until it is ready.
+    /// Drains old replicas that are not ready as soon as new ones are placed, and ready ones only when enough others
+    /// are ready. A move allows one extra replica until it is ready.
     fn drain_surplus(&mut self, is_moving: bool) {
         let wanted = self.wanted();
         let is_starting = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Starting;
@@ -287,8 +287,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
         self.drain.extend(victims);
     }
 
-    /// Drains the replicas of a lost node, as far as they run elsewhere. The others stay assigned, and the node
-    /// resumes them when it comes back.
+    /// Drains the replicas of a lost node that have been replaced elsewhere. The rest stay assigned, and resume when
+    /// the node returns.
     fn drop_lost(&mut self) {
         let running = self.fresh.len() + self.old.len() + self.place.len();
         let keep = self.wanted().saturating_sub(running);

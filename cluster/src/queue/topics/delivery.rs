@@ -34,7 +34,7 @@ impl Message<'_> {
     }
 }
 
-/// What is known about the messages that have arrived on one connection.
+/// Tracks the messages that have arrived on one connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Delivery {
     /// The digest of the latest message, and the functions for each of its copies that has not arrived yet. They are chosen when the

@@ -35,7 +35,7 @@ pub(super) struct Subscription {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Subscriber {
-    /// Tells the function from an earlier one with the same name.
+    /// Distinguishes the function from an earlier one with the same name.
     pub(super) created: Timestamp,
     pub(super) filters: BTreeSet<String>,
 }
@@ -62,8 +62,9 @@ impl Record {
         self.subscriptions.iter().filter(|one| one.granted)
     }
 
-    /// Lists `filter` if it is new, and returns its identifier. That derives from the filter, so that leaders agree on it during an
-    /// update, while no record can be written. `salt` tells it from an earlier subscription whose messages may still be waiting.
+    /// Lists `filter` if it is new, and returns its identifier. The identifier derives from the filter, so that
+    /// leaders agree on it during an update, when no record can be written. `salt` distinguishes it from an earlier
+    /// subscription whose messages may still be waiting.
     pub(super) fn add(&mut self, filter: &str, salt: u32) -> u32 {
         if let Some(known) = self.subscriptions.iter().find(|one| one.filter == filter) {
             return known.id;

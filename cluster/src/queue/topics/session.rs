@@ -21,7 +21,8 @@ use crate::state::State;
 /// Seconds until a denied filter is requested again: the broker's rules may have changed.
 const RETRY_DENIED_S: u32 = 60;
 
-/// The same for a filter at which the broker disconnects. Each attempt interrupts all functions' messages.
+/// Seconds until a filter is requested again after it made the broker disconnect. Each attempt interrupts all
+/// functions' messages.
 const RETRY_FATAL_S: u32 = 900;
 
 /// Seconds that the broker has to answer a request.
@@ -33,10 +34,10 @@ const BACKLOG_S: u32 = 45;
 /// Seconds without messages after which no more retained ones are expected.
 const RETAINED_S: u32 = 10;
 
-/// Seconds for which an inherited session counts as not ready, because it is probably about to be replaced.
+/// Seconds for which an inherited session is reported as not ready, because it is probably about to be replaced.
 const INHERITED_S: u32 = 3;
 
-/// What the leader does next.
+/// The leader's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Replicate [`Session::record`].
@@ -114,7 +115,7 @@ impl Session {
         }
     }
 
-    /// What the next leader needs to know.
+    /// Returns the record for the next leader.
     pub fn record(&self) -> &Record {
         &self.record
     }
@@ -129,7 +130,7 @@ impl Session {
         self.needs_clean_start || self.record.functions.is_empty()
     }
 
-    /// Notes a new connection to `broker`. `is_resumed` says whether the broker still had a session.
+    /// Records a new connection to `broker`. `is_resumed` is whether the broker still had a session.
     pub fn connected(&mut self, broker: &str, identifiers: bool, is_resumed: bool) {
         let record = &mut self.record;
         if !is_resumed {
@@ -241,8 +242,8 @@ impl Session {
         functions
     }
 
-    /// Notes that a second has passed. `is_busy` says whether messages are still being queued, so that more may wait at the broker.
-    /// Returns `false` if the broker has left a request unanswered for too long.
+    /// Advances the timers by one second. `is_busy` is whether messages are still being queued, so that more may wait
+    /// at the broker. Returns `false` if a request has timed out.
     #[must_use]
     pub fn tick(&mut self, is_busy: bool) -> bool {
         self.unchanged_s = self.unchanged_s.saturating_add(1);
@@ -282,7 +283,7 @@ impl Session {
         })
     }
 
-    /// What a broker without subscription identifiers cannot do for a function's `filter`.
+    /// Returns a notice if the broker's lack of subscription identifiers affects `filter`.
     pub(crate) fn notice(&self, filter: &str) -> Option<String> {
         if self.record.identifiers {
             return None;

@@ -13,7 +13,7 @@ use crate::{
     state::State,
 };
 
-/// What only the leader knows about triggers.
+/// The leader's unreplicated data about triggers.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
     /// The session at the MQTT broker; `None` until this controller has taken it over.
@@ -25,10 +25,10 @@ pub struct Memory {
     pub(super) runs: BTreeMap<FunctionName, Runs>,
 }
 
-/// What happened to a function's runs that the state does not show.
+/// Details of a function's runs that are not in the state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Runs {
-    /// Tells the function from an earlier one with the same name.
+    /// Distinguishes the function from an earlier one with the same name.
     created: Timestamp,
     /// The last scheduled run that was dropped.
     pub(super) skipped: Option<Timestamp>,
@@ -38,7 +38,7 @@ pub(super) struct Runs {
 }
 
 impl Memory {
-    /// Why no messages arrive from the broker, if none do.
+    /// Returns the connection problem, if the broker is not connected.
     pub fn broker_problem(&self) -> Option<String> {
         let connecting = || "this bramble is connecting to the broker".to_owned();
         (!self.is_connected).then(|| self.connection_error.clone().unwrap_or_else(connecting))
@@ -102,7 +102,7 @@ struct Findings {
     notices: Vec<String>,
 }
 
-/// What makes the function `name` run by itself; `None` if it has no trigger.
+/// Returns the status of the function's triggers, or `None` if it has none.
 pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock) -> Option<Trigger> {
     let function = state.function(name)?;
     let (spec, runs) = (&function.spec, memory.runs(state, name));
