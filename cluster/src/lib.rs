@@ -1,37 +1,32 @@
 //! The replicated state of a bramble, and every decision about it.
 //!
 //! ```text
-//! Command ──► State::apply ──► Outcome            the same on every controller
-//!                 │
-//! State ──► plan, schedule, liveness, routes ──► Actions     on the leader, proposed as the next Commands
-//!                 │
-//! State + LeaderMemory ──► views ──► answers      on any controller
+//! Command ──► State::apply ──► Outcome          identical on every controller
+//! State + LeaderMemory ──► Actions              on the leader, proposed as the next commands
+//! State + LeaderMemory ──► views ──► responses  on any controller
 //! ```
 //!
-//! Pure: values in, values out. No I/O, no clock, no randomness, no threads: time is passed in as a [`Moment`] or a
-//! timestamp, and the caller carries decisions out (docs/internals/decisions/0001-pure-core.md).
+//! This crate is pure: it has no I/O, clock, randomness or threads. Callers pass the time in as a [`Moment`] or a
+//! timestamp, and carry out the decisions (docs/internals/decisions/0001-pure-core.md). The `raft` crate replicates
+//! commands, and the agent runs replicas.
 //!
-//! - [`state`], [`command`], [`outcome`]: what is replicated, how it changes, and the results of commands (`apply`)
-//! - [`capacity`], [`occupancy`], [`schedule`], [`mod@plan`]: capacity of nodes, placement of replicas, and the next changes
-//! - [`mod@fit`]: what would become of a deployment, before it is made
-//! - [`autoscale`], [`sleep`]: the number of replicas, by load and by its absence
-//! - [`queue`], [`triggers`], [`topics`]: calls that run later, and functions that run by a schedule or for messages
-//! - [`kv`]: what functions keep
-//! - [`backup`]: what a backup holds, and what restoring one does
-//! - [`liveness`], [`sync`], [`memory`]: the leader's side of the sync protocol, and its unreplicated memory
-//! - [`routes`], [`views`], [`lights`]: output for gateways, users and status lights
-//! - [`power`]: shutting down and rebooting machines
-//! - [`standstill`]: when nobody can lead, and what people are told then
-//! - `replacing`: recognises a node whose card was flashed anew
-//! - [`bootstrap`]: founding and joining a bramble, and what happens when two of them meet
-//! - [`secrets`]: sealed secrets, and which nodes may have them
-//! - [`mod@source`]: source code in place of images, its versions, and which nodes may have it
-//! - [`totals`], [`rates`], [`usage`], [`history`]: invocation totals and rates, what functions use of their nodes, samples of the last hour
-//! - [`namespaces`], [`permissions`]: namespaces, lessons, and who may change what
-//! - [`sessions`], [`tokens`]: until when users and programs are signed in
-//! - [`updates`]: in which order nodes get a new version of this program
+//! Each feature has one folder with its data types, its actions (`action.rs`) and their transitions (`apply.rs`).
+//! [`state`] holds the data and dispatches to the features. Apart from that, a module imports only those listed before
+//! it:
 //!
-//! Not here: storing and replicating commands (the controller's `raft`), running anything (the agent).
+//! - [`time`], [`sealed`], `roles`: basics that several features share
+//! - [`nodes`]: founding, membership, choice of controllers, liveness and power
+//! - [`lessons`]: lessons and their pupils
+//! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
+//! - [`functions`]: deployments, source code, images and secrets
+//! - [`placement`]: scheduling, rollouts, autoscaling, sleep and routes
+//! - [`queue`]: queued calls, schedules and MQTT topics
+//! - [`kv`]: the key-value store
+//! - [`settings`]: settings for the whole bramble
+//! - [`backup`]: the contents of a backup, and restoring it
+//! - [`updates`]: rolling updates of Bramble itself
+//! - [`leader`]: the leader's memory, its planning pass and the sync protocol
+//! - [`views`]: API responses
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

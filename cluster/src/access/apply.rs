@@ -1,4 +1,4 @@
-//! Users, their portal sessions and their tokens.
+//! State transitions for users, sessions and tokens.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -1,6 +1,5 @@
-//! Namespaces, and the lessons that some of them belong to.
-//!
-//! Not here: who may change what in them ([`crate::access::permissions`]), what their functions take (`quota`).
+//! Namespaces and their egress rules. See [`crate::access::permissions`] for access rights, and `quota` for resource
+//! limits.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! What a user may change, decided from the action.
+//! Checks whether a user may perform an action.
 
 use std::{collections::BTreeSet, fmt};
 

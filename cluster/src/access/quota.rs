@@ -1,6 +1,7 @@
-//! Whether the functions of a namespace stay within its quota.
+//! Enforces each namespace's quota.
 //!
-//! `apply` asks here, so all versions of this program have to count alike (docs/internals/decisions/0023-versions-side-by-side.md).
+//! `apply` uses these checks, so all versions must compute the same result
+//! (docs/internals/decisions/0023-versions-side-by-side.md).
 
 use std::sync::Arc;
 

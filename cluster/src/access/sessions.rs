@@ -1,7 +1,7 @@
-//! Sessions of the portal: finds the user of a session, and expires unused ones.
+//! Portal sessions and their expiry.
 //!
-//! The sessions themselves are in the replicated state, so that users stay signed in when the leader changes. The
-//! time of last use is only in the leader's memory: nothing is written for it.
+//! Sessions are replicated, so users stay signed in when the leader changes. The time of last use is only in the
+//! leader's memory, to avoid writes.
 
 use std::{
     cmp::Reverse,

@@ -1,7 +1,7 @@
-//! When tokens end.
+//! API tokens and their expiry.
 //!
-//! A Pi has no clock that runs without power: until it is set, it may be wrong by decades. Tokens with an end are refused then, so that
-//! none that has ended counts again. Those without an end need no clock.
+//! A Pi has no battery-backed clock, so its time may be wrong by decades until it is set. Expiring tokens are rejected
+//! during that period, so that an expired one never becomes valid again.
 
 use std::{collections::BTreeMap, error::Error, fmt, sync::Arc, time::Duration};
 

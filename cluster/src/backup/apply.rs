@@ -1,4 +1,4 @@
-//! Backups: what is restored, and what is said of them.
+//! State transitions that restore a backup and record backup events.
 
 use std::{collections::BTreeMap, sync::Arc};
 

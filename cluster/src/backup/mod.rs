@@ -1,12 +1,9 @@
-//! What a backup holds of the state, and what restoring one does.
+//! Selects the contents of a backup, and describes the effects of restoring it.
 //!
-//! A backup holds what people made: functions, secrets, users, lessons, settings. It holds nothing of the machines: nodes,
-//! replicas and authorities stay with the bramble that it was made of, and so do sessions, tokens and the projector's link. So does
-//! *HTTPS only*, which would shut out whoever restores the backup.
+//! A backup holds user data: functions, secrets, users, lessons and settings. It omits nodes, replicas, certificate
+//! authorities, sessions and tokens. Restoring only adds what is missing, so it loses nothing and can be repeated.
 //!
-//! Restoring adds what is missing, and leaves alone what is there: it loses nothing, and may be done again.
-//!
-//! Not here: the file, the values of secrets, and queued calls (`controller::backup`).
+//! The controller handles the file format, secret values and queued calls.
 
 mod action;
 pub(crate) mod apply;

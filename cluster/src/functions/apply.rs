@@ -1,4 +1,4 @@
-//! Deploying, scaling and removing functions.
+//! State transitions that deploy, scale and remove functions.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,18 +1,11 @@
-//! Resolves image names and finds the nodes that hold an image: names are resolved before replicas are placed, and
-//! pinned to the function.
+//! Resolves image names, and finds the nodes that hold an image. A name is resolved and pinned to its function before
+//! replicas are placed.
 //!
-//! ```text
-//! what nodes hold ─┐
-//! what was pushed ─┼─► meaning ─► found | ask the registry, with what to do if it does not answer | wait
-//! a name ──────────┘
-//! ```
+//! An image that was pushed to the bramble or built on a node takes precedence over a registry's image with the same
+//! name. If both exist, the newer one applies. An image from a registry is looked up again because its name may have
+//! moved, and the fetched copy is the fallback if the registry is unreachable.
 //!
-//! An image that was pushed to the bramble or built on a node takes precedence over one of the same name in a
-//! registry. Of a pushed and a built one, the later one counts. One that was fetched from a registry is looked up
-//! there again, because the name may refer to a newer image by now; the fetched copy is used if the registry cannot be
-//! reached.
-//!
-//! Not here: asking registries (the `controller` crate), fetching and copying (the `agent` crate).
+//! The controller contacts registries, and the agent fetches and copies images.
 
 pub(crate) mod apply;
 mod building;

@@ -1,5 +1,5 @@
-//! Sealed secrets in the replicated state. They are sealed with the bramble's key, which is encrypted for each
-//! controller. Opaque here: the controller seals and opens them.
+//! Encrypted secrets, and the rules for which nodes receive them. They are encrypted with the bramble's key, which in
+//! turn is encrypted for each controller.
 
 pub(crate) mod apply;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Source code in place of images: its versions, which nodes may have it, and what changed from one version to another.
+//! Versions of a function's source code, the differences between them, and the rules for which nodes receive them.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! How much functions may write: a card wears out with every byte.
+//! Limits each function's write rate, because writes wear out SD cards.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The key-value store of functions.
+//! State transitions for the key-value store.
 
 use std::{collections::BTreeMap, sync::Arc};
 

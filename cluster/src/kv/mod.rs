@@ -1,13 +1,8 @@
-//! The key-value store of functions: what each function keeps for all its replicas.
+//! The key-value store, in which each function has data that all of its replicas share.
 //!
-//! ```text
-//! writes of many functions ─► plan ─┬─► one command, with the values as they are afterwards
-//!                                   └─► an answer to each write
-//! ```
-//!
-//! The log gets values, not writes: a counter that was called a hundred times in a moment is written once.
-//!
-//! Not here: gathering the writes, and HTTP (`controller::kv`).
+//! [`plan()`] turns a batch of writes into one command and a response to each write. The log holds the resulting
+//! values, so a counter that is incremented a hundred times in one batch is written once. The controller collects the
+//! writes and serves HTTP.
 
 mod action;
 mod allowance;

@@ -1,4 +1,4 @@
-//! What writes come to that are made together: each sees what those before it have changed.
+//! Computes the result of a batch of writes. Each write sees the effects of the earlier ones.
 
 use std::{collections::BTreeMap, error::Error, fmt, time::Duration};
 

@@ -1,7 +1,7 @@
-//! Samples of the last hour, for graphs: of every function and node, each ten seconds.
+//! Samples every function and node every ten seconds, for graphs of the last hour.
 //!
-//! Kept in the leader's memory: a new leader begins anew, and one that leads again goes on after a gap. 100 functions and 12 nodes take
-//! 0.9 MB.
+//! The samples are not replicated. A new leader starts with none, and a re-elected one continues after a gap. 100
+//! functions and 12 nodes take 0.9 MB.
 
 use std::{
     collections::{BTreeMap, VecDeque},

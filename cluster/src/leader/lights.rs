@@ -1,4 +1,4 @@
-//! Chooses the signal of each node's light from what the leader knows; the agent adds what only it knows.
+//! Chooses the signal for each node's status light. The agent adds conditions that only it can detect.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

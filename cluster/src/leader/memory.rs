@@ -1,4 +1,4 @@
-//! The leader's unreplicated knowledge: lost with the leader, and rebuilt from the next reports.
+//! The leader's unreplicated data and its planning pass. A new leader rebuilds the data from the next reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,4 @@
-//! Counts the invocations of each function that end while this leader listens, and measures their present rate. Kept in the leader's
-//! memory.
+//! Counts each function's finished calls under this leader, and measures the current rate.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,9 +1,9 @@
-//! The leader's side of the sync protocol with agents (`api::sync`), as pure functions.
+//! The leader's side of the sync protocol (`api::sync`), as pure functions.
 //!
-//! The caller takes a request, proposes the actions that [`receive`] returns, then holds the request until [`answer`]
-//! has news or `api::sync::MAX_WAIT` is over, when [`orders_now`] answers all the same: that is the heartbeat back.
+//! The caller proposes the actions that [`receive`] returns, and holds the request until [`answer`] returns a change.
+//! After `api::sync::MAX_WAIT`, it responds with [`orders_now`] as a heartbeat.
 //!
-//! Phase transitions go into the log, heartbeats never do: an idle bramble proposes nothing here.
+//! Only phase transitions go into the log, so an idle bramble proposes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

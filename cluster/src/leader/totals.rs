@@ -1,11 +1,10 @@
-//! Counts all invocations of functions since they were first deployed.
+//! Counts each function's calls since its first deployment.
 //!
-//! Each gateway reports its count since the start of its process; `api::totals` combines these so that neither a lost
-//! message nor a restart loses or duplicates anything.
+//! Gateways report their counters since process start, and `api::totals` merges them so that lost messages and
+//! restarts neither drop nor duplicate calls.
 //!
-//! The live totals are in the leader's memory; the state holds a checkpoint of them, updated at most every
-//! [`CHECKPOINT_EVERY`]. Newer counts are sent to every node: a new leader gets them back from there, also after a
-//! planned stop of all nodes. They are lost only if all nodes lose power at once.
+//! The state holds a checkpoint, written at most every [`CHECKPOINT_EVERY`]. Newer totals are sent to every node,
+//! where a new leader can recover them. They are lost only if all nodes lose power at once.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

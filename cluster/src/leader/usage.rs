@@ -1,4 +1,4 @@
-//! What functions use of their nodes' processors and memory, as agents measure it. Kept in the leader's memory.
+//! Sums the CPU and memory usage that agents measure for each function.
 
 use std::{collections::BTreeMap, time::Duration};
 

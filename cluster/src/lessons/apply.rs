@@ -1,4 +1,4 @@
-//! Lessons.
+//! State transitions for lessons.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Lessons and their pupils.
+//! API responses about lessons and pupils.
 
 use std::{cmp::Reverse, sync::Arc};
 

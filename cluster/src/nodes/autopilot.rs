@@ -1,25 +1,20 @@
-//! Chooses the controllers: how many, which nodes, and the next single step towards that. Pure.
+//! Chooses the number of controllers, the nodes that run them, and the next step towards that set. The controller
+//! carries out the steps.
 //!
-//! One controller votes for one or two nodes, three from three nodes, five from nine: always an odd number, since an
-//! even one survives no more losses than one less. Beside a single voter, another node keeps a copy without a vote. A node
-//! counts while it is up or has been silent only briefly; a bramble that is switched off for the night comes back with the
-//! same controllers.
+//! There is one voter for up to two nodes, three from three nodes, and five from nine. The number is odd because an
+//! even one tolerates no extra failure. A single voter has a learner that holds a copy. Briefly silent nodes are
+//! included, so a bramble that was switched off overnight returns with the same controllers.
 //!
-//! Plugs may be pulled one after another, half a minute apart: a controller that is gone for [`GONE`] is replaced, or fewer
-//! vote, before the next one goes. One whose card fails is replaced as soon as there is another node.
+//! Nodes may be unplugged half a minute apart: after [`GONE`], a missing controller is replaced or the voters shrink.
+//! A controller with a failed card is replaced as soon as another node is available.
 //!
-//! Nothing flaps: a working controller stays one, however good another node is, unless a user excluded it. Temporary
-//! conditions (a node that is silent for a moment, a power supply that is weak for a moment) change neither the number of
-//! controllers nor which of them stay; they count only when a new one is chosen. Between two fitting numbers the present
-//! one is kept: controllers are added when enough nodes are up, and removed when too many are gone. A node that was gone
-//! becomes a controller again within seconds the first time, and after a longer wait each further time ([`Patience`]).
+//! To avoid flapping, a working controller stays unless a user excludes it, and temporary conditions only affect the
+//! choice of a new one. If two numbers of controllers fit, the current one stays. A returning node is eligible within
+//! seconds the first time, and waits longer each further time ([`Patience`]).
 //!
-//! One step at a time, each safe by itself: a new controller catches up before it votes, a replacement is one change
-//! of the voters, and a leader that is to be removed transfers leadership first. A learner that makes no progress is
-//! set aside for a while, so that others get their turn. An interrupted change of the voters is finished before anything
-//! else.
-//!
-//! Not here: carrying steps out (the controller), Raft.
+//! Each step is safe in isolation. A new controller catches up before it votes, a replacement is a single change of
+//! voters, and a leader hands over before it is removed. A learner that makes no progress is set aside for a while,
+//! and an interrupted change of voters is finished first.
 
 mod choice;
 mod patience;

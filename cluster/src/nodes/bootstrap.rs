@@ -1,35 +1,23 @@
-//! Decides for a node that is not yet part of a bramble whether it joins one, founds one, or waits to be admitted.
+//! Decides whether a new node joins a bramble, founds one, or waits to be admitted.
 //!
-//! ```text
-//!   link up? ─┐                                     ┌─► Join    send this node a join request
-//!   in sight ─┼─► Bootstrap ──── decide(now) ───────┼─► Found   make a bramble
-//!   requests ─┤   (one candidate's memory)          ├─► Wait    keep connections open until a user admits us
-//!   answers  ─┘                                     └─► Sleep   until a moment, or until there is new input
-//! ```
+//! A node with a join key joins a visible bramble that has the same key. A node without one asks every visible
+//! bramble, and waits for a user to admit it. If there is no bramble, the candidate with the lowest id founds one.
+//! These rules produce a single bramble even if nodes boot minutes apart, links come up late or announcements are
+//! lost:
 //!
-//! If a matching bramble is in sight, the node joins it: with a join key, one with the same key; without a key, any,
-//! and a user admits the node. If there is none, the candidate with the lowest id founds one, and the others send it
-//! join requests until it has. The following rules make that *one* bramble, though cards boot minutes apart, links
-//! come up late and announcements get lost:
+//! - The discovery window starts when the link is up.
+//! - A join request is a vote. A founder needs the votes of all visible candidates, or of a majority after some time.
+//!   A vote must be withdrawn before it goes to another candidate. If its holder is unreachable, the voter waits in
+//!   case it has already founded a bramble.
+//! - A candidate without votes may be alone or cut off. It founds a bramble only after waiting much longer than a
+//!   switch takes to open its ports.
+//! - A longer network split produces two brambles. When they meet, the unmodified one dissolves ([`meet`]).
 //!
-//! - The discovery window begins when the link is up, not when the program starts.
-//! - A join request is a vote: it proves that its sender is alive, holds the key and takes us for the lowest
-//!   candidate. A founder needs the votes of all candidates that it sees, after some time of most. A vote is binding:
-//!   it is withdrawn before another candidate gets it, and if the first one cannot be reached for that, it may have
-//!   founded a bramble already, which is waited for a good while.
-//! - A candidate without votes is alone, or cut off, and cannot tell which. It founds nevertheless, but only after
-//!   waiting much longer than a switch takes to open its ports; by then the candidates that can reach each other have
-//!   founded, and it finds their bramble when the network heals.
-//! - If the network stays split for longer than that, two brambles are founded. When they meet, the one that no user
-//!   has modified dissolves into the other ([`meet`]).
+//! Announcements are unauthenticated hints. Unreachable or unverified candidates cause only short delays, and forged
+//! ones delay a founder by at most [`BootstrapTimings::unverified_delay_limit`].
 //!
-//! Announcements are unauthenticated hints. A candidate that cannot be reached, or does not prove the key, delays the
-//! others only briefly; a stream of invented candidates delays a founder for [`BootstrapTimings::unverified_delay_limit`] at most.
-//!
-//! Pure: the caller discovers nodes (the agent's discovery), sends join requests (`transport::join`), and passes the
-//! time in.
-//!
-//! Not here: admission by the bramble (the controller), the messages of a join request (`transport`).
+//! The caller discovers nodes, sends join requests (`transport::join`) and passes the time in. The controller handles
+//! admission.
 
 mod meeting;
 mod seen;

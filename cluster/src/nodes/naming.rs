@@ -1,8 +1,6 @@
-//! Assigns unique node names: a node keeps its own name unless another node already has it, since people and commands
-//! refer to nodes by name.
+//! Assigns unique node names. A node uses its own name unless that is taken.
 //!
-//! Applied by the proposer when it admits or updates a node; a name given by a user (`State::apply`) takes
-//! precedence.
+//! The proposer applies these rules when it admits or updates a node. A name set by a user takes precedence.
 
 use api::{NodeId, settings::is_host_name};
 

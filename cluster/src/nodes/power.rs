@@ -1,12 +1,10 @@
-//! Shutting machines down, and rebooting them: who may be told so, and whose turn it is. Pure.
+//! Orders to shut down or reboot nodes.
 //!
-//! A node that is to go off first hands over its work, as far as others can take it: its replicas ([`mod@crate::placement::plan`]) and its
-//! controller ([`crate::nodes::autopilot`]). Then it is marked as down. From then on gateways pass it over, and the answer to its next sync
-//! request tells it to go ([`crate::leader::sync`]).
+//! A node first hands over its replicas and its controller where possible, and is then marked as down. Gateways stop
+//! using it, and its next sync response carries the order.
 //!
-//! If all are to go off, nobody takes anything over, so nothing moves. Nodes without a controller go first; the controllers follow
-//! once these are silent, all at a time, because each of these changes needs a majority of them. How long each of them stays after
-//! that is up to the nodes: the leader longest.
+//! If all nodes are powering off, nothing moves. Nodes without a controller go first. The controllers follow together,
+//! because each change needs a majority of them, and the leader stays on longest.
 
 use std::{fmt, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Recognises a node whose card was flashed anew: the same board with another key.
+//! Recognises a node whose card was reflashed, which has the same board but a new key.
 
 use api::{NodeFacts, NodeId};
 

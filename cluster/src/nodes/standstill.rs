@@ -1,5 +1,5 @@
-//! Standstill: nobody can lead, because too many Pis are off or out of reach. Functions go on, and nothing can be changed, not even that
-//! a silent node is marked as down. Decides when that is so, and what people see and read of it. Pure: the caller passes the time in.
+//! Detects and describes a standstill, which is a loss of quorum. Functions keep running, but nothing can be changed,
+//! and silent nodes cannot even be marked as down.
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 

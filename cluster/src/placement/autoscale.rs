@@ -1,14 +1,12 @@
-//! Chooses the number of replicas by load: more as soon as they are needed, fewer only after a quiet while.
+//! Scales functions by load: up immediately, and down only after a quiet period.
 //!
 //! ```text
-//! replicas = load of the function ÷ load that one replica should have, rounded up, from min to max
+//! replicas = total load ÷ target load per replica, rounded up, between min and max
 //! ```
 //!
-//! Load is the number of requests in flight, that of requests finished per second, the use of processors, or the number of queued
-//! calls; without labels, whichever of the first two needs more replicas. Failed requests count as well. A number that a user set holds
-//! until the load needs more.
-//!
-//! Not here: waking a function that was scaled to zero ([`mod@crate::placement::plan`]).
+//! Load is measured as requests in flight, requests per second, CPU use or queued calls, and includes failed requests.
+//! Without labels, the higher result of the first two applies. A number set by a user stays until the load needs more.
+//! [`mod@crate::placement::plan`] wakes functions that were scaled to zero.
 
 mod alert;
 mod policy;

@@ -1,4 +1,5 @@
-//! Capacity of nodes and requests of replicas: memory and CPU *requests*, never what happens to be free.
+//! Node capacity and replica requests. Scheduling uses *requested* memory and CPU, not the amounts that happen to be
+//! free.
 
 use std::collections::BTreeMap;
 

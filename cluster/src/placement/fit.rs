@@ -1,9 +1,7 @@
-//! What would become of deployments, before they are made.
+//! Predicts the result of deployments without making them.
 //!
-//! They are applied to a copy of the state, so that the refusals are those of `apply`, and the scheduler is asked about every node.
-//! The work does not grow with the number of replicas that is asked for.
-//!
-//! Not here: asking a registry for an image. The answer says when that is still to come.
+//! They are applied to a copy of the state, so the refusals match those of `apply`. The cost does not depend on the
+//! number of replicas. Registries are not contacted, and the response shows whether an image is still unknown.
 
 mod names;
 mod room;

@@ -1,6 +1,6 @@
-//! What the reports of a node say of its memory, beyond the requests of the replicas that the state has there.
+//! Tracks the memory that each node reports as available, and the replicas that are too new to show in that figure.
 //!
-//! Not here: replicas that still run on a node that was away. Its agent holds new ones back until these have ended.
+//! Stray replicas on a returning node are not tracked, because its agent stops them before it starts new ones.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,12 +1,9 @@
-//! Plans the next changes that bring the running replicas to the desired state.
+//! Plans the next changes that bring the replicas to the desired state.
 //!
-//! Level-triggered, not edge-triggered: compares the whole state each time, whatever caused the call. The leader
-//! proposes the actions; once they are applied, the next plan continues from there, until there is nothing to do.
-//! Each plan carries its preconditions, so that one which comes too late is refused
-//! (docs/internals/decisions/0007-decisions-in-the-log.md).
+//! The planner is level-triggered: it compares the whole state on every call, until nothing is left to do. Each plan
+//! carries its preconditions, so a stale one is refused (docs/internals/decisions/0007-decisions-in-the-log.md).
 //!
-//! Not here: where a replica is placed ([`crate::placement::schedule`]), the rollout of a single function (`rollout`), moves to a
-//! node that came back (`rebalance`), which nodes are down ([`crate::nodes::liveness`]).
+//! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` evens out the nodes.
 
 mod rebalance;
 mod rollout;

@@ -1,10 +1,7 @@
 //! Chooses the node for one more replica.
 //!
-//! Filters the nodes that can run it, then ranks them, and keeps the reasons: a refusal that covers every node
-//! answers the user's next question.
-//!
-//! Not here: whether a replica is needed ([`mod@crate::placement::plan`]), starting it (the agent). The result is a proposal; if
-//! the state has changed meanwhile, `apply` refuses it and we plan again.
+//! It filters the nodes, ranks the rest, and returns the reason for each rejection so that users can see why a replica
+//! does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
 use std::{
     cmp::Reverse,

@@ -1,7 +1,7 @@
-//! Takes the replicas of functions away that nobody calls, where their labels or the bramble's setting allow it
-//! (docs/reference/openfaas.md, "Sleep"). The next call starts one again ([`mod@crate::placement::plan`]).
+//! Scales idle functions to zero, if their labels or the bramble's setting allow it (docs/reference/openfaas.md,
+//! "Sleep"). The next call wakes them.
 //!
-//! Not here: freezing a replica that is idle for a shorter while, which its node does by itself.
+//! The agent separately freezes replicas after a shorter idle time.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Queued calls.
+//! State transitions for queued calls.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

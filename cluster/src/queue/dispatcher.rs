@@ -1,4 +1,4 @@
-//! Chooses the queued calls to make now.
+//! Chooses the queued calls to run next.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,15 +1,14 @@
-//! Calls that run later (`POST /async-function/…`): which there are, who is next, and when one is given up.
+//! Queued calls (`POST /async-function/…`): their order, retries and dead letters.
 //!
 //! ```text
-//! accepted ─► waiting ─► running ─┬─► done: gone
-//!                ▲                ├─► failed, to be tried again
+//! accepted ─► waiting ─► running ─┬─► done: removed
+//!                ▲                ├─► failed: retried later
 //!                └────────────────┤
-//!                                 └─► given up: kept until a user retries or deletes it
+//!                                 └─► dead letter: stored until a user retries or deletes it
 //! ```
 //!
-//! The state knows the calls, and the controllers keep their requests in files: a snapshot would write each body again.
-//!
-//! Not here: the requests and their transport (`controller::queue`).
+//! The state lists the calls. The controllers store the requests in files, so that snapshots do not rewrite every
+//! body.
 
 mod action;
 pub(crate) mod apply;

@@ -1,4 +1,5 @@
-//! When a queued call is tried again: OpenFaaS's annotations `com.openfaas.retry.*` (docs/reference/openfaas.md).
+//! The retry policy for queued calls, from the OpenFaaS annotations `com.openfaas.retry.*`
+//! (docs/reference/openfaas.md).
 
 use std::{collections::BTreeSet, time::Duration};
 

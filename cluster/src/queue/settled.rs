@@ -1,4 +1,4 @@
-//! Records how calls ended, and limits the calls that are kept after they were given up.
+//! Records finished calls, and limits the number of dead letters.
 
 use std::{
     cmp::Reverse,

@@ -1,10 +1,10 @@
-//! MQTT: what the leader subscribes to, and which functions a message runs (docs/internals/decisions/0034-mqtt-subscriptions.md).
+//! MQTT subscriptions and message routing (docs/internals/decisions/0034-mqtt-subscriptions.md).
 //!
-//! A function names its topics in the annotation `topic`, as for OpenFaaS's connectors. Without the secret that holds a broker's
-//! address, they are left to a connector that runs elsewhere.
+//! A function lists its topics in the annotation `topic`, as for OpenFaaS connectors. If no secret holds a broker's
+//! address, the topics are left to an external connector.
 //!
-//! All leaders share one persistent session at the broker. [`Record`] is what they hand on about it, and [`Session`] decides what
-//! the current leader does with it. Not here: the connection (`controller::queue::mqtt`).
+//! All leaders share one persistent session at the broker. [`Record`] is its replicated description, and [`Session`]
+//! decides the current leader's requests. The controller owns the connection.
 
 mod delivery;
 mod record;

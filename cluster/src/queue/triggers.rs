@@ -1,7 +1,6 @@
-//! Which functions are to run now by their schedules.
+//! Finds the functions whose schedules are due.
 //!
-//! Runs that were missed while no leader was there or no Pi had power are not made up for, unless the annotation
-//! `bramble.missed-runs` is `once`.
+//! Runs that were missed without a leader or power are skipped, unless the annotation `bramble.missed-runs` is `once`.
 
 mod status;
 #[cfg(test)]

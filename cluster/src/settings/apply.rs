@@ -1,4 +1,4 @@
-//! The portal's name, the time zone, the projector's link, and HTTPS.
+//! State transitions for settings.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the state holds for HTTPS. Keys are sealed, and opaque here (`controller::settings::https`).
+//! The stored HTTPS settings and certificates. Private keys are encrypted.
 
 use serde::{Deserialize, Serialize};
 

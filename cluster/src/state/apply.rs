@@ -1,7 +1,7 @@
-//! State transitions: one `match` over every possible command.
+//! Applies a command by dispatching to its feature.
 //!
-//! Runs on every controller, in every released version of this program, so it decides nothing: no clock, no
-//! randomness, no scheduling; every decision is already in the command. A refused command leaves the state as it was.
+//! Every controller of every release must reach the same result, so transitions make no decisions and use no clock or
+//! randomness. A refused command leaves the state unchanged.
 
 use api::{Revision, Timestamp};
 

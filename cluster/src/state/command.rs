@@ -1,7 +1,7 @@
-//! Defines every change of the state as one enum: what is proposed, stored and applied.
+//! The entries of the replicated log.
 //!
-//! A command holds the decision, its author and time, and everything the decision was based on (capacities,
-//! requests), so that applying it needs no rule that another version of this program might have changed.
+//! A command holds a decision, its author and time, and all of its inputs, so applying it does not depend on rules
+//! that may differ between versions.
 
 use std::fmt;
 

@@ -1,9 +1,8 @@
-//! The replicated state of a bramble, as one value.
+//! The replicated state of a bramble, as one value. Each feature defines the types and getters for its own fields.
 //!
-//! Read through the getters; changed only by [`State::apply`], and by [`State::recover`] (module `apply`). Cloned for every
-//! applied batch, so that readers keep their version: the values of the large maps are shared, and a clone copies pointers.
-//!
-//! Not here: values that change all the time (heartbeats, load, counters): [`crate::leader::memory`].
+//! Only [`State::apply`] and [`State::recover`] change it. It is cloned for every applied batch so that readers have a
+//! consistent view, and large values are shared to keep that cheap. Frequently changing data, such as heartbeats and
+//! load, belongs in [`crate::leader::memory`].
 
 pub mod action;
 pub mod activity;

@@ -1,4 +1,4 @@
-//! The result of a command: applied, or refused with a reason that its sender can act on.
+//! The result of a command, and the reasons for refusing one.
 
 use std::{error::Error, fmt};
 

@@ -1,4 +1,4 @@
-//! Updates of this program.
+//! State transitions for updates.
 
 use crate::state::apply::Change;
 use crate::{

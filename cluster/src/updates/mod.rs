@@ -1,13 +1,12 @@
-//! Updates of this program: which node gets a new version next, and when the update ends.
+//! Rolling updates of Bramble: chooses the next node, and decides when an update ends.
 //!
-//! One node after another, so that functions go on and a majority of the controllers stays: first the nodes without a controller,
-//! last the leader, after it handed over. A node reports a new version only once that has proved itself there; then it is the next
-//! one's turn, as soon as functions with several replicas would be served meanwhile. The first node that goes back ends the update.
-//! Nodes that are off get the version when they are back.
+//! Nodes update one at a time to keep functions running and preserve quorum. Nodes without a controller go first, and
+//! the leader goes last, after handing over. The next node starts once the previous one has passed its trial and
+//! functions with several replicas would stay available. The first rollback stops the update. Nodes that are off are
+//! updated when they return.
 //!
-//! A USB stick with a newer version is offered: nothing begins by itself.
-//!
-//! Not here: files, programs and restarts (the agent), carrying steps out (the controller).
+//! A newer version on a USB stick is only offered, never installed automatically. The controller carries out the
+//! steps, and the agent handles files and restarts.
 
 mod action;
 pub(crate) mod apply;

@@ -1,5 +1,4 @@
-//! Answers of the APIs, made from the state and the leader's memory. A controller that does not lead answers too,
-//! with an empty memory.
+//! Builds API responses from the state and the leader's memory. Other controllers respond too, using an empty memory.
 
 mod about;
 mod source;

@@ -1,4 +1,4 @@
-//! The source code of functions, and its versions.
+//! API responses about source code and its versions.
 
 use api::{FunctionName, v1};
 

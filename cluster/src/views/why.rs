@@ -1,4 +1,4 @@
-//! Explains a function's status to users: every sentence with its reason and a remedy.
+//! Explains a function's status to users, with causes and fixes.
 
 use api::{FunctionName, sync::Phase};
 

@@ -1,4 +1,4 @@
-//! Namespaces.
+//! State transitions for namespaces.
 
 use std::{collections::BTreeMap, sync::Arc};
 

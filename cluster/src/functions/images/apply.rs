@@ -1,4 +1,4 @@
-//! Image facts: what a function's image name resolved to, pushed images, and images removed to free space.
+//! State transitions for resolved, pushed and cleaned-up images.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Where images are built: on one node of each platform, so that no processor has to imitate another.
+//! Chooses one node per platform to build an image, so that no emulation is needed.
 
 use std::{
     cmp::Reverse,

@@ -1,4 +1,4 @@
-//! The list of all images for users.
+//! Builds the image list for the API.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! Sealed secrets: this crate never sees a value.
+//! State transitions for secrets. This crate never sees their plain values.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Functions with source code: another version of it leaves their replicas running.
+//! State transitions for source code. Saving a new version does not restart the replicas.
 
 use std::sync::Arc;
 

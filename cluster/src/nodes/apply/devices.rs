@@ -1,4 +1,4 @@
-//! Permits functions to use devices of a node.
+//! The state transition that lets functions use a node's devices.
 
 use api::{Devices, NodeId};
 

@@ -1,4 +1,4 @@
-//! Dissolves a bramble: its nodes move to another one (`bootstrap::meet`).
+//! Dissolves a bramble so that its nodes can join another one (see `bootstrap::meet`).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Settings and requests for the status lights.
+//! The state transition that makes a node identify itself with its status light.
 
 use api::{NodeId, Timestamp};
 

@@ -1,4 +1,4 @@
-//! Draining nodes, and orders to their machines.
+//! State transitions that drain, shut down and reboot nodes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A bramble that goes on from one controller's copy, after too many of the others were lost for good.
+//! Recovers a bramble from one controller's copy after quorum was lost permanently.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which nodes are to be controllers.
+//! Chooses the nodes that should be controllers.
 
 use std::collections::BTreeSet;
 

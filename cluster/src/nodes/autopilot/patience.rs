@@ -1,4 +1,4 @@
-//! Time limits: how long a learner may take to catch up, when it is tried again, and when a node that was gone counts again.
+//! Time limits for learners to catch up and be retried, and for returning nodes to become eligible again.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Notices controllers that lack entries and get no further.
+//! Detects controllers that lag behind and make no progress.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,12 +1,10 @@
-//! Decides what happens when two brambles meet: they never merge silently.
+//! Decides what happens when two brambles meet. They never merge silently.
 //!
-//! A bramble that a user has modified (which is never reset) stays. An unmodified one may dissolve: its nodes become
-//! candidates again and join the other. Both sides reach matching conclusions from what both know, and no bramble
-//! dissolves into one that is dissolving itself: the target is either a modified one, which stays for good, or one
-//! with a lower id, and there is no circle of ever lower ids.
+//! A bramble that a user has modified always stays. An unmodified one may dissolve, and its nodes join the other. Both
+//! sides reach the same conclusion, and no cycle is possible because the target is either modified or has a lower id.
 //!
-//! The caller has to ensure two things: that the other bramble is what it claims to be (it proves the join key before
-//! anything is dissolved), and that the command to dissolve is refused once a user has modified the bramble.
+//! The caller must verify the other bramble's join key first, and the command must be refused if a user has modified
+//! the bramble in the meantime.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Scaling by an Alertmanager of Prometheus, which OpenFaaS's free edition needs for that. A bramble scales without one.
+//! Scales on alerts from Prometheus Alertmanager, for compatibility with OpenFaaS Community Edition.
 
 use super::policy::MAX;
 use crate::functions::Function;

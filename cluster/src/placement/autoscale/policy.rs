@@ -1,4 +1,4 @@
-//! How a function is scaled: its labels (docs/reference/openfaas.md, "Autoscaling").
+//! Reads a function's scaling policy from its labels (docs/reference/openfaas.md, "Autoscaling").
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Whether a function can have a name, and a similar one that it can have.
+//! Validates a function name, and suggests a similar one that is available.
 
 use api::{FunctionName, fit::NameIs};
 

@@ -1,4 +1,4 @@
-//! How many replicas of a function the scheduler would put on each node.
+//! Computes how many replicas of a function fit on each node.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 

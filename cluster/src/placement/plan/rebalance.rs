@@ -1,8 +1,8 @@
-//! Moves replicas from full nodes to much emptier ones: a node that came back gets some again.
+//! Moves replicas from full nodes to much emptier ones, such as a node that has returned.
 //!
-//! One at a time, and only while nothing else changes: one more is placed, and once it is ready, the rollout drains the
-//! surplus where the function has the most replicas, or where the least memory is free. Each move spreads a function more
-//! evenly, or evens out the free memory and spreads no function less, so the moves come to an end.
+//! It makes one move at a time, and only while nothing else changes. It places an extra replica, and the rollout
+//! drains the surplus once that is ready. Every move improves either the spread or the balance of free memory without
+//! worsening the spread, so the process terminates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,10 +1,8 @@
-//! Brings one function to its desired state: more or fewer replicas, another version, replacements for the replicas
-//! of a lost node.
+//! Brings one function to its desired state: scales it, rolls out a new version, and replaces lost replicas.
 //!
-//! An update runs one replica more than wanted, and drains an old one only when a new one is ready in its place: if
-//! the new version fails, the old one keeps serving, unless it reaches more of the network than its function may by now. If no node
-//! has room for the additional replica, it takes the place of an old one: beside it, if the node's programs leave enough memory, or
-//! else after it.
+//! A rollout runs one extra replica, and drains an old one only when its replacement is ready. If the new version
+//! fails, the old one keeps serving unless its egress is no longer allowed. If no node has room for the extra replica,
+//! it starts beside an old one where enough memory is actually free, and otherwise after that one has stopped.
 
 use std::{
     cmp::Reverse,

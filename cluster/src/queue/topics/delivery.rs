@@ -1,7 +1,7 @@
-//! Which functions a message runs.
+//! Routes each message to its functions.
 //!
-//! A broker may send one copy of a message for each matching subscription. With subscription identifiers, each function takes
-//! exactly one of them: see [`routes`]. Without them, the subscriptions do not overlap, and every copy is a message of its own.
+//! A broker may send one copy per matching subscription. With subscription identifiers, each function takes exactly
+//! one copy (see [`routes`]). Without them, subscriptions do not overlap, so every copy is a separate message.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

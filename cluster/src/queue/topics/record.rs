@@ -1,4 +1,4 @@
-//! What is replicated about the session at the MQTT broker. A broker cannot be asked what a client is subscribed to.
+//! The replicated record of the MQTT session. It is needed because a broker cannot list a client's subscriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

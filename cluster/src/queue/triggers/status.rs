@@ -1,4 +1,4 @@
-//! What users are told about a function's triggers, and why they do not fire.
+//! Reports the status of a function's triggers, including why they do not fire.
 
 use std::collections::BTreeMap;
 
