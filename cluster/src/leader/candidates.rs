@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_node_that_starts_is_not_gone_and_one_that_was_not_heard_yet_becomes_no_controller() {
-        // What the first node thinks of the second one so many seconds after it began to lead, when its machine had run for `up_for`.
+        // Returns the second node's silence, `seconds` after a leader with uptime `up_for` was elected.
         let silent_for = |world: &World, up_for: u64, seconds: u64| {
             let mut memory = LeaderMemory::new(&world.state, moment(0));
             let mut request = report(&world.state, 1);

@@ -113,7 +113,7 @@ mod tests {
         bramble().nodes(1).deployed(function).reported(Phase::Ready)
     }
 
-    /// What is decided after so many seconds, with so many calls begun until then.
+    /// Returns the reason for sleeping, if any, after `seconds` and `started` calls.
     fn decide(
         idle: &mut Idle,
         world: &World,

@@ -224,7 +224,7 @@ fn the_next_node_waits_until_functions_are_ready_again_on_the_one_before_but_not
     assert!(is_next(next(&world.reported(Phase::Ready), &members)));
 }
 
-/// What follows from the report of Pi 2, whose USB stick has this version.
+/// Returns the actions that follow when Pi 2 reports this version on its USB stick.
 fn with_stick(world: &World, memory: &mut LeaderMemory, version: Option<&str>) -> Vec<Action> {
     let mut request = report(&world.state, 2);
     request.update_on_stick = version.map(str::to_owned);

@@ -297,7 +297,7 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
     ));
 }
 
-/// What the leader says of `env` to a call that waits for it, a minute after the last change.
+/// Returns the problem reported to a waiting call of `env`, a minute after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
     problem(&world.state, &heard(world), &name("env"), moment(1), wall)

@@ -61,7 +61,7 @@ fn reaching(egress: &str, allowed: &str) -> Namespace {
     }
 }
 
-/// What the only replica on a node is ordered to reach.
+/// Returns the egress ordered for the only replica on a node.
 fn ordered(world: &World, node: NodeId) -> Option<String> {
     let desired = desired(&world.state, node);
     let (_, replica) = desired.first_key_value().unwrap();

@@ -26,7 +26,7 @@ fn world() -> World {
         .user("vic", Role::Viewer, None)
 }
 
-/// Who may do `action`, of all users.
+/// Lists the users who may perform `action`.
 fn allowed(world: &World, action: &Action) -> String {
     let users = world.state.users().keys();
     let allowed = users.filter(|user| check(&world.state, user, action).is_ok());

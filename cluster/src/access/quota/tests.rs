@@ -23,7 +23,7 @@ fn limited(world: World, quota: Quota) -> World {
     world.namespace("shop", namespace)
 }
 
-/// What a deployment of `function` is refused for, if it is.
+/// Returns the reason why deploying `function` is refused, if it is.
 fn refused(world: &mut World, function: &str) -> Option<String> {
     let (spec, expect) = (spec(function), Expect::Any);
     match world.apply(FunctionAction::PutFunction { spec, expect }) {

@@ -107,7 +107,7 @@ fn with_another_spec_old_replicas_keep_their_code_until_new_ones_replace_them() 
     assert_eq!(given(&world.state), Some("two"));
     assert!(replicas(&world).iter().all(|replica| !before.contains(replica)));
     assert!(function(&world).older_sources.is_empty());
-    // Whoever changes the environment need not send the code again.
+    // Changing the environment does not require sending the code again.
     world = world.deployed(r#"hello,"image":"bramble/python""#).settled();
     assert_eq!(given(&world.state), Some("two"));
 }

@@ -101,7 +101,7 @@ impl Table {
         }
     }
 
-    /// What the leader sees, which has heard nobody before `led`, and the step that follows.
+    /// Runs one autopilot step for a leader that was elected at `led`.
     fn look(&mut self, led: u64) {
         let now = Moment::new(Duration::from_millis(self.now));
         for node in &mut self.nodes {

@@ -156,7 +156,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
 
     /// Has a new replica take the place of old ones. Not while others are draining or a new one is still starting.
     ///
-    /// What replicas request is more than most of them use. So both run for a moment where there is memory for that; elsewhere
+    /// Most replicas use less than they request, so old and new briefly run together where memory allows. Elsewhere,
     /// the old ones are drained first, and below the wanted number only once the new version has proved to work.
     fn take_place(&mut self) {
         let proven = self

@@ -14,7 +14,7 @@ use super::matches_golden;
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
-/// What is in the state afterwards.
+/// Returns the actions whose results stay in the state.
 fn coming() -> Vec<(&'static str, Action)> {
     let code = || "silver-otter".to_owned();
     let shop = Namespace {
