@@ -2,7 +2,7 @@
 //!
 //! Not here: creating, listing and removing namespaces, which OpenFaaS clients do ([`openfaas`]).
 
-pub(crate) mod openfaas;
+pub(super) mod openfaas;
 
 use api::{ids::is_dns_label, v1};
 use axum::{
@@ -14,17 +14,32 @@ use cluster::{
     AccessAction, Action,
     access::{
         namespaces::Namespace,
+        permissions::Permission::{ChangeNamespaces, ViewFunctions},
         shares::{self, Overview},
     },
     state::{command::Expect, versions::controllers_without},
 };
 use http::StatusCode;
 
-use crate::{Controller, access::auth::SignedIn};
+use super::Access;
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
+    leader::Bramble,
 };
+
+pub(super) fn routes() -> Vec<Route<Access>> {
+    vec![
+        get("/api/v1/namespaces", ViewFunctions, list)
+            .doc(Tag::Namespaces, "List all namespaces with their limits and usage"),
+        get("/api/v1/namespaces/{name}", ViewFunctions, show).doc(
+            Tag::Namespaces,
+            "Get a namespace's limits, usage and network access",
+        ),
+        put("/api/v1/namespaces/{name}", ChangeNamespaces, change)
+            .doc(Tag::Namespaces, "Update a namespace's limits and network access")
+            .describe(|op| op.json_body::<v1::ChangeNamespace>()),
+    ]
+}
 
 /// The namespace `name`.
 ///
@@ -36,8 +51,8 @@ pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, 
 }
 
 /// Stores a namespace for `user`.
-pub(crate) async fn put(
-    controller: &Controller,
+pub(crate) async fn save(
+    bramble: &Bramble,
     user: &str,
     name: String,
     namespace: Namespace,
@@ -54,7 +69,7 @@ pub(crate) async fn put(
         namespace,
         expect,
     };
-    controller.change(user, action).await?;
+    bramble.change(user, action).await?;
     Ok(())
 }
 
@@ -71,8 +86,8 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
 }
 
 /// GET `/api/v1/namespaces`: all of them, by name.
-pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Namespace>> {
-    let state = controller.state();
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Namespace>> {
+    let state = bramble.state();
     let (all, overview) = (state.namespaces().into_iter(), Overview::of(&state));
     Json(
         all.map(|(name, found)| view(&state, &overview, name, (*found).clone()))
@@ -81,18 +96,18 @@ pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::N
 }
 
 /// GET `/api/v1/namespaces/{name}`: its limits, and what its functions take.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
     Path(name): Path<String>,
 ) -> Result<Json<v1::Namespace>, V1Error> {
-    let state = controller.state();
+    let state = bramble.state();
     let found = existing(&state, &name)?;
     Ok(Json(view(&state, &Overview::of(&state), name, found)))
 }
 
 /// PUT `/api/v1/namespaces/{name}`: changes its limits, or what its functions reach.
-pub(crate) async fn change(
-    State(controller): State<Controller>,
+async fn change(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
     body: Bytes,
@@ -102,8 +117,8 @@ pub(crate) async fn change(
         shares: changed_shares,
         egress,
         egress_allowed,
-    } = read(&body)?;
-    let mut before = existing(&controller.state(), &name)?;
+    } = read_json(&body)?;
+    let mut before = existing(&bramble.state(), &name)?;
     for (resource, amount) in changed_shares {
         let Some(amount) = amount else {
             before.shares.remove(&resource);
@@ -123,11 +138,11 @@ pub(crate) async fn change(
         name: name.clone(),
         namespace: namespace.clone(),
     });
-    let is_known = controllers_without(&controller.state(), &change).is_empty();
+    let is_known = controllers_without(&bramble.state(), &change).is_empty();
     if is_known {
-        controller.change(&user, change).await?;
+        bramble.change(&user, change).await?;
     } else {
-        put(&controller, &user, name, namespace, Expect::Present).await?;
+        save(&bramble, &user, name, namespace, Expect::Present).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -8,8 +8,21 @@ use axum::{
 use cluster::{AccessAction, access::permissions::Permission};
 use http::{HeaderMap, StatusCode};
 
-use crate::http::{ApiError, V1Error};
-use crate::{Controller, access::auth::SignedIn};
+use super::{Access, auth::Auth};
+use crate::{
+    http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, delete, get},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Access>> {
+    vec![
+        get("/api/v1/session", Allow::AnyUser, current)
+            .doc(Tag::Users, "Get the signed-in user and their permissions"),
+        get("/api/v1/sessions", Allow::AnyUser, list)
+            .doc(Tag::Users, "List your sessions. Admins see all sessions"),
+        delete("/api/v1/sessions/{id}", Allow::AnyUser, end).doc(Tag::Users, "End a session"),
+    ]
+}
 
 /// Whether `user` sees and ends what belongs to `owner`.
 pub(crate) fn may_see(state: &cluster::State, user: &str, owner: &str) -> bool {
@@ -18,15 +31,16 @@ pub(crate) fn may_see(state: &cluster::State, user: &str, owner: &str) -> bool {
 }
 
 /// GET `/api/v1/sessions`: sessions, the newest first.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Json<Vec<v1::OpenSession>> {
-    let this = controller.auth.session_in(&headers);
-    let state = controller.state();
-    let memory = controller.sync_server.memory();
-    let now = controller.clock.now();
+    let this = auth.session_in(&headers);
+    let state = bramble.state();
+    let memory = bramble.memory();
+    let now = bramble.clock.now();
     let sessions = state.sessions().iter();
     let mut sessions: Vec<_> = sessions
         .filter(|(id, session)| may_see(&state, &user, &session.user) && !memory.sessions.is_idle(**id, now))
@@ -43,20 +57,40 @@ pub(crate) async fn list(
 }
 
 /// DELETE `/api/v1/sessions/{id}`: ends a session.
-pub(crate) async fn end(
-    State(controller): State<Controller>,
+async fn end(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(id): Path<SessionId>,
 ) -> Result<StatusCode, V1Error> {
-    let state = controller.state();
+    let state = bramble.state();
     let session = state.sessions().get(&id);
     if !session.is_some_and(|session| may_see(&state, &user, &session.user)) {
         return Err(ApiError::not_found("this session has ended already").into());
     }
     drop(state);
     let ids = [id].into();
-    controller
-        .change(&user, AccessAction::CloseSessions { ids })
-        .await?;
+    bramble.change(&user, AccessAction::CloseSessions { ids }).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// GET `/api/v1/session`: the signed-in user and their permissions.
+async fn current(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Result<Json<v1::Session>, V1Error> {
+    let state = bramble.state();
+    let removed = || ApiError::with_status(StatusCode::UNAUTHORIZED, "this user was removed");
+    let role = state
+        .users()
+        .get(&user)
+        .map(|user| user.role)
+        .ok_or_else(removed)?;
+    let permissions = Permission::ALL
+        .into_iter()
+        .filter(|permission| role.may(*permission));
+    Ok(Json(v1::Session {
+        user,
+        role: role.to_string(),
+        permissions: permissions.map(|permission| permission.to_string()).collect(),
+    }))
 }

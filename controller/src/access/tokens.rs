@@ -12,14 +12,14 @@ use cluster::{
 };
 use http::{HeaderMap, Method, StatusCode};
 
-use super::sessions::may_see;
-use crate::{
-    Controller,
-    access::auth::{SignedIn, new_token},
+use super::{
+    Access,
+    auth::{Auth, new_token},
+    sessions::may_see,
 };
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, read_json},
+    leader::Bramble,
 };
 
 /// Longest name, in characters.
@@ -28,12 +28,23 @@ const MAX_NAME: usize = 63;
 /// Longest time until a token's end, in days.
 const MAX_DAYS: u32 = 3650;
 
+pub(super) fn routes() -> Vec<Route<Access>> {
+    vec![
+        get("/api/v1/tokens", Allow::AnyUser, list)
+            .doc(Tag::Users, "List your tokens. Admins see all tokens"),
+        post("/api/v1/tokens", Allow::AnyUser, create)
+            .doc(Tag::Users, "Create a token. It is shown only once")
+            .describe(|op| op.json_body::<v1::NewToken>().status(StatusCode::CREATED)),
+        delete("/api/v1/tokens/{id}", Allow::AnyUser, remove).doc(Tag::Users, "Revoke a token"),
+    ]
+}
+
 /// GET `/api/v1/tokens`: tokens, without what they are themselves.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Json<Vec<v1::Token>> {
-    let (state, now) = (controller.state(), controller.clock.wall());
+    let (state, now) = (bramble.state(), bramble.clock.wall());
     let tokens = state.tokens().iter();
     let tokens = tokens.filter(|(_, token)| may_see(&state, &user, &token.user));
     let tokens = tokens.map(|(id, token)| v1::Token {
@@ -49,22 +60,23 @@ pub(crate) async fn list(
 }
 
 /// POST `/api/v1/tokens`: creates a token, which is in this answer and nowhere else.
-pub(crate) async fn create(
-    State(controller): State<Controller>,
+async fn create(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<(StatusCode, Json<v1::CreatedToken>), V1Error> {
-    let v1::NewToken { name, days } = read(&body)?;
+    let v1::NewToken { name, days } = read_json(&body)?;
     let name = name.trim().to_owned();
     if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
         let words = "name says what the token is for, in 1 to 63 characters";
         return Err(ApiError::bad_request(words).into());
     }
-    let created = controller.clock.wall();
+    let created = bramble.clock.wall();
     let asked = days.map(|days| end(created, days)).transpose()?;
     // Whoever finds a token could otherwise keep what it opens.
-    let present = controller.auth.token_in(&headers);
+    let present = auth.token_in(&headers);
     let expires = asked
         .into_iter()
         .chain(present.and_then(|token| token.expires))
@@ -77,11 +89,11 @@ pub(crate) async fn create(
         created,
         expires,
     };
-    let _no_change = controller.auth.changing.lock().await;
+    let _no_change = auth.changing.lock().await;
     // Before that, the password may have been changed.
-    let still = controller.auth.identify(&Method::GET, &headers).await;
-    still.map_err(|error| ApiError::from_auth(error, &headers))?;
-    controller
+    let still = auth.identify(&Method::GET, &headers).await;
+    still.map_err(|error| error.for_request(&headers))?;
+    bramble
         .change(&user, AccessAction::PutToken { id, token })
         .await?;
     let created = v1::CreatedToken {
@@ -107,21 +119,19 @@ fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
 }
 
 /// DELETE `/api/v1/tokens/{id}`: removes a token.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(id): Path<SessionId>,
 ) -> Result<StatusCode, V1Error> {
-    let state = controller.state();
+    let state = bramble.state();
     let token = state.tokens().get(&id);
     if !token.is_some_and(|token| may_see(&state, &user, &token.user)) {
         return Err(ApiError::not_found("there is no such token").into());
     }
     drop(state);
     let ids = [id].into();
-    controller
-        .change(&user, AccessAction::RemoveTokens { ids })
-        .await?;
+    bramble.change(&user, AccessAction::RemoveTokens { ids }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

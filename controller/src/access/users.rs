@@ -11,24 +11,47 @@ use axum::{
 };
 use cluster::{
     AccessAction, Refusal,
-    access::{permissions::Role, users::User},
+    access::{
+        permissions::{Permission::ChangeUsers, Role},
+        users::User,
+    },
     state::command::Expect,
 };
 use http::{HeaderMap, StatusCode, header};
 
-use crate::{
-    Controller,
-    access::auth::{AuthError, SignedIn},
+use super::{
+    Access,
+    auth::{Auth, AuthError},
 };
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
+    leader::Bramble,
 };
 
 /// Longest name, in characters.
 const MAX_NAME: usize = 63;
 
 const ROLES: [Role; 4] = [Role::Admin, Role::Deployer, Role::Invoker, Role::Viewer];
+
+pub(super) fn routes() -> Vec<Route<Access>> {
+    vec![
+        put("/api/v1/session/password", Allow::AnyUser, change_own_password)
+            .doc(Tag::Users, "Change your password")
+            .describe(|op| {
+                op.json_body::<v1::NewPassword>()
+                    .returns_nothing()
+                    .status(StatusCode::NO_CONTENT)
+            }),
+        get("/api/v1/users", ChangeUsers, list).doc(Tag::Users, "List all users"),
+        post("/api/v1/users", ChangeUsers, create)
+            .doc(Tag::Users, "Add a user")
+            .describe(|op| op.json_body::<v1::NewUser>().status(StatusCode::CREATED)),
+        put("/api/v1/users/{name}", ChangeUsers, change)
+            .doc(Tag::Users, "Update a user's role, namespaces or password")
+            .describe(|op| op.json_body::<v1::UserChange>()),
+        delete("/api/v1/users/{name}", ChangeUsers, remove).doc(Tag::Users, "Remove a user"),
+    ]
+}
 
 /// Parses a role.
 fn role(text: &str) -> Result<Role, ApiError> {
@@ -60,20 +83,20 @@ fn check_name(name: &str) -> Result<(), ApiError> {
 }
 
 /// Checks and hashes a new password.
-async fn hash(controller: &Controller, headers: &HeaderMap, password: String) -> Result<String, ApiError> {
+async fn hash(auth: &Auth, headers: &HeaderMap, password: String) -> Result<String, ApiError> {
     password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.to_string()))?;
-    let hash = controller.auth.hash(password).await;
-    hash.map_err(|error| ApiError::from_auth(error, headers))
+    let hash = auth.hash(password).await;
+    hash.map_err(|error| error.for_request(headers))
 }
 
 /// Changes an existing user, by what `change` does to them. The caller holds `auth.changing`.
 async fn save(
-    controller: &Controller,
+    bramble: &Bramble,
     by: &str,
     name: &str,
     change: impl FnOnce(&mut User),
 ) -> Result<(), ApiError> {
-    let user = controller.state().users().get(name).cloned();
+    let user = bramble.state().users().get(name).cloned();
     let mut user = user.ok_or_else(|| Refusal::NoSuchUser(name.to_owned()))?;
     change(&mut user);
     let action = AccessAction::SaveUser {
@@ -81,12 +104,12 @@ async fn save(
         user,
         expect: Expect::Present,
     };
-    controller.change(by, action).await.map(drop)
+    bramble.change(by, action).await.map(drop)
 }
 
 /// GET `/api/v1/users`: every user.
-pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::User>> {
-    let state = controller.state();
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::User>> {
+    let state = bramble.state();
     let user = |(name, user): (&String, &User)| v1::User {
         name: name.clone(),
         role: user.role.to_string(),
@@ -97,21 +120,22 @@ pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::U
 }
 
 /// POST `/api/v1/users`: adds a user.
-pub(crate) async fn create(
-    State(controller): State<Controller>,
+async fn create(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
     Extension(who): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let new: v1::NewUser = read(&body)?;
+    let new: v1::NewUser = read_json(&body)?;
     check_name(&new.name)?;
     let role = role(&new.role)?;
     check_namespaces(role, new.namespaces.as_ref())?;
-    if controller.state().users().contains_key(&new.name) {
+    if bramble.state().users().contains_key(&new.name) {
         return Err(Refusal::UserExists(new.name).into());
     }
     let user = User {
-        password_hash: hash(&controller, &headers, new.password).await?,
+        password_hash: hash(&auth, &headers, new.password).await?,
         role,
         namespaces: new.namespaces,
     };
@@ -120,7 +144,7 @@ pub(crate) async fn create(
         user,
         expect: Expect::Absent,
     };
-    controller.change(&who.user, action).await?;
+    bramble.change(&who.user, action).await?;
     Ok(StatusCode::CREATED)
 }
 
@@ -135,16 +159,17 @@ fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result
 }
 
 /// PUT `/api/v1/users/{name}`: changes a user's password, role or namespaces.
-pub(crate) async fn change(
-    State(controller): State<Controller>,
+async fn change(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
     Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let change: v1::UserChange = read(&body)?;
+    let change: v1::UserChange = read_json(&body)?;
     let new_role = change.role.as_deref().map(role).transpose()?;
-    let state = controller.state();
+    let state = bramble.state();
     let present = state.users().get(&name).map(|user| user.role);
     let present = present.ok_or_else(|| Refusal::NoSuchUser(name.clone()))?;
     drop(state);
@@ -154,7 +179,7 @@ pub(crate) async fn change(
         namespaces.as_ref().and_then(Option::as_ref),
     )?;
     let new_hash = match change.password {
-        Some(password) => Some(hash(&controller, &headers, password).await?),
+        Some(password) => Some(hash(&auth, &headers, password).await?),
         None => None,
     };
     let change = |user: &mut User| {
@@ -166,59 +191,55 @@ pub(crate) async fn change(
             user.namespaces = namespaces;
         }
     };
-    let _no_other_change = controller.auth.changing.lock().await;
-    save(&controller, &who.user, &name, change).await?;
+    let _no_other_change = auth.changing.lock().await;
+    save(&bramble, &who.user, &name, change).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// DELETE `/api/v1/users/{name}`: removes a user, with their sessions and tokens.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
-    controller
+    bramble
         .change(&who.user, AccessAction::RemoveUser { name })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Checks the password that `user` wants to change.
-async fn check_old(
-    controller: &Controller,
-    headers: &HeaderMap,
-    user: &str,
-    old: &str,
-) -> Result<(), ApiError> {
-    let checked = controller.auth.check_password(user.to_owned(), old.to_owned());
+async fn check_old(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> Result<(), ApiError> {
+    let checked = auth.check_password(user.to_owned(), old.to_owned());
     match checked.await {
         Ok(_) => Ok(()),
         // Not 401 or 403: the user is signed in, and may do this.
         Err(AuthError::Invalid) => Err(ApiError::bad_request(
             "the old password is wrong: nothing was changed",
         )),
-        Err(error) => Err(ApiError::from_auth(error, headers)),
+        Err(error) => Err(error.for_request(headers)),
     }
 }
 
 /// PUT `/api/v1/session/password`: users change their own password. It ends their sessions and tokens; one who is signed in to the
 /// portal stays signed in there, in a new session.
-pub(crate) async fn change_own_password(
-    State(controller): State<Controller>,
+async fn change_own_password(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let v1::NewPassword { old, new } = read(&body)?;
-    check_old(&controller, &headers, &user, &old).await?;
-    let hash = hash(&controller, &headers, new).await?;
-    let _no_other_change = controller.auth.changing.lock().await;
+    let v1::NewPassword { old, new } = read_json(&body)?;
+    check_old(&auth, &headers, &user, &old).await?;
+    let hash = hash(&auth, &headers, new).await?;
+    let _no_other_change = auth.changing.lock().await;
     // Somebody else may have changed it before that.
-    check_old(&controller, &headers, &user, &old).await?;
-    save(&controller, &user, &user, |user| user.password_hash = hash).await?;
-    let session = match controller.auth.session_in(&headers) {
+    check_old(&auth, &headers, &user, &old).await?;
+    save(&bramble, &user, &user, |user| user.password_hash = hash).await?;
+    let session = match auth.session_in(&headers) {
         // Without a leader, the user has to sign in again: the password is changed all the same.
-        Some(_) => controller.auth.open_session(&user, &headers).await.ok(),
+        Some(_) => auth.open_session(&user, &headers).await.ok(),
         None => None,
     };
     let cookie = session.map(|session| [(header::SET_COOKIE, session.cookie())]);

@@ -21,7 +21,7 @@ use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::leader::vault::{self, VaultError};
+use crate::leader::{VaultError, cipher_key};
 
 /// Most bytes of the content in one piece: what is in memory at once, beside a line.
 const PIECE: usize = 64 << 10;
@@ -53,7 +53,7 @@ impl PassphraseKey {
     }
 
     fn of_content(&self, id: &str) -> LessSafeKey {
-        vault::key(&self.derive("content ", id))
+        cipher_key(&self.derive("content ", id))
     }
 }
 

@@ -10,7 +10,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    BackupAction, SettingsAction, backup,
+    BackupAction, SettingsAction,
+    access::permissions::Permission::ChangeNodes,
+    backup,
     settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
@@ -19,24 +21,46 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{
-    file::{Head, PassphraseKey},
+    Backups,
+    file::{BadBackup, Head, PassphraseKey},
     stick,
 };
 use crate::{
-    Controller, VaultError,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error, read},
+    access::auth::Auth,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, put, read_json},
+    leader::{Bramble, Vault, VaultError},
 };
 
 /// Shortest passphrase, in characters: as for the join key, which can be guessed offline as well.
 const SHORTEST: usize = api::settings::SHORTEST_JOIN_KEY;
 
+pub(super) fn routes() -> Vec<Route<Backups>> {
+    vec![
+        post("/api/v1/backup", ChangeNodes, create)
+            .works_without_leader()
+            .doc(Tag::Backups, "Create a backup")
+            .describe(|op| {
+                op.json_body::<v1::NewBackup>()
+                    .returns_file("application/octet-stream")
+            }),
+        post("/api/v1/restore", ChangeNodes, restore)
+            .doc(
+                Tag::Backups,
+                "Restore a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
+            )
+            .describe(|op| op.file_body("application/octet-stream")),
+        get("/api/v1/backup/settings", ChangeNodes, settings).doc(
+            Tag::Backups,
+            "Get the USB backup setting, the last USB backup, and the images that backups do not include",
+        ),
+        put("/api/v1/backup/settings", ChangeNodes, change_settings)
+            .doc(Tag::Backups, "Turn backups to USB sticks on or off")
+            .describe(|op| op.json_body::<v1::ChangeBackups>()),
+    ]
+}
+
 /// The key of a new passphrase.
-async fn new_key(
-    controller: &Controller,
-    headers: &HeaderMap,
-    passphrase: &str,
-) -> Result<PassphraseKey, ApiError> {
+async fn new_key(auth: &Auth, headers: &HeaderMap, passphrase: &str) -> Result<PassphraseKey, ApiError> {
     let letters = passphrase.trim().chars().count();
     if letters < SHORTEST {
         return Err(ApiError::bad_request(format!(
@@ -53,37 +77,39 @@ async fn new_key(
     }
     let mut salt = [0; 16];
     getrandom::fill(&mut salt).map_err(|_| VaultError::Random)?;
-    key(controller, headers, passphrase, salt).await
+    key(auth, headers, passphrase, salt).await
 }
 
 async fn key(
-    controller: &Controller,
+    auth: &Auth,
     headers: &HeaderMap,
     passphrase: &str,
     salt: [u8; 16],
 ) -> Result<PassphraseKey, ApiError> {
-    let key = controller.auth.key(passphrase, salt).await;
-    let key = key.map_err(|error| ApiError::from_auth(error, headers))?;
+    let key = auth.key(passphrase, salt).await;
+    let key = key.map_err(|error| error.for_request(headers))?;
     Ok(PassphraseKey { salt, key })
 }
 
 /// POST `/api/v1/backup`: a new backup.
-pub(crate) async fn make(
-    State(controller): State<Controller>,
+async fn create(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let v1::NewBackup { passphrase } = read(&body)?;
-    let key = new_key(&controller, &headers, &passphrase).await?;
-    let (name, file) = controller.back_up(&key).await?;
+    let v1::NewBackup { passphrase } = read_json(&body)?;
+    let key = new_key(&auth, &headers, &passphrase).await?;
+    let (name, file) = backups.back_up(&key).await?;
     let note = BackupAction::NoteBackup {
         text: "A backup was made.".to_owned(),
         node: None,
         saved: false,
     };
     // Without a leader nothing can be noted, and a backup is wanted all the more.
-    tokio::spawn(async move { _ = controller.change(&user, note).await });
+    tokio::spawn(async move { _ = bramble.change(&user, note).await });
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (
@@ -97,15 +123,16 @@ pub(crate) async fn make(
 
 /// The query of `/api/v1/restore`.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Confirmation {
+struct Confirmation {
     /// Whether to add to a bramble that is in use; without it, the answer 428 tells what would happen.
     #[serde(default)]
     confirmed: bool,
 }
 
 /// POST `/api/v1/restore`: adds what a backup holds and this bramble lacks.
-pub(crate) async fn restore(
-    State(controller): State<Controller>,
+async fn restore(
+    State(auth): State<Auth>,
+    State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(Confirmation { confirmed }): Query<Confirmation>,
     headers: HeaderMap,
@@ -122,11 +149,11 @@ pub(crate) async fn restore(
     })?;
     let length = headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    let file = controller.receive_backup(length, body).await?;
+    let file = backups.receive_backup(length, body).await?;
     let head = Head::read(&mut BufReader::new(&file))?;
-    let key = key(&controller, &headers, &passphrase, head.salt()?).await?;
+    let key = key(&auth, &headers, &passphrase, head.salt()?).await?;
     // Goes on if the client is gone: queued calls come back only together with their functions.
-    let restored = tokio::spawn(async move { controller.restore(&user, file, key, confirmed).await });
+    let restored = tokio::spawn(async move { backups.restore(&user, file, key, confirmed).await });
     let restored = restored
         .await
         .unwrap_or_else(|error| Err(ApiError::unavailable(error.to_string())));
@@ -134,8 +161,8 @@ pub(crate) async fn restore(
 }
 
 /// GET `/api/v1/backup/settings`: backups to USB sticks, and what backups lack.
-pub(crate) async fn settings(State(controller): State<Controller>) -> Json<v1::BackupSettings> {
-    let state = controller.state();
+async fn settings(State(bramble): State<Bramble>) -> Json<v1::BackupSettings> {
+    let state = bramble.state();
     let last = |last: &SavedBackup| v1::LastBackup {
         at: last.at.to_rfc3339(),
         node: last.node.clone(),
@@ -148,24 +175,24 @@ pub(crate) async fn settings(State(controller): State<Controller>) -> Json<v1::B
 }
 
 /// PUT `/api/v1/backup/settings`: switches backups to USB sticks on or off.
-pub(crate) async fn change_settings(
-    State(controller): State<Controller>,
+async fn change_settings(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(vault): State<Vault>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let v1::ChangeBackups { usb, passphrase } = read(&body)?;
+    let v1::ChangeBackups { usb, passphrase } = read_json(&body)?;
     let sticks = match (usb, passphrase) {
         (false, _) => None,
-        (true, None) if controller.state().sticks().is_some() => return Ok(StatusCode::NO_CONTENT),
+        (true, None) if bramble.state().sticks().is_some() => return Ok(StatusCode::NO_CONTENT),
         (true, None) => {
             return Err(ApiError::bad_request("choose the passphrase that opens these backups").into());
         }
         (true, Some(passphrase)) => {
-            let key = new_key(&controller, &headers, &passphrase).await?;
-            let sealed = controller
-                .vault
-                .seal_for(&controller.state(), stick::KEY_PURPOSE, &*key.key);
+            let key = new_key(&auth, &headers, &passphrase).await?;
+            let sealed = vault.seal_for(&bramble.state(), stick::KEY_PURPOSE, &*key.key);
             Some(StickBackups {
                 salt: hex(&key.salt),
                 key: sealed?,
@@ -173,8 +200,22 @@ pub(crate) async fn change_settings(
             })
         }
     };
-    controller
+    bramble
         .change(&user, SettingsAction::SetStickBackups { sticks })
         .await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+impl From<BadBackup> for ApiError {
+    fn from(error: BadBackup) -> Self {
+        match &error {
+            BadBackup::Io(cause) => {
+                Self::with_status(StatusCode::INSUFFICIENT_STORAGE, format!("{error}: {cause}"))
+            }
+            BadBackup::NoRoom { .. } => {
+                Self::with_status(StatusCode::INSUFFICIENT_STORAGE, error.to_string())
+            }
+            _ => Self::bad_request(error.to_string()),
+        }
+    }
 }

@@ -17,43 +17,47 @@ use tokio::{sync::mpsc, task::yield_now};
 use zeroize::Zeroizing;
 
 use super::{
-    About, Record,
+    About, Backups, Record,
     file::{PassphraseKey, Sealer},
     stick,
 };
-use crate::{Controller, VaultError, queue, settings::https::GIVEN_PURPOSE};
+use crate::{
+    leader::VaultError,
+    queue::places,
+    settings::https::{GIVEN_PURPOSE, open_chain},
+};
 
 /// Pieces that wait for whoever takes the backup.
 const WAITING: usize = 4;
 
-impl Controller {
+impl Backups {
     /// A new backup, sealed with `key`: the name of its file without the ending, and its content.
     pub(super) async fn back_up(&self, key: &PassphraseKey) -> Result<(String, Body), VaultError> {
-        let state = self.state();
+        let state = self.bramble.state();
         let items = backup::items(&state);
-        let name = format!("{}-{}", state.name(), self.clock.local(&state).date());
+        let name = format!("{}-{}", state.name(), self.bramble.clock.local(&state).date());
         let (mut sealer, head) = Sealer::begin(key, name.clone(), fingerprint(&items).await)?;
         let about = Record::About(About {
             bramble: state.name().to_owned(),
-            at: self.clock.wall(),
+            at: self.bramble.clock.wall(),
             revision: state.revision(),
             images: backup::images(&state),
         });
         let items = items.into_iter().map(|item| self.record(&state, item));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
-        let calls = queue::places(&state);
+        let calls = places(&state);
         // An `Arc` that is held while a command is applied costs a copy of the state.
         drop(state);
 
         let (give, take) = mpsc::channel(WAITING);
-        let controller = self.clone();
+        let queue = self.queue.clone();
         let write = async move {
             give.send(Bytes::from(head)).await.ok()?;
             for record in [about].into_iter().chain(records) {
                 send(&give, sealer.add(&line(&record))).await?;
             }
             for (call, file, place) in calls {
-                let Some(request) = controller.stored_request(&file, place).await else {
+                let Some(request) = queue.stored_request(&file, place).await else {
                     continue;
                 };
                 let request = Value::from(&request[..]);
@@ -84,7 +88,7 @@ impl Controller {
                 }
             }
             Item::Setting(SavedSetting::Certificate(given)) => {
-                Record::Certificate(self.open_chain(state, GIVEN_PURPOSE, &given)?)
+                Record::Certificate(open_chain(&self.vault, state, GIVEN_PURPOSE, &given)?)
             }
             item => Record::Item(item),
         })

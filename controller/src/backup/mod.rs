@@ -10,18 +10,64 @@
 
 mod file;
 pub(crate) mod fuzz;
-pub(crate) mod http;
+mod http;
 mod make;
 mod restore;
-pub(crate) mod stick;
+mod stick;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path, sync::Arc};
 
-use api::{Revision, Timestamp, https::KeyedChain, secrets::SecretBytes, versioned::Versioned};
+use api::{
+    Revision, Timestamp, backup::BACKUP_PATH, https::KeyedChain, secrets::SecretBytes, versioned::Versioned,
+};
 use cluster::{backup::Item, functions::secrets::SecretName, kv::Value, queue::QueuedCall};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use file::BadBackup;
+use crate::{
+    access::auth::Auth,
+    http::{NodeRoute, Route, bind, provides},
+    leader::{Bramble, Vault},
+    queue::Queue,
+};
+
+/// The handles for creating and restoring backups.
+#[derive(Clone, Debug)]
+pub(crate) struct Backups {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+    queue: Queue,
+    /// The directory for the temporary copy of a backup that is being restored.
+    dir: Arc<Path>,
+}
+
+provides!(Backups {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+});
+
+impl Backups {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, vault: &Vault, queue: &Queue, dir: &Path) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            vault: vault.clone(),
+            queue: queue.clone(),
+            dir: dir.into(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::exact(BACKUP_PATH, self, stick::serve)]
+    }
+}
 
 /// One line of the content. Values are in the clear here, since the file is sealed as a whole, and the next bramble has another key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

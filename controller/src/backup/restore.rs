@@ -24,11 +24,15 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use zeroize::Zeroizing;
 
 use super::{
-    About, Record,
+    About, Backups, Record,
     file::{BadBackup, Content, Head, PassphraseKey},
     stick,
 };
-use crate::{Controller, VaultError, http::ApiError, settings::https::GIVEN_PURPOSE};
+use crate::{
+    http::ApiError,
+    leader::VaultError,
+    settings::https::{GIVEN_PURPOSE, seal_chain},
+};
 
 /// Longest file: the requests of a full queue, and a full state beside them.
 const MAX_BYTES: u64 = 512 << 20;
@@ -173,7 +177,7 @@ fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
 }
 
 /// A file that no name leads to: it is gone when it is closed, also by a power cut.
-fn nameless(folder: &Path) -> io::Result<File> {
+fn unlinked_file(folder: &Path) -> io::Result<File> {
     fs::create_dir_all(folder)?;
     let path = folder.join(format!("restore-{:016x}", fastrand::u64(..)));
     let mut options = File::options();
@@ -187,13 +191,13 @@ fn nameless(folder: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-impl Controller {
+impl Backups {
     /// Keeps a file on the card while it is restored. It may be longer than the memory that a small Pi can spare, and it is sealed.
     pub(super) async fn receive_backup(&self, length: Option<u64>, mut body: Body) -> Result<File, ApiError> {
         let (give, mut take) = mpsc::channel::<Bytes>(WAITING);
-        let folder = self.config.queue_dir.clone();
+        let folder = self.dir.clone();
         let store = spawn_blocking(move || -> Result<File, BadBackup> {
-            let mut file = nameless(&folder)?;
+            let mut file = unlinked_file(&folder)?;
             check_room(length, free(&folder)?)?;
             while let Some(piece) = take.blocking_recv() {
                 file.write_all(&piece)?;
@@ -241,7 +245,7 @@ impl Controller {
             .await
             .unwrap_or_else(|error| Err(BadBackup::Io(io::Error::other(error))));
         let (backup, file, key) = read?;
-        let state = self.state();
+        let state = self.bramble.state();
         let mut items = Vec::new();
         for (length, record) in backup.records {
             items.extend(self.item(&state, record)?.map(|item| (length, item)));
@@ -274,12 +278,12 @@ impl Controller {
         drop(state);
         for action in &actions {
             let action = cluster::leader::admission::admit(&trial, &[], action.clone())?.action;
-            let command = Command::by_user(user, self.clock.wall(), action);
+            let command = Command::by_user(user, self.bramble.clock.wall(), action);
             trial.apply(command).into_result()?;
         }
         drop(trial);
         for action in actions {
-            self.change(user, action).await?;
+            self.bramble.change(user, action).await?;
         }
         let made = backup.about.at.to_rfc3339();
         if !changes.added.is_empty() {
@@ -290,7 +294,7 @@ impl Controller {
                 node: None,
                 saved: false,
             };
-            self.change(user, note).await?;
+            self.bramble.change(user, note).await?;
         }
         if calls > 0 {
             self.queue_calls_again(file, key, is_missing).await?;
@@ -298,7 +302,8 @@ impl Controller {
         if adds_functions {
             // From here on, another try leaves them out.
             let items = Vec::new();
-            self.change(user, BackupAction::Restore { revision, items })
+            self.bramble
+                .change(user, BackupAction::Restore { revision, items })
                 .await?;
         }
         Ok(v1::Restored {
@@ -325,7 +330,8 @@ impl Controller {
                 key: self.vault.seal_for(state, stick::KEY_PURPOSE, &key.0)?,
                 last: None,
             })),
-            Record::Certificate(given) => Item::Setting(SavedSetting::Certificate(self.seal_chain(
+            Record::Certificate(given) => Item::Setting(SavedSetting::Certificate(seal_chain(
+                &self.vault,
                 state,
                 GIVEN_PURPOSE,
                 given,
@@ -358,7 +364,7 @@ impl Controller {
             let call = take.recv().await?;
             Some((call, take))
         });
-        let queued = calls.map(|(call, request)| self.queue_again(call, request));
+        let queued = calls.map(|(call, request)| self.queue.queue_again(call, request));
         let outcomes: Vec<_> = queued.buffered(CALLS).collect().await;
         let lost = outcomes.iter().filter(|outcome| outcome.is_err()).count();
         match outcomes.into_iter().find_map(Result::err) {

@@ -1,41 +1,41 @@
 //! Answers nodes that have a USB stick: with the present backup, if sticks are to have one.
 
 use api::{
-    NodeId,
     backup::{ENDING, StickReport},
     text::unhex,
 };
-use axum::{
-    body::Body,
-    response::{IntoResponse, Response},
-};
+use axum::response::{IntoResponse, Response};
 use cluster::{Action, BackupAction, State, state::versions::controllers_without};
-use http::{Method, Request, StatusCode};
+use http::{Method, StatusCode};
 use zeroize::Zeroizing;
 
-use super::file::PassphraseKey;
-use crate::{Controller, VaultError, functions::secrets::read_request};
+use super::{Backups, file::PassphraseKey};
+use crate::{
+    http::NodeRequest,
+    leader::{Vault, VaultError},
+};
 
 /// What the key of these backups is sealed for.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 
 /// Answers the node `from`.
-pub(crate) async fn answer(controller: &Controller, from: NodeId, request: Request<Body>) -> Response {
-    if request.method() == Method::GET {
-        let key = match key(controller, &controller.state()) {
+pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
+    let from = request.from;
+    if request.http.method() == Method::GET {
+        let key = match key(&backups.vault, &backups.bramble.state()) {
             Ok(Some(key)) => key,
             Ok(None) => return StatusCode::NOT_FOUND.into_response(),
-            Err(error) => return unable(error),
+            Err(error) => return unavailable(error),
         };
-        return match controller.back_up(&key).await {
+        return match backups.back_up(&key).await {
             Ok((_, file)) => Response::new(file),
-            Err(error) => unable(error),
+            Err(error) => unavailable(error),
         };
     }
-    let Some(report) = read_request::<StickReport>(request.into_body()).await else {
+    let Ok(report) = request.decode::<StickReport>().await else {
         return StatusCode::BAD_REQUEST.into_response();
     };
-    let state = controller.state();
+    let state = backups.bramble.state();
     let note = Action::Backup(BackupAction::NoteBackup {
         text: sentence(&state.node_name(from), &report),
         node: Some(from),
@@ -44,21 +44,21 @@ pub(crate) async fn answer(controller: &Controller, from: NodeId, request: Reque
     let is_known = controllers_without(&state, &note).is_empty();
     drop(state);
     if is_known {
-        controller.sync_server.propose(note).await;
+        backups.bramble.propose_and_log(note).await;
     }
     StatusCode::NO_CONTENT.into_response()
 }
 
-fn unable(error: VaultError) -> Response {
+fn unavailable(error: VaultError) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response()
 }
 
 /// The key of these backups; `None` while they are switched off.
-fn key(controller: &Controller, state: &State) -> Result<Option<PassphraseKey>, VaultError> {
+fn key(vault: &Vault, state: &State) -> Result<Option<PassphraseKey>, VaultError> {
     let Some(sticks) = state.sticks() else {
         return Ok(None);
     };
-    let key = controller.vault.open_for(state, KEY_PURPOSE, &sticks.key)?;
+    let key = vault.open_for(state, KEY_PURPOSE, &sticks.key)?;
     let key = <[u8; 32]>::try_from(&key[..]).map(Zeroizing::new);
     let salt = unhex(&sticks.salt).and_then(|salt| salt.try_into().ok());
     match (salt, key) {

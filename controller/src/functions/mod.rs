@@ -1,10 +1,113 @@
-//! Deploys functions, and manages their source code, images and secrets.
+//! Deploys functions and manages their source code, images and secrets.
+//!
+//! - [`openfaas`]: the OpenFaaS API for functions, secrets and logs; [`list`]: the more detailed views under `/api/v1/`
+//! - [`source`], [`secrets`]: source code and secrets for the nodes that run a function
+//! - [`images`], [`registry`], [`builds`]: resolving, uploading and building images
+//! - [`store`], [`templates`]: built-in functions, and templates for new ones
 
 pub(crate) mod builds;
-pub(crate) mod images;
+mod images;
+mod list;
 pub(crate) mod openfaas;
-pub(crate) mod registry;
-pub(crate) mod secrets;
-pub(crate) mod source;
-pub(crate) mod store;
-pub(crate) mod templates;
+mod registry;
+mod secrets;
+mod source;
+mod store;
+mod templates;
+
+use std::sync::Arc;
+
+use api::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue};
+use tokio_util::sync::CancellationToken;
+use transport::Client;
+
+use crate::{
+    access::{Permits, auth::Auth},
+    http::{NodeRoute, Route, bind, provides},
+    leader::{Bramble, Vault},
+    queue::Queue,
+};
+use builds::BuildLimits;
+
+/// The handles for managing functions.
+#[derive(Clone, Debug)]
+pub(crate) struct Functions {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+    /// The client for long transfers between nodes.
+    bulk: Client,
+    queue: Queue,
+    catalogue: Arc<Catalogue>,
+    /// Limits the number of open log streams.
+    log_streams: Permits,
+    build_limits: BuildLimits,
+}
+
+provides!(Functions {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+    bulk: Client,
+    queue: Queue,
+    catalogue: Arc<Catalogue>,
+    log_streams: Permits,
+    build_limits: BuildLimits,
+});
+
+impl Functions {
+    pub(crate) fn new(
+        bramble: &Bramble,
+        auth: &Auth,
+        vault: &Vault,
+        bulk: &Client,
+        queue: &Queue,
+        catalogue: &Catalogue,
+    ) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+            queue: queue.clone(),
+            catalogue: Arc::new(catalogue.clone()),
+            log_streams: Permits::new(openfaas::logs::MAX_LOG_STREAMS),
+            build_limits: BuildLimits::default(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(
+            self,
+            [
+                openfaas::functions::routes(),
+                openfaas::secrets::routes(),
+                openfaas::logs::routes(),
+                openfaas::info::routes(),
+                list::routes(),
+                source::http::routes(),
+                images::http::routes(),
+                builds::http::routes(),
+                store::routes(),
+                templates::routes(),
+            ],
+        )
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        let (bramble, vault) = (&self.bramble, &self.vault);
+        let mut routes = images::node::node_routes(bramble, vault);
+        routes.extend([
+            NodeRoute::exact(SECRETS_PATH, &(bramble.clone(), vault.clone()), secrets::serve),
+            NodeRoute::exact(SOURCE_PATH, bramble, source::serve),
+        ]);
+        routes
+    }
+
+    /// Resolves image names while this controller is the leader, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        images::resolver::run(&self.bramble, &self.vault, stop).await;
+    }
+}

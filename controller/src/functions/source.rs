@@ -4,24 +4,21 @@ pub(crate) mod http;
 
 use ::http::StatusCode;
 use api::{
-    NodeId,
     source::{SourceAnswer, SourceRequest},
     versioned::encode,
 };
-use axum::{
-    body::Body,
-    response::{IntoResponse, Response},
-};
+use axum::response::{IntoResponse, Response};
 use cluster::functions::source::granted;
 
-use crate::{Controller, functions::secrets::read_request};
+use crate::{http::NodeRequest, leader::Bramble};
 
 /// Returns the source code of the function, if the node `from` has to run it.
-pub(crate) async fn answer(controller: &Controller, from: NodeId, body: Body) -> Response {
-    let Some(question) = read_request::<SourceRequest>(body).await else {
+pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
+    let from = request.from;
+    let Ok(question) = request.decode::<SourceRequest>().await else {
         return StatusCode::BAD_REQUEST.into_response();
     };
-    let state = controller.state();
+    let state = bramble.state();
     match granted(&state, from, &question.function) {
         Some(found) => encode(&SourceAnswer {
             version: found.version,

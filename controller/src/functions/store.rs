@@ -1,5 +1,8 @@
 //! The function store, public like other stores: `/store.json` and the icons that it refers to.
 
+use std::sync::Arc;
+
+use api::store::{Catalogue, Store};
 use axum::{
     Json,
     extract::{Path, State},
@@ -7,43 +10,36 @@ use axum::{
 };
 use http::{HeaderMap, StatusCode, header};
 
-use crate::Controller;
+use super::Functions;
+use crate::http::{Allow, Route, Tag, base_url, get};
 
-/// The store's own address in its content, if the request does not tell how the client reached it.
-const ORIGIN: &str = "http://bramble.local";
-
-/// The address at which the sender of a request with these headers reached this bramble. The node that took the request has
-/// checked them.
-pub(crate) fn origin(headers: &HeaderMap) -> String {
-    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let Some(host) = text("host") else {
-        return ORIGIN.to_owned();
-    };
-    let scheme = match text("x-forwarded-proto") {
-        Some("https") => "https",
-        _ => "http",
-    };
-    format!(
-        "{scheme}://{host}{}",
-        text("x-forwarded-prefix").unwrap_or_default()
-    )
+pub(super) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/store.json", Allow::Public, store)
+            .doc(
+                Tag::About,
+                "List the built-in functions in the OpenFaaS store format",
+            )
+            .describe(|op| op.returns::<Store>()),
+        get("/store/icons/{file}", Allow::Public, icon)
+            .doc(Tag::About, "Get a built-in function's icon")
+            .describe(|op| op.returns_file("image/svg+xml")),
+    ]
 }
 
 /// GET `/store.json`.
-pub(crate) async fn store(State(controller): State<Controller>, headers: HeaderMap) -> Response {
-    let origin = origin(&headers);
+async fn store(State(catalogue): State<Arc<Catalogue>>, headers: HeaderMap) -> Response {
+    let origin = base_url(&headers);
     let headers = [
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
         (header::CACHE_CONTROL, "no-cache"),
     ];
-    (headers, Json(controller.catalogue.store(&origin))).into_response()
+    (headers, Json(catalogue.store(&origin))).into_response()
 }
 
 /// GET `/store/icons/{name}.svg`.
-pub(crate) async fn icon(State(controller): State<Controller>, Path(file): Path<String>) -> Response {
-    let icon = file
-        .strip_suffix(".svg")
-        .and_then(|name| controller.catalogue.icon(name));
+async fn icon(State(catalogue): State<Arc<Catalogue>>, Path(file): Path<String>) -> Response {
+    let icon = file.strip_suffix(".svg").and_then(|name| catalogue.icon(name));
     match icon {
         Some(icon) => {
             let headers = [

@@ -17,9 +17,11 @@ use axum::{
 };
 use flate2::read::GzDecoder;
 use http::{HeaderMap, StatusCode, header};
+use schemars::JsonSchema;
 use serde_json::{Value, json};
 
-use super::store::origin;
+use super::Functions;
+use crate::http::{Allow, Route, Tag, base_url, get, post};
 use repository::Repository;
 
 /// Made at the first request, and the same until the program ends.
@@ -34,9 +36,36 @@ const MAX_PIECE: usize = 65_515;
 /// The end of several lines.
 const END: &str = "0000";
 
+pub(super) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/templates.json", Allow::Public, list)
+            .doc(Tag::About, "List the function templates")
+            .describe(|op| op.returns::<Value>()),
+        get("/templates/bramble.git/info/refs", Allow::Public, refs)
+            .doc(
+                Tag::About,
+                "List the refs of the template repository, for `git clone`",
+            )
+            .describe(|op| {
+                op.query::<RefsQuery>()
+                    .returns_file("application/x-git-upload-pack-advertisement")
+            }),
+        post("/templates/bramble.git/git-upload-pack", Allow::Public, fetch)
+            .works_without_leader()
+            .doc(
+                Tag::About,
+                "Send the objects of the template repository, for `git clone`",
+            )
+            .describe(|op| {
+                op.file_body("application/x-git-upload-pack-request")
+                    .returns_file("application/x-git-upload-pack-result")
+            }),
+    ]
+}
+
 /// GET `/templates.json`.
-pub(crate) async fn list(headers: HeaderMap) -> Response {
-    let repository = format!("{}/templates/bramble.git", origin(&headers));
+async fn list(headers: HeaderMap) -> Response {
+    let repository = format!("{}/templates/bramble.git", base_url(&headers));
     let entry = |template: &Template| {
         json!({
             "template": template.name,
@@ -54,7 +83,7 @@ pub(crate) async fn list(headers: HeaderMap) -> Response {
 }
 
 /// GET `/templates/bramble.git/info/refs`: what there is to clone.
-pub(crate) async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
+async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
     if query.is_none_or(|query| !query.contains("service=git-upload-pack")) {
         let words = "this repository can only be read, with `git clone`\n";
         return (StatusCode::FORBIDDEN, words).into_response();
@@ -64,7 +93,7 @@ pub(crate) async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Respo
 }
 
 /// POST `/templates/bramble.git/git-upload-pack`: refs and objects.
-pub(crate) async fn fetch(headers: HeaderMap, body: Bytes) -> Response {
+async fn fetch(headers: HeaderMap, body: Bytes) -> Response {
     let is_packed = headers
         .get(header::CONTENT_ENCODING)
         .is_some_and(|encoding| encoding.as_bytes().ends_with(b"gzip"));
@@ -154,6 +183,14 @@ fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     }
     answer.extend(END.as_bytes());
     answer
+}
+
+/// Describes the query of git's first request for OpenAPI.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct RefsQuery {
+    /// Must be `git-upload-pack`.
+    service: String,
 }
 
 #[cfg(test)]

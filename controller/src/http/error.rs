@@ -1,173 +1,86 @@
-//! Converts errors to HTTP responses: the only place that chooses status codes.
+//! Error responses in plain text or JSON. Each feature converts its own errors to an [`ApiError`] and chooses their status codes.
 
-use api::v1;
+use api::{Message, v1};
 use axum::{
     Json,
     response::{IntoResponse, Response},
 };
-use cluster::{
-    Refusal,
-    access::{permissions::Denied, shares::Exhausted},
-    state::outcome::Stale,
-};
-use http::{HeaderMap, HeaderValue, StatusCode, header};
-use raft::ProposeError;
+use http::{HeaderValue, StatusCode, header};
 
-use crate::{
-    VaultError,
-    access::auth::{AuthError, is_browser},
-    backup::BadBackup,
-};
-
-/// An error message for users, as plain text.
+/// An error response with a plain-text body. The message's id, if it has one, is sent in a header.
 #[derive(Debug)]
 pub(crate) struct ApiError {
     status: StatusCode,
-    words: String,
-    ask_for_credentials: bool,
+    message: Message,
+    asks_for_credentials: bool,
 }
 
 impl ApiError {
-    fn new(status: StatusCode, words: impl Into<String>) -> Self {
+    /// Creates an error with any status.
+    pub(crate) fn with_status(status: StatusCode, message: impl Into<Message>) -> Self {
         Self {
             status,
-            words: words.into(),
-            ask_for_credentials: false,
+            message: message.into(),
+            asks_for_credentials: false,
         }
-    }
-
-    /// An error with any status.
-    pub(crate) fn with_status(status: StatusCode, words: impl Into<String>) -> Self {
-        Self::new(status, words)
-    }
-
-    /// The status and the message, for APIs with another error format.
-    pub(crate) fn into_parts(self) -> (StatusCode, String) {
-        (self.status, self.words)
     }
 
     /// 400: the request is invalid.
-    pub(crate) fn bad_request(words: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, words)
+    pub(crate) fn bad_request(message: impl Into<Message>) -> Self {
+        Self::with_status(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// 403: the user lacks permission.
+    pub(crate) fn forbidden(message: impl Into<Message>) -> Self {
+        Self::with_status(StatusCode::FORBIDDEN, message)
     }
 
     /// 404: the requested item does not exist.
-    pub(crate) fn not_found(words: impl Into<String>) -> Self {
-        Self::new(StatusCode::NOT_FOUND, words)
+    pub(crate) fn not_found(message: impl Into<Message>) -> Self {
+        Self::with_status(StatusCode::NOT_FOUND, message)
     }
 
-    /// 409: not possible in the present state.
-    pub(crate) fn conflict(words: impl Into<String>) -> Self {
-        Self::new(StatusCode::CONFLICT, words)
+    /// 409: the request conflicts with the current state.
+    pub(crate) fn conflict(message: impl Into<Message>) -> Self {
+        Self::with_status(StatusCode::CONFLICT, message)
     }
 
-    /// 403: authenticated, but without permission.
-    pub(crate) fn forbidden(words: impl Into<String>) -> Self {
-        Self::new(StatusCode::FORBIDDEN, words)
+    /// 503: the request may succeed later.
+    pub(crate) fn unavailable(message: impl Into<Message>) -> Self {
+        Self::with_status(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 
-    /// 503: not possible at the moment.
-    pub(crate) fn unavailable(words: impl Into<String>) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, words)
-    }
-
-    /// Not authenticated. Programs are told how to sign in; browsers are not, because they would remember the
-    /// credentials.
-    pub(crate) fn from_auth(error: AuthError, headers: &HeaderMap) -> Self {
-        let status = match error {
-            AuthError::Invalid | AuthError::Token(_) => StatusCode::UNAUTHORIZED,
-            AuthError::CrossOrigin => StatusCode::FORBIDDEN,
-            AuthError::Busy => StatusCode::TOO_MANY_REQUESTS,
-            AuthError::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
-        };
-        let ask_for_credentials = error == AuthError::Invalid && !is_browser(headers);
+    /// Sets whether the response asks for HTTP Basic credentials.
+    pub(crate) fn asking_for_credentials(self, asks_for_credentials: bool) -> Self {
         Self {
-            ask_for_credentials,
-            ..Self::new(status, error.to_string())
+            asks_for_credentials,
+            ..self
         }
     }
-}
 
-impl From<Refusal> for ApiError {
-    fn from(refusal: Refusal) -> Self {
-        let status = match refusal {
-            Refusal::NoSuchFunction(_)
-            | Refusal::NoSuchNode(_)
-            | Refusal::NoSuchImage(_)
-            | Refusal::NoSuchUser(_)
-            | Refusal::NoSuchSecret(_)
-            | Refusal::NoSuchNamespace(_)
-            | Refusal::NoSuchLesson
-            | Refusal::NoSource(_) => StatusCode::NOT_FOUND,
-            Refusal::Quota(_) | Refusal::Egress { .. } => StatusCode::FORBIDDEN,
-            Refusal::NoRoomForSource => StatusCode::INSUFFICIENT_STORAGE,
-            Refusal::AlreadyExists(_)
-            | Refusal::NameTaken(_)
-            | Refusal::StillThere(_)
-            | Refusal::AlreadyFounded
-            | Refusal::SecretExists(_)
-            | Refusal::SourceChanged { .. }
-            | Refusal::AnotherKey
-            | Refusal::ModifiedByUser
-            | Refusal::Dissolved(_)
-            | Refusal::UserExists(_)
-            | Refusal::NamespaceExists(_)
-            | Refusal::LessonExists
-            | Refusal::AlreadyJoined(_)
-            | Refusal::LastAdmin(_)
-            | Refusal::NeedsPassword(_)
-            | Refusal::DefaultNamespace
-            | Refusal::TooMany { .. }
-            | Refusal::Unknown
-            | Refusal::Stale(Stale::Function(_) | Stale::Node(_) | Stale::Room(_) | Stale::Unfounded) => {
-                StatusCode::CONFLICT
-            }
-        };
-        Self::new(status, refusal.to_string())
+    /// Returns the status and the message, for APIs with a different error format.
+    pub(crate) fn into_parts(self) -> (StatusCode, Message) {
+        (self.status, self.message)
     }
 }
 
-impl From<Exhausted> for ApiError {
-    fn from(exhausted: Exhausted) -> Self {
-        Self::new(StatusCode::INSUFFICIENT_STORAGE, exhausted.to_string())
-    }
-}
-
-impl From<Denied> for ApiError {
-    fn from(denied: Denied) -> Self {
-        Self::forbidden(denied.to_string())
-    }
-}
-
-impl From<ProposeError> for ApiError {
-    fn from(error: ProposeError) -> Self {
-        if matches!(error, ProposeError::Full) {
-            return Self::new(StatusCode::INSUFFICIENT_STORAGE, error.to_string());
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let (text, id) = self.message.into_parts();
+        let mut response = (self.status, text).into_response();
+        let headers = response.headers_mut();
+        if let Some(id) = id.and_then(|id| HeaderValue::try_from(id.to_header()?).ok()) {
+            headers.insert(api::message::HEADER, id);
         }
-        Self::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("{error}; try again in a moment"),
-        )
-    }
-}
-
-impl From<VaultError> for ApiError {
-    fn from(error: VaultError) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
-    }
-}
-
-impl From<BadBackup> for ApiError {
-    fn from(error: BadBackup) -> Self {
-        match &error {
-            BadBackup::Io(cause) => Self::new(StatusCode::INSUFFICIENT_STORAGE, format!("{error}: {cause}")),
-            BadBackup::NoRoom { .. } => Self::new(StatusCode::INSUFFICIENT_STORAGE, error.to_string()),
-            _ => Self::bad_request(error.to_string()),
+        if self.asks_for_credentials {
+            let realm = HeaderValue::from_static("Basic realm=\"Restricted\"");
+            headers.insert(header::WWW_AUTHENTICATE, realm);
         }
+        response
     }
 }
 
-/// An error in the format of `/api/v1/`.
+/// An error response with a JSON body, as used below `/api/v1/`.
 #[derive(Debug)]
 pub(crate) struct V1Error(ApiError);
 
@@ -179,25 +92,50 @@ impl<E: Into<ApiError>> From<E> for V1Error {
 
 impl IntoResponse for V1Error {
     fn into_response(self) -> Response {
-        let (status, error) = self.0.into_parts();
-        (
-            status,
-            Json(v1::Error {
-                error,
-                error_i18n: None,
-            }),
-        )
-            .into_response()
+        let (status, message) = self.0.into_parts();
+        let (error, error_i18n) = message.into_parts();
+        (status, Json(v1::Error { error, error_i18n })).into_response()
     }
 }
 
-impl IntoResponse for ApiError {
-    fn into_response(self) -> Response {
-        let mut response = (self.status, self.words).into_response();
-        if self.ask_for_credentials {
-            let realm = HeaderValue::from_static("Basic realm=\"Restricted\"");
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, realm);
-        }
-        response
+#[cfg(test)]
+mod tests {
+    use api::message::HEADER;
+    use axum::body::to_bytes;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn missing() -> ApiError {
+        ApiError::not_found(api::message!(
+            "example.missing",
+            "function {name} not found",
+            name = "figlet"
+        ))
+    }
+
+    async fn body(response: Response) -> Vec<u8> {
+        to_bytes(response.into_body(), 1024).await.unwrap().into()
+    }
+
+    #[tokio::test]
+    async fn a_plain_text_error_carries_its_id_in_a_header() {
+        let response = missing().into_response();
+        let id: Value = serde_json::from_slice(response.headers()[HEADER].as_bytes()).unwrap();
+        assert_eq!(id, json!({"id": "example.missing", "args": {"name": "figlet"}}));
+        assert_eq!(body(response).await, b"function figlet not found");
+
+        let without_id = ApiError::not_found("no such image").into_response();
+        assert!(!without_id.headers().contains_key(HEADER));
+    }
+
+    #[tokio::test]
+    async fn a_json_error_carries_its_id_beside_the_text() {
+        let body = body(V1Error::from(missing()).into_response()).await;
+        let id = json!({"id": "example.missing", "args": {"name": "figlet"}});
+        assert_eq!(
+            serde_json::from_slice::<Value>(&body).unwrap(),
+            json!({"error": "function figlet not found", "error_i18n": id})
+        );
     }
 }

@@ -1,6 +1,4 @@
-//! Checks permissions before every route that is not public.
-
-use std::sync::Arc;
+//! Authenticates requests and checks the route's permission before its handler runs.
 
 use axum::{
     Json,
@@ -8,52 +6,104 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use cluster::access::permissions::Denied;
-use tokio::sync::watch;
+use cluster::access::permissions::{Denied, Permission, Role};
+use http::{HeaderMap, Method};
 
-use super::{error::ApiError, route::Access};
-use crate::{access::auth::Auth, functions::builds::http::SIGNATURE};
+use super::ApiError;
 
-/// Who may use one route.
-#[derive(Clone, Debug)]
-pub(super) struct RouteGuard {
-    pub(super) auth: Auth,
-    pub(super) state: watch::Receiver<Arc<cluster::State>>,
-    pub(super) access: Access,
+/// The name of the portal's session cookie. Gateways never pass it on to functions.
+pub const SESSION_COOKIE: &str = "bramble_session";
+
+/// The callers that may use a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Allow {
+    /// Anyone, without signing in.
+    Public,
+    /// Any signed-in user.
+    AnyUser,
+    /// Users whose role has the permission.
+    Needs(Permission),
+    /// Like `Needs`, but other users get an empty list instead of an error.
+    OrEmpty(Permission),
+    /// Like `Needs`, but also lets through any request with this signature header. The handler must verify the signature.
+    OrSigned(Permission, &'static str),
 }
 
-/// Passes on requests of users who may use the route, with [`SignedIn`](crate::access::auth::SignedIn) in their extensions, and signed
-/// ones where these count.
-pub(super) async fn guard(State(gate): State<RouteGuard>, mut request: Request, next: Next) -> Response {
-    if matches!(gate.access, Access::OrSigned(_)) && request.headers().contains_key(SIGNATURE) {
+impl Allow {
+    /// Returns the permission that users need.
+    pub(crate) fn permission(self) -> Option<Permission> {
+        match self {
+            Self::Public | Self::AnyUser => None,
+            Self::Needs(permission) | Self::OrEmpty(permission) | Self::OrSigned(permission, _) => {
+                Some(permission)
+            }
+        }
+    }
+}
+
+impl From<Permission> for Allow {
+    fn from(permission: Permission) -> Self {
+        Self::Needs(permission)
+    }
+}
+
+/// An authenticated user. The guard adds it to the request's extensions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignedIn {
+    /// The user's name.
+    pub user: String,
+}
+
+/// Identifies users for the guard.
+pub(crate) trait Authenticator: Clone + Send + Sync + 'static {
+    /// Returns the user who sent a request, or the error response for missing or invalid credentials.
+    fn authenticate(
+        &self,
+        method: &Method,
+        headers: &HeaderMap,
+    ) -> impl Future<Output = Result<SignedIn, ApiError>> + Send;
+
+    /// Returns the user's role, or `None` if the user does not exist.
+    fn role(&self, user: &str) -> Option<Role>;
+}
+
+/// Passes a request on to the handler if `allow` permits its sender.
+pub(super) async fn guard<A: Authenticator>(
+    State((auth, allow)): State<(A, Allow)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    if matches!(allow, Allow::OrSigned(_, signature) if request.headers().contains_key(signature)) {
         return next.run(request).await;
     }
-    let signed_in = match gate.auth.identify(request.method(), request.headers()).await {
+    let signed_in = match auth.authenticate(request.method(), request.headers()).await {
         Ok(signed_in) => signed_in,
-        Err(error) => return ApiError::from_auth(error, request.headers()).into_response(),
+        Err(error) => return error.into_response(),
     };
-    match allows(&gate, &signed_in.user) {
+    match check_role(&auth, allow, &signed_in.user) {
         Ok(()) => {
             request.extensions_mut().insert(signed_in);
             next.run(request).await
         }
-        Err(Denied::Role { .. }) if matches!(gate.access, Access::OrEmpty(_)) => {
-            Json::<[(); 0]>([]).into_response()
-        }
+        Err(Denied::Role { .. }) if matches!(allow, Allow::OrEmpty(_)) => Json::<[(); 0]>([]).into_response(),
         Err(denied) => ApiError::from(denied).into_response(),
     }
 }
 
-/// Whether the role of `user` may use the route. In which namespaces is checked with each change.
-fn allows(gate: &RouteGuard, user: &str) -> Result<(), Denied> {
-    let state = gate.state.borrow();
-    let role = state.users().get(user).map(|user| user.role);
-    let role = role.ok_or_else(|| Denied::Removed(user.to_owned()))?;
-    match gate.access.permission() {
+/// Checks only the user's role. Namespace restrictions are checked when a change is proposed.
+fn check_role(auth: &impl Authenticator, allow: Allow, user: &str) -> Result<(), Denied> {
+    let role = auth.role(user).ok_or_else(|| Denied::Removed(user.to_owned()))?;
+    match allow.permission() {
         Some(permission) if !role.may(permission) => Err(Denied::Role {
             role,
             needed: permission.roles(),
         }),
         _ => Ok(()),
+    }
+}
+
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        Self::forbidden(denied.to_string())
     }
 }

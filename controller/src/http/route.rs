@@ -1,6 +1,7 @@
-//! One route of the management API: its method, its path, who may use it, and its handler.
-
-use std::fmt;
+//! A route of the management API: method, path, permission, handler and description.
+//!
+//! Each file with handlers lists their routes in a `routes` function, and its feature [`bind`]s them to its state. The tests
+//! compare all routes with `tests/golden/routes.txt`.
 
 use axum::{
     Router,
@@ -9,91 +10,68 @@ use axum::{
     middleware::from_fn_with_state,
     routing::{self, MethodRouter},
 };
-use cluster::access::permissions::Permission;
 use http::Method;
 
 use super::{
-    guard::{RouteGuard, guard},
+    Allow, Authenticator, Tag,
+    guard::guard,
     openapi::{Describe, Described},
 };
-use crate::Controller;
 
-/// Longest body of a management request, in bytes, where its route has no limit of its own. A deployment with all its environment stays
-/// far below; the longest source code takes three quarters of it, if a client escapes all letters that are not English.
+/// The default limit for request bodies, in bytes. A deployment with its environment is much smaller. The largest source code uses
+/// three quarters of the limit if the client escapes every non-ASCII character.
 const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// Who may use a route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Access {
-    /// Everybody, also without signing in.
-    Public,
-    /// Every user.
-    SignedIn,
-    /// Users whose role has the permission.
-    Needs(Permission),
-    /// The same; the answer to all other users is an empty list.
-    OrEmpty(Permission),
-    /// The same, and whoever signs the request: its handler checks the signature.
-    OrSigned(Permission),
-}
-
-impl Access {
-    /// The permission that users need.
-    pub(crate) fn permission(self) -> Option<Permission> {
-        match self {
-            Self::Public | Self::SignedIn => None,
-            Self::Needs(permission) | Self::OrEmpty(permission) | Self::OrSigned(permission) => {
-                Some(permission)
-            }
-        }
-    }
-}
-
-impl From<Permission> for Access {
-    fn from(permission: Permission) -> Self {
-        Self::Needs(permission)
-    }
-}
-
-/// One method of one path.
-pub(crate) struct Route {
-    /// The method; a route for GET answers HEAD as well.
+/// Everything about a route except its handler.
+#[derive(Clone, Debug)]
+pub(crate) struct Endpoint {
+    /// The method. A GET route also serves HEAD.
     pub(crate) method: Method,
     /// The path, with parameters in braces.
     pub(crate) path: &'static str,
-    /// Who may use it.
-    pub(crate) access: Access,
-    /// Longest body, in bytes.
-    max_body: usize,
-    /// Describes it by the types of its handler.
-    pub(super) describe: Describe,
-    /// On the heap: a hundred of them would fill the stack of a node's thread.
-    handler: Box<MethodRouter<Controller>>,
+    pub(crate) allow: Allow,
+    /// The limit for request bodies, in bytes. It does not apply to handlers that stream the body.
+    pub(crate) max_body: usize,
+    /// Whether the route stays available after loss of quorum although its method is not read-only.
+    pub(crate) works_without_leader: bool,
+    /// The OpenAPI tag and summary. Only redirects to the portal have none.
+    pub(crate) doc: Option<(Tag, &'static str)>,
+    /// Describes the parameters, body and response from the handler's types.
+    pub(super) from_types: Describe,
+    /// Adds the details that the handler's types do not show.
+    pub(super) details: Describe,
 }
 
-impl fmt::Debug for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} ({:?})", self.method, self.path, self.access)
-    }
+/// A route whose handler extracts its handles from the state `S`. After [`bind`], it needs no state.
+#[derive(Debug)]
+pub(crate) struct Route<S = ()> {
+    pub(crate) endpoint: Endpoint,
+    /// Boxed, because a list of unboxed handlers would overflow the small stack of a node's thread.
+    handler: Box<MethodRouter<S>>,
 }
 
-/// Defines the constructor of routes with one method.
+/// Defines the constructor for routes with one method.
 macro_rules! constructor {
     ($name:ident, $method:ident) => {
-        #[doc = concat!("A route for ", stringify!($method), ".")]
-        pub(super) fn $name<H: Handler<T, Controller> + Described<T>, T: 'static>(
-            path: &'static str,
-            access: impl Into<Access>,
-            handler: H,
-        ) -> Route {
-            Route {
+        #[doc = concat!("Creates a ", stringify!($method), " route.")]
+        pub(crate) fn $name<H, T, S>(path: &'static str, allow: impl Into<Allow>, handler: H) -> Route<S>
+        where
+            H: Handler<T, S> + Described<T>,
+            T: 'static,
+            S: Clone + Send + Sync + 'static,
+        {
+            let endpoint = Endpoint {
                 method: Method::$method,
                 path,
-                access: access.into(),
+                allow: allow.into(),
                 max_body: MAX_BODY_BYTES,
-                describe: H::describe,
-                handler: Box::new(routing::$name(handler)),
-            }
+                works_without_leader: false,
+                doc: None,
+                from_types: H::describe,
+                details: |operation| operation,
+            };
+            let handler = Box::new(routing::$name(handler));
+            Route { endpoint, handler }
         }
     };
 }
@@ -103,37 +81,76 @@ constructor!(post, POST);
 constructor!(put, PUT);
 constructor!(delete, DELETE);
 
-impl Route {
-    /// Method and path.
-    pub(super) fn name(&self) -> String {
-        format!("{} {}", self.method, self.path)
+impl<S> Route<S> {
+    /// Lists the route in the OpenAPI document.
+    pub(crate) fn doc(mut self, tag: Tag, summary: &'static str) -> Self {
+        self.endpoint.doc = Some((tag, summary));
+        self
     }
 
-    /// Takes longer or shorter bodies than most.
-    pub(super) fn max_body(mut self, bytes: usize) -> Self {
-        self.max_body = bytes;
+    /// Documents details that the handler's types do not show, such as the type of a body that the handler parses.
+    pub(crate) fn describe(mut self, details: Describe) -> Self {
+        self.endpoint.details = details;
+        self
+    }
+
+    /// Overrides the default limit for request bodies.
+    pub(crate) fn max_body(mut self, bytes: usize) -> Self {
+        self.endpoint.max_body = bytes;
+        self
+    }
+
+    /// Keeps the route's path available after loss of quorum. The path must have no parameters.
+    pub(crate) fn works_without_leader(mut self) -> Self {
+        self.endpoint.works_without_leader = true;
         self
     }
 }
 
-/// The router of all `routes`, each behind its guard.
-pub(super) fn router(routes: Vec<Route>, controller: &Controller) -> Router<Controller> {
-    routes.into_iter().fold(Router::new(), |router, route| {
-        let limited = route.handler.layer(DefaultBodyLimit::max(route.max_body));
-        let guarded = match route.access {
-            Access::Public => limited,
-            access => {
-                let gate = RouteGuard {
-                    auth: controller.auth.clone(),
-                    state: controller.raft.watch(),
-                    access,
-                };
-                limited.route_layer(from_fn_with_state(gate, guard))
-            }
+impl Route {
+    /// Adds the route to `router`, behind its body limit and its guard.
+    pub(super) fn add_to<A: Authenticator>(self, router: Router, auth: &A) -> Router {
+        let limited = self.handler.layer(DefaultBodyLimit::max(self.endpoint.max_body));
+        let guarded = match self.endpoint.allow {
+            Allow::Public => limited,
+            allow => limited.route_layer(from_fn_with_state((auth.clone(), allow), guard::<A>)),
         };
-        router.route(route.path, guarded)
-    })
+        router.route(self.endpoint.path, guarded)
+    }
+
+    /// Replaces the handler with one that only returns `status`.
+    #[cfg(test)]
+    pub(crate) fn stubbed(mut self, status: http::StatusCode) -> Self {
+        let method = self.endpoint.method.clone().try_into().unwrap();
+        *self.handler = routing::on(method, move || async move { status });
+        self
+    }
 }
 
-#[cfg(test)]
-mod tests;
+/// Gives a feature's state to its routes, so that the routes of all features have the same type.
+pub(crate) fn bind<S: Clone + Send + Sync + 'static>(
+    state: &S,
+    routes: impl IntoIterator<Item = Vec<Route<S>>>,
+) -> Vec<Route> {
+    let bound = routes
+        .into_iter()
+        .flatten()
+        .map(|Route { endpoint, handler }| Route {
+            endpoint,
+            handler: Box::new(handler.with_state(state.clone())),
+        });
+    bound.collect()
+}
+
+/// Lets handlers extract these fields of a feature's state with `State<Handle>`.
+macro_rules! provides {
+    ($state:ty { $($field:ident: $handle:ty),+ $(,)? }) => {
+        $(impl axum::extract::FromRef<$state> for $handle {
+            fn from_ref(state: &$state) -> Self {
+                state.$field.clone()
+            }
+        })+
+    };
+}
+
+pub(crate) use provides;

@@ -1,186 +1,60 @@
 //! Requests of functions, as their nodes pass them on, and what users see of the store: `/api/v1/functions/…/kv`.
 
-use api::{FunctionName, NodeId, v1};
+use api::{FunctionName, v1};
 use axum::{
     Extension, Json,
-    body::{Body, to_bytes},
     extract::{Path, State},
-    response::{IntoResponse, Response},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
     KvAction, Refusal,
-    kv::{Change, Condition, Keys, MAX_KEY, MAX_VALUE, Refused, Write},
+    access::permissions::Permission::{ChangeFunctions, ViewFunctions},
+    kv::Keys,
 };
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
-use percent_encoding::percent_decode_str;
+use http::StatusCode;
 
-use super::{KV_ANSWER, KV_PREFIX, KvError};
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get},
+    leader::Bramble,
 };
 
-/// Answers a request of a function that the node `from` recognised.
-pub(crate) async fn answer(controller: &Controller, from: NodeId, request: Request<Body>) -> Response {
-    let answer = respond(controller, from, request).await;
-    let mut answer = answer.unwrap_or_else(KvError::into_response);
-    answer
-        .headers_mut()
-        .insert(KV_ANSWER, HeaderValue::from_static("1"));
-    answer
-}
-
-async fn respond(controller: &Controller, from: NodeId, request: Request<Body>) -> Result<Response, KvError> {
-    // Whoever reads finds what was written before, whichever controller took it.
-    if !controller.raft.is_latest().await {
-        return Err(KvError::NotLeading);
-    }
-    let (parts, body) = request.into_parts();
-    let path = parts.uri.path().strip_prefix(KV_PREFIX).unwrap_or_default();
-    let (function, key) = path.split_once('/').unwrap_or((path, ""));
-    let function = function.parse::<FunctionName>();
-    let function = function.map_err(|_| KvError::Refused(Refused::Removed))?;
-    may_ask(&controller.state(), from, &function)?;
-    let key = percent_decode_str(key).decode_utf8();
-    let key = key.map_err(|_| wrong("a key is text in UTF-8, with % and two digits for each other byte"))?;
-    if parts.method == Method::GET {
-        return read(controller.state().keys(&function), &key, &parts.uri);
-    }
-    if key.is_empty() || key.chars().count() > MAX_KEY {
-        let words = format!("name a key of up to {MAX_KEY} characters behind /kv/");
-        return Err(wrong(&words));
-    }
-    let change = match parts.method {
-        Method::PUT => {
-            let value = to_bytes(body, MAX_VALUE).await;
-            let value = value.map_err(|_| wrong("the value did not arrive whole: send it again"))?;
-            Change::Put(value.as_ref().into())
-        }
-        Method::DELETE => Change::Delete,
-        Method::POST => Change::Add(option(&parts.uri, "add").trim().parse().map_err(|_| {
-            wrong("POST adds a whole number: name it in the address, as in /kv/visits?add=1; PUT replaces a value")
-        })?),
-        _ => {
-            let words = "use GET, PUT, POST with ?add=1, or DELETE".to_owned();
-            return Err(KvError::Request(StatusCode::METHOD_NOT_ALLOWED, words));
-        }
-    };
-    let write = Write {
-        function,
-        key: key.into_owned(),
-        condition: condition(&parts.headers)?,
-        change,
-    };
-    let sum = controller.write_key(write).await?;
-    Ok(sum.map_or_else(
-        || StatusCode::NO_CONTENT.into_response(),
-        |sum| sum.to_string().into_response(),
-    ))
-}
-
-/// Refuses a node that has no replica of the function to run.
-fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
-    let mut replicas = state.replicas_on(from);
-    if replicas.any(|(_, replica)| replica.function == *function) {
-        return Ok(());
-    }
-    Err(match state.function(function) {
-        Some(_) => {
-            let words = "other replicas have taken over from this one while its node was away, and it is about to stop: call the \
-                         function again";
-            KvError::Request(StatusCode::SERVICE_UNAVAILABLE, words.to_owned())
-        }
-        None => KvError::Refused(Refused::Removed),
-    })
-}
-
-fn read(keys: Option<&Keys>, key: &str, uri: &Uri) -> Result<Response, KvError> {
-    let values = keys.map(Keys::values);
-    if key.is_empty() {
-        let prefix = option(uri, "prefix");
-        let keys = values.into_iter().flatten().map(|(key, _)| key);
-        let keys: Vec<_> = keys.filter(|key| key.starts_with(&prefix)).collect();
-        return Ok(Json(keys).into_response());
-    }
-    let Some(value) = values.and_then(|values| values.get(key)) else {
-        let words = format!("this function keeps nothing under `{key}`");
-        return Err(KvError::Request(StatusCode::NOT_FOUND, words));
-    };
-    Ok(([(header::ETAG, value.tag())], value.bytes().to_vec()).into_response())
-}
-
-fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
-    let text = |name| {
-        headers
-            .get(name)
-            .map(|value: &HeaderValue| value.to_str().unwrap_or_default())
-    };
-    match (text(header::IF_MATCH), text(header::IF_NONE_MATCH)) {
-        (None, None) => Ok(None),
-        (Some(tags), None) => Ok(Some(Condition::Is(tags.to_owned()))),
-        (None, Some("*")) => Ok(Some(Condition::Absent)),
-        _ => Err(wrong(
-            "use either If-Match with the ETag of the value that was read, or If-None-Match: * for a new key",
-        )),
-    }
-}
-
-/// An option in the address; empty without it.
-fn option(uri: &Uri, name: &str) -> String {
-    let query = uri.query().unwrap_or_default();
-    let found = form_urlencoded::parse(query.as_bytes()).find(|(known, _)| known == name);
-    found.map(|(_, value)| value.into_owned()).unwrap_or_default()
-}
-
-fn wrong(words: &str) -> KvError {
-    KvError::Request(StatusCode::BAD_REQUEST, words.to_owned())
-}
-
-impl IntoResponse for KvError {
-    fn into_response(self) -> Response {
-        let (status, wait) = match &self {
-            Self::Request(status, _) => (*status, None),
-            Self::Refused(Refused::Changed) => (StatusCode::PRECONDITION_FAILED, None),
-            Self::Refused(Refused::NoNumber | Refused::TooLarge) => (StatusCode::CONFLICT, None),
-            Self::Refused(Refused::Full | Refused::Share(_)) => (StatusCode::INSUFFICIENT_STORAGE, None),
-            Self::Refused(Refused::TooOften(wait)) => {
-                (StatusCode::TOO_MANY_REQUESTS, Some(wait.as_secs() + 1))
-            }
-            Self::Refused(Refused::Removed) => (StatusCode::FORBIDDEN, None),
-            Self::NotLeading => (StatusCode::MISDIRECTED_REQUEST, None),
-            Self::Outdated(_) => (StatusCode::NOT_IMPLEMENTED, None),
-            Self::Unconfirmed(_) => (StatusCode::SERVICE_UNAVAILABLE, None),
-        };
-        let mut response = (status, format!("{self}\n")).into_response();
-        if let Some(wait) = wait {
-            response.headers_mut().insert(header::RETRY_AFTER, wait.into());
-        }
-        if status == StatusCode::METHOD_NOT_ALLOWED {
-            let allowed = HeaderValue::from_static("GET, PUT, POST, DELETE");
-            response.headers_mut().insert(header::ALLOW, allowed);
-        }
-        response
-    }
+pub(super) fn routes() -> Vec<Route<Bramble>> {
+    vec![
+        get("/api/v1/functions/{namespace}/{name}/kv", ViewFunctions, list)
+            .doc(Tag::Functions, "List a function's stored keys"),
+        delete("/api/v1/functions/{namespace}/{name}/kv", ChangeFunctions, clear)
+            .doc(Tag::Functions, "Delete all of a function's stored values"),
+        get(
+            "/api/v1/functions/{namespace}/{name}/kv/{*key}",
+            ViewFunctions,
+            show,
+        )
+        .doc(Tag::Functions, "Get a stored value"),
+        delete(
+            "/api/v1/functions/{namespace}/{name}/kv/{*key}",
+            ChangeFunctions,
+            remove,
+        )
+        .doc(Tag::Functions, "Delete a stored value"),
+    ]
 }
 
 /// The function of a path.
-fn function(controller: &Controller, namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
+fn function(bramble: &Bramble, namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
     let name = FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.to_string()))?;
-    match controller.state().function(&name) {
+    match bramble.state().function(&name) {
         Some(_) => Ok(name),
         None => Err(Refusal::NoSuchFunction(name).into()),
     }
 }
 
 /// GET `/api/v1/functions/{namespace}/{name}/kv`: the keys that the function keeps.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<Vec<v1::KeptKey>>, V1Error> {
-    let function = function(&controller, &namespace, &name)?;
-    let state = controller.state();
+    let function = function(&bramble, &namespace, &name)?;
+    let state = bramble.state();
     let values = state.keys(&function).into_iter().flat_map(Keys::values);
     let keys = values.map(|(key, value)| v1::KeptKey {
         key: key.clone(),
@@ -190,14 +64,14 @@ pub(crate) async fn list(
 }
 
 /// GET `/api/v1/functions/{namespace}/{name}/kv/{key}`: a value.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
     Path((namespace, name, key)): Path<(String, String, String)>,
 ) -> Result<Json<v1::KeptValue>, V1Error> {
-    let function = function(&controller, &namespace, &name)?;
-    let state = controller.state();
+    let function = function(&bramble, &namespace, &name)?;
+    let state = bramble.state();
     let value = state.keys(&function).and_then(|keys| keys.values().get(&key));
-    let bytes = value.ok_or_else(|| nothing(&function, &key))?.bytes();
+    let bytes = value.ok_or_else(|| no_such_key(&function, &key))?.bytes();
     let text = std::str::from_utf8(bytes).ok();
     Ok(Json(v1::KeptValue {
         key,
@@ -206,100 +80,41 @@ pub(crate) async fn show(
     }))
 }
 
-fn nothing(function: &FunctionName, key: &str) -> ApiError {
+fn no_such_key(function: &FunctionName, key: &str) -> ApiError {
     ApiError::not_found(format!("{function} keeps nothing under `{key}`"))
 }
 
 /// DELETE `/api/v1/functions/{namespace}/{name}/kv/{key}`: deletes a value.
-pub(crate) async fn delete(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name, key)): Path<(String, String, String)>,
 ) -> Result<StatusCode, V1Error> {
-    let name = function(&controller, &namespace, &name)?;
-    let state = controller.state();
+    let name = function(&bramble, &namespace, &name)?;
+    let state = bramble.state();
     let is_there = state
         .keys(&name)
         .is_some_and(|keys| keys.values().contains_key(&key));
     drop(state);
     if !is_there {
-        return Err(nothing(&name, &key).into());
+        return Err(no_such_key(&name, &key).into());
     }
     // Every controller knows this action, or nothing would be kept.
     let key = Some(key);
-    controller
-        .change(&user, KvAction::DeleteKeys { name, key })
-        .await?;
+    bramble.change(&user, KvAction::DeleteKeys { name, key }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// DELETE `/api/v1/functions/{namespace}/{name}/kv`: deletes all that the function keeps.
-pub(crate) async fn clear(
-    State(controller): State<Controller>,
+async fn clear(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<StatusCode, V1Error> {
-    let name = function(&controller, &namespace, &name)?;
-    if controller.state().keys(&name).is_some() {
+    let name = function(&bramble, &namespace, &name)?;
+    if bramble.state().keys(&name).is_some() {
         let delete = KvAction::DeleteKeys { name, key: None };
-        controller.change(&user, delete).await?;
+        bramble.change(&user, delete).await?;
     }
     Ok(StatusCode::NO_CONTENT)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use api::{FunctionSpec, Timestamp};
-    use cluster::{Command, FunctionAction, state::command::Expect};
-
-    use super::*;
-
-    #[test]
-    fn a_replica_that_was_replaced_is_not_told_that_its_function_was_removed() {
-        let mut state = cluster::State::default();
-        let function = "env.openfaas-fn".parse().unwrap();
-        let refused = |state: &cluster::State| {
-            let refused = may_ask(state, NodeId::from_number(1), &function);
-            refused.unwrap_err().into_response().status()
-        };
-        assert_eq!(refused(&state), StatusCode::FORBIDDEN);
-        let deployment = serde_json::from_str(r#"{"service":"env","image":"bramble/env"}"#).unwrap();
-        let deploy = FunctionAction::PutFunction {
-            spec: Arc::new(FunctionSpec::check(&deployment, "").unwrap()),
-            expect: Expect::Any,
-        };
-        state.apply(Command::by_bramble(Timestamp::default(), deploy));
-        assert_eq!(refused(&state), StatusCode::SERVICE_UNAVAILABLE);
-    }
-
-    #[test]
-    fn a_condition_is_one_that_the_store_knows() {
-        let read = |headers: &[(&'static str, &'static str)]| {
-            let headers = headers.iter().map(|(name, value)| {
-                let name = http::HeaderName::from_static(name);
-                (name, HeaderValue::from_static(value))
-            });
-            condition(&headers.collect())
-        };
-        assert_eq!(read(&[]).unwrap(), None);
-        assert_eq!(read(&[("if-none-match", "*")]).unwrap(), Some(Condition::Absent));
-        let tag = Condition::Is("\"1\"".to_owned());
-        assert_eq!(read(&[("if-match", "\"1\"")]).unwrap(), Some(tag));
-        for unknown in [
-            &[("if-none-match", "\"1\"")][..],
-            &[("if-match", "*"), ("if-none-match", "*")],
-        ] {
-            assert!(read(unknown).is_err(), "{unknown:?}");
-        }
-    }
-
-    #[test]
-    fn who_has_to_wait_is_told_how_long() {
-        let wait = std::time::Duration::from_millis(1500);
-        let answer = KvError::Refused(Refused::TooOften(wait)).into_response();
-        assert_eq!(answer.status(), StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(answer.headers()[header::RETRY_AFTER], "2");
-    }
 }

@@ -7,7 +7,8 @@
 //!
 //! Writes that arrive while others are being stored are stored together afterwards: one sync of a card serves many.
 
-pub(crate) mod http;
+mod http;
+mod node;
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -27,7 +28,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::Controller;
+use crate::{
+    http::{NodeRoute, Route, bind},
+    leader::Bramble,
+};
 
 /// Path prefix on the node-to-node port at which the leader takes the requests of functions. The function's full name and
 /// the key follow: `/v1/kv/env.openfaas-fn/visits`.
@@ -81,26 +85,48 @@ struct Arrival {
 /// Takes writes in. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyValueStore {
+    bramble: Bramble,
     sender: mpsc::Sender<Arrival>,
     /// Until the controller runs. It ends with that, and so does the wait for an answer.
     receiver: Arc<Mutex<Option<mpsc::Receiver<Arrival>>>>,
 }
 
 impl KeyValueStore {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(bramble: &Bramble) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING);
         Self {
+            bramble: bramble.clone(),
             sender,
             receiver: Arc::new(Mutex::new(Some(receiver))),
         }
     }
-}
 
-impl Controller {
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(&self.bramble, [http::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::prefix(KV_PREFIX, self, node::serve)]
+    }
+
+    /// Commits writes as they arrive, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let receiver = self
+            .receiver
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if let Some(receiver) = receiver {
+            stop.run_until_cancelled(gather(self, receiver)).await;
+        }
+    }
+
     /// Makes a write of a function; returns once it is committed.
     async fn write_key(&self, write: Write) -> Answer {
         let (answer, outcome) = oneshot::channel();
-        let sent = self.kv.sender.send(Arrival { write, answer }).await;
+        let sent = self.sender.send(Arrival { write, answer }).await;
         sent.map_err(|_| KvError::NotLeading)?;
         // This controller stops, in the middle of anything.
         let stopped = |_| {
@@ -114,9 +140,9 @@ impl Controller {
     /// Makes writes together.
     async fn commit(&self, allowances: &mut Allowances, writes: &[Write]) -> Result<Vec<Answer>, KvError> {
         for _ in 0..ATTEMPTS {
-            let now = self.clock.now();
+            let now = self.bramble.clock.now();
             let (Plan { functions, answers }, outdated) = {
-                let state = self.state();
+                let state = self.bramble.state();
                 let outdated = controllers_before(&state, Release::V0_6).join(", ");
                 (plan(&state, allowances, writes, now), outdated)
             };
@@ -128,11 +154,7 @@ impl Controller {
                 return Err(KvError::Outdated(outdated));
             }
             allowances.charge(&functions, now);
-            match self
-                .raft
-                .propose(self.command(KvAction::WriteKeys { functions }))
-                .await
-            {
+            match self.bramble.propose(KvAction::WriteKeys { functions }).await {
                 Ok(Outcome::Applied(_)) => return Ok(answers.collect()),
                 // A user deleted something, or another controller has taken over.
                 Ok(Outcome::Refused(_)) => {}
@@ -150,20 +172,7 @@ impl Controller {
     }
 }
 
-/// Stores writes as they arrive, until `stop`.
-pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let receiver = controller
-        .kv
-        .receiver
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .take();
-    if let Some(receiver) = receiver {
-        stop.run_until_cancelled(gather(controller, receiver)).await;
-    }
-}
-
-async fn gather(controller: &Controller, mut receiver: mpsc::Receiver<Arrival>) {
+async fn gather(store: &KeyValueStore, mut receiver: mpsc::Receiver<Arrival>) {
     let mut allowances = Allowances::default();
     // When the commands so far would have ended, with an interval after each.
     let mut busy_until = Instant::now();
@@ -178,7 +187,7 @@ async fn gather(controller: &Controller, mut receiver: mpsc::Receiver<Arrival>) 
             waiting.push(next.answer);
         }
         busy_until = busy_until.max(Instant::now()) + INTERVAL;
-        let answers = controller.commit(&mut allowances, &writes).await;
+        let answers = store.commit(&mut allowances, &writes).await;
         let answers = answers.unwrap_or_else(|error| vec![Err(error); writes.len()]);
         for (waiting, answer) in waiting.into_iter().zip(answers) {
             // Who is gone does not hear it.

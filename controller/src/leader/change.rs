@@ -1,8 +1,10 @@
 //! Changes that users request: whether they may, whether every controller would understand it, and what comes of it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use api::{Revision, v1::UpdatePhase};
 use cluster::{
-    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, Refusal, State,
+    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, QueueAction, Refusal, State,
     access::permissions,
     state::versions::{Release, controllers_before, controllers_without},
     updates,
@@ -10,9 +12,10 @@ use cluster::{
 use http::StatusCode;
 use raft::ProposeError;
 
-use crate::{Controller, http::ApiError};
+use super::Bramble;
+use crate::http::ApiError;
 
-impl Controller {
+impl Bramble {
     /// Proposes a change requested by `user`; returns when this controller has applied it.
     pub(crate) async fn change(&self, user: &str, action: impl Into<Action>) -> Result<Revision, ApiError> {
         Ok(self.try_change(user, action.into()).await??)
@@ -63,37 +66,54 @@ impl Controller {
         );
         let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
-        let controller = self.clone();
+        let bramble = self.clone();
         // In a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls behind.
         let proposed = tokio::spawn(async move {
-            let proposed = controller.raft.propose(command).await;
+            let proposed = bramble.raft.propose(command).await;
             drop(reservation);
             if let Some(before) = before {
-                controller.delete_orphaned_calls(&before).await;
+                bramble.delete_orphaned_calls(&before).await;
             }
             proposed
         });
         let proposed = proposed.await.unwrap_or(Err(ProposeError::Unconfirmed));
-        let told = |error| not_made(error, self.card_stalls(), &self.state().node_name(self.id));
-        Ok(proposed.map_err(told)?.into_result())
+        let explain =
+            |error| explain_failure(error, self.raft.card_stalls(), &self.state().node_name(self.id));
+        Ok(proposed.map_err(explain)?.into_result())
     }
 
     /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.
     pub(crate) fn all_controllers_have(&self, version: Release) -> bool {
         let (state, members) = (self.state(), self.raft.members());
-        let update = updates::view(
-            &state,
-            &self.sync_server.memory().reports,
-            &members,
-            self.clock.now(),
-        );
+        let update = updates::view(&state, &self.memory().reports, &members, self.clock.now());
         update.phase != UpdatePhase::Running && controllers_before(&state, version).is_empty()
     }
+
+    /// Deletes the calls of the functions that existed `before`, and have been removed since. Calls that this misses, for example
+    /// because the leader is lost, are given up at their next attempt.
+    async fn delete_orphaned_calls(&self, before: &State) {
+        let state = self.state();
+        let was_removed = |name| before.function(name).is_some() && state.function(name).is_none();
+        let orphans = state
+            .queue()
+            .calls()
+            .filter(|(_, call, _)| was_removed(&call.function));
+        let orphans: BTreeSet<u64> = orphans.map(|(number, ..)| number).collect();
+        if !orphans.is_empty() {
+            _ = self.propose(delete_calls(orphans)).await;
+        }
+    }
+}
+
+/// Returns the action that deletes these calls.
+pub(crate) fn delete_calls(done: BTreeSet<u64>) -> Action {
+    let failed = BTreeMap::new();
+    Action::Queue(QueueAction::SettleCalls { done, failed })
 }
 
 /// Tells why a change was not made. If this Pi's card is the reason, that says which Pi it is in, `name`: whoever asked may be in front
 /// of another one.
-fn not_made(error: ProposeError, card_stalls: bool, name: &str) -> ApiError {
+fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiError {
     let (status, words) = match error {
         ProposeError::Full => (
             StatusCode::INSUFFICIENT_STORAGE,
@@ -130,14 +150,14 @@ mod tests {
 
     #[test]
     fn a_card_that_keeps_a_change_from_being_made_is_named() {
-        let told = |error, card_stalls| not_made(error, card_stalls, "window").into_parts();
-        let (status, words) = told(ProposeError::Full, false);
+        let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
+        let (status, words) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);
         assert!(words.starts_with("the card of window is full"), "{words}");
-        let (status, words) = told(ProposeError::Unconfirmed, true);
+        let (status, words) = explain(ProposeError::Unconfirmed, true);
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(words.starts_with("the card of window does not answer"), "{words}");
-        let (_, words) = told(ProposeError::Unconfirmed, false);
+        let (_, words) = explain(ProposeError::Unconfirmed, false);
         assert!(words.starts_with("too few controllers"), "{words}");
     }
 

@@ -1,7 +1,87 @@
-//! The leader's core: the sync server, the reconciler, and proposing changes.
+//! The core that every other feature builds on: the replicated state, the leadership and the leader's memory.
+//!
+//! - [`bramble`], [`change`]: the [`Bramble`] handle, which reads the state and proposes changes
+//! - [`reconciler`]: the loop that plans replicas; [`periodic`]: the driver for other features' leader loops
+//! - [`sync_server`]: receives agents' reports and returns their orders
+//! - [`vault`], [`key`]: encryption of secrets, and distribution of the key
 
-pub(crate) mod change;
-pub(crate) mod clock;
-pub(crate) mod reconciler;
+mod bramble;
+mod change;
+mod claims;
+mod clock;
+mod errors;
+mod http;
+mod key;
+mod periodic;
+mod reconciler;
+mod standstill;
 pub(crate) mod sync_server;
-pub(crate) mod vault;
+mod uploads;
+mod vault;
+
+use api::secrets::KEY_PATH;
+use tokio_util::sync::CancellationToken;
+use transport::Client;
+
+use crate::http::{NodeRoute, Route, bind, provides};
+
+pub(crate) use bramble::Bramble;
+pub(crate) use change::delete_calls;
+pub(crate) use clock::Clock;
+pub use http::RAFT_PREFIX;
+pub(crate) use periodic::{LeaderTask, run_while_leading};
+pub(crate) use standstill::Noticed;
+pub(crate) use uploads::{ask_node, upload};
+pub use vault::VaultError;
+pub(crate) use vault::{Vault, cipher_key};
+
+/// The handles that the leader's core routes and loops use.
+#[derive(Clone, Debug)]
+pub(crate) struct Leader {
+    bramble: Bramble,
+    vault: Vault,
+    /// The client for long transfers between nodes.
+    bulk: Client,
+}
+
+provides!(Leader { bramble: Bramble });
+
+impl Leader {
+    pub(crate) fn new(bramble: &Bramble, vault: &Vault, bulk: &Client) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![
+            NodeRoute::prefix(RAFT_PREFIX, &self.bramble, http::raft_call),
+            NodeRoute::exact(
+                KEY_PATH,
+                &(self.bramble.clone(), self.vault.clone()),
+                key::hand_over,
+            ),
+        ]
+    }
+
+    /// Runs the reconciler and fetches the encryption key if necessary, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        tokio::join!(
+            Box::pin(reconciler::run(&self.bramble, stop)),
+            Box::pin(key::fetch_if_missing(
+                &self.bramble,
+                &self.vault,
+                &self.bulk,
+                stop
+            )),
+        );
+    }
+}

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use raft::{Leadership, Raft};
+use raft::Leadership;
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval},
@@ -13,7 +13,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::leader::{clock::Clock, sync_server::SyncServer};
+use super::Bramble;
 
 /// Time between passes without a change: silent nodes are detected by a pass.
 const TICK: Duration = Duration::from_millis(250);
@@ -23,9 +23,9 @@ const TICK: Duration = Duration::from_millis(250);
 const MAX_PLANS_AT_ONCE: u32 = 16;
 
 /// Runs until `stop`, then checkpoints the last counts.
-pub(crate) async fn run(sync_server: &SyncServer, raft: &Raft, clock: Clock, stop: CancellationToken) {
-    let mut state = raft.watch();
-    let mut leadership = raft.leadership();
+pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
+    let mut state = bramble.raft.watch();
+    let mut leadership = bramble.raft.leadership();
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut led_in_term = None;
@@ -36,25 +36,25 @@ pub(crate) async fn run(sync_server: &SyncServer, raft: &Raft, clock: Clock, sto
             _ = tick.tick() => plans = 0,
             changed = state.changed(), if plans < MAX_PLANS_AT_ONCE => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
-            () = sync_server.wake.notified() => {}
+            () = bramble.wake.notified() => {}
         }
         let term = leading_term(&leadership);
         if term != led_in_term {
             if term.is_some() {
                 info!(term, "leads the bramble");
-                sync_server.clear();
+                bramble.reset_memory();
             }
             led_in_term = term;
         }
-        if term.is_some() && !sync_server.standstill.is_on() {
+        if term.is_some() && !bramble.standstill.is_on() {
             plans += 1;
-            pass(sync_server, raft, &mut state, clock).await;
+            pass(bramble, &mut state).await;
         }
     }
     if leading_term(&leadership).is_some() {
-        let checkpoint = sync_server.memory().totals.checkpoint(&raft.watch().borrow());
+        let checkpoint = bramble.memory().totals.checkpoint(&bramble.state());
         if let Some(checkpoint) = checkpoint {
-            sync_server.propose(checkpoint).await;
+            bramble.propose_and_log(checkpoint).await;
         }
     }
 }
@@ -65,18 +65,13 @@ fn leading_term(leadership: &watch::Receiver<Leadership>) -> Option<u64> {
 }
 
 /// One pass over the whole state, and the resulting proposals.
-async fn pass(
-    sync_server: &SyncServer,
-    raft: &Raft,
-    state: &mut watch::Receiver<Arc<cluster::State>>,
-    clock: Clock,
-) {
+async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>>) {
     // Released before anything is proposed: an `Arc` held while a command is applied costs a copy of the state.
     let actions = {
         let state = state.borrow_and_update().clone();
-        sync_server.memory().pass(&state, raft.id(), clock.now())
+        bramble.memory().pass(&state, bramble.id, bramble.clock.now())
     };
     for action in actions {
-        sync_server.propose(action).await;
+        bramble.propose_and_log(action).await;
     }
 }

@@ -16,7 +16,7 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundK
 use transport::Authority;
 use zeroize::Zeroizing;
 
-use crate::functions::images::credentials::OpenSecret;
+use crate::http::ApiError;
 
 /// Purpose bound to the sealed key of the bramble, so that nothing else can be put in its place.
 const KEY_PURPOSE: &str = "the key of this bramble";
@@ -63,7 +63,7 @@ impl Vault {
     pub(crate) fn new(node: NodeId, own: &[u8; 32]) -> Self {
         Self {
             node,
-            own: Arc::new(key(own)),
+            own: Arc::new(cipher_key(own)),
             opened: Arc::default(),
         }
     }
@@ -166,22 +166,14 @@ impl Vault {
         let closed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
         let bytes = open(&self.own, closed, KEY_PURPOSE)?;
         let bytes: &[u8; 32] = bytes.as_slice().try_into().map_err(|_| VaultError::Sealed)?;
-        let key = Arc::new(key(bytes));
+        let key = Arc::new(cipher_key(bytes));
         *opened = Some((keyring.id.clone(), Arc::clone(&key)));
         Ok(key)
     }
 }
 
-impl OpenSecret for Vault {
-    fn open(&self, state: &State, namespace: &str, name: &str) -> Option<Zeroizing<Vec<u8>>> {
-        Self::open(self, state, &SecretName::new(namespace, name))
-            .ok()
-            .flatten()
-    }
-}
-
 /// The key of these bytes.
-pub(crate) fn key(bytes: &[u8; 32]) -> LessSafeKey {
+pub(crate) fn cipher_key(bytes: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, bytes).expect("32 bytes are a key"))
 }
 
@@ -215,6 +207,12 @@ fn open(key: &LessSafeKey, sealed: &Sealed, purpose: &str) -> Result<Zeroizing<V
     let length = opened.len();
     value.truncate(length);
     Ok(value)
+}
+
+impl From<VaultError> for ApiError {
+    fn from(error: VaultError) -> Self {
+        Self::unavailable(error.to_string())
+    }
 }
 
 #[cfg(test)]

@@ -9,21 +9,20 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{FunctionAction, LessonAction, lessons::Lesson};
+use cluster::{FunctionAction, LessonAction, access::permissions::Permission::Teach, lessons::Lesson};
 use futures_util::future::join_all;
 use http::{StatusCode, header};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{
-    codes,
+    Lessons, codes,
     copies::{Share, copies},
     export,
 };
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error, read},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
+    leader::Bramble,
 };
 
 /// What each pupil may use if the teacher does not say: several functions at a time in any language, and little enough for thirty
@@ -38,40 +37,58 @@ const USUAL_QUOTA: Quota = Quota {
 /// Longest title, in characters.
 const MAX_TITLE: usize = 60;
 
+pub(super) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        get("/api/v1/lessons", Teach, list).doc(Tag::Lessons, "List all lessons"),
+        post("/api/v1/lessons", Teach, start)
+            .doc(Tag::Lessons, "Start a lesson")
+            .describe(|op| op.json_body::<v1::NewLesson>().status(StatusCode::CREATED)),
+        get("/api/v1/lessons/{code}", Teach, show).doc(Tag::Lessons, "Get a lesson and its pupils"),
+        delete("/api/v1/lessons/{code}", Teach, end)
+            .doc(Tag::Lessons, "End a lesson, and keep or remove the pupils' work"),
+        put("/api/v1/lessons/{code}/pause", Teach, pause)
+            .doc(Tag::Lessons, "Pause or resume a lesson")
+            .describe(|op| op.json_body::<v1::PauseLesson>()),
+        post("/api/v1/lessons/{code}/copy", Teach, copy)
+            .doc(Tag::Lessons, "Copy a function's source code to every pupil")
+            .describe(|op| op.json_body::<v1::CopyFunction>()),
+        get("/api/v1/lessons/{code}/export", Teach, export)
+            .doc(Tag::Lessons, "Download the pupils' work as an archive")
+            .describe(|op| op.returns_file("application/x-tar")),
+    ]
+}
+
 fn no_such_lesson() -> ApiError {
     ApiError::not_found("there is no such lesson: it may have ended")
 }
 
-fn lesson(controller: &Controller, code: &str) -> Result<v1::Lesson, ApiError> {
-    let lessons = cluster::lessons::view::all(&controller.state());
+fn lesson(bramble: &Bramble, code: &str) -> Result<v1::Lesson, ApiError> {
+    let lessons = cluster::lessons::view::all(&bramble.state());
     let lesson = lessons.into_iter().find(|lesson| lesson.code == code);
     lesson.ok_or_else(no_such_lesson)
 }
 
 /// GET `/api/v1/lessons`: all lessons with their pupils.
-pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Lesson>> {
-    Json(cluster::lessons::view::all(&controller.state()))
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Lesson>> {
+    Json(cluster::lessons::view::all(&bramble.state()))
 }
 
 /// GET `/api/v1/lessons/{code}`: one lesson.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
-    Path(code): Path<String>,
-) -> Result<Json<v1::Lesson>, V1Error> {
-    Ok(Json(lesson(&controller, &code)?))
+async fn show(State(bramble): State<Bramble>, Path(code): Path<String>) -> Result<Json<v1::Lesson>, V1Error> {
+    Ok(Json(lesson(&bramble, &code)?))
 }
 
 /// POST `/api/v1/lessons`: begins a lesson. One without a title has a number: everybody sees titles, and its code opens it.
-pub(crate) async fn start(
-    State(controller): State<Controller>,
+async fn start(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<(StatusCode, Json<v1::Lesson>), V1Error> {
-    let v1::NewLesson { title, quota } = read(&body)?;
+    let v1::NewLesson { title, quota } = read_json(&body)?;
     if title.chars().count() > MAX_TITLE {
         return Err(ApiError::bad_request(format!("a title has at most {MAX_TITLE} letters")).into());
     }
-    let state = controller.state();
+    let state = bramble.state();
     let mut codes = iter::repeat_with(codes::draw);
     let code = codes.find(|code| !state.lessons().contains_key(code));
     let code = code.expect("there are more codes than lessons");
@@ -83,7 +100,7 @@ pub(crate) async fn start(
     drop(state);
     let lesson = Lesson {
         title,
-        began: controller.clock.wall(),
+        began: bramble.clock.wall(),
         by: user.clone(),
         quota: quota.map_or(USUAL_QUOTA, read_quota),
         is_paused: false,
@@ -92,8 +109,8 @@ pub(crate) async fn start(
         code: code.clone(),
         lesson,
     };
-    controller.change(&user, action).await?;
-    Ok((StatusCode::CREATED, Json(self::lesson(&controller, &code)?)))
+    bramble.change(&user, action).await?;
+    Ok((StatusCode::CREATED, Json(self::lesson(&bramble, &code)?)))
 }
 
 /// A title that no other lesson has.
@@ -114,15 +131,15 @@ fn read_quota(written: v1::Quota) -> Quota {
 }
 
 /// PUT `/api/v1/lessons/{code}/pause`: pauses a lesson, or goes on with it.
-pub(crate) async fn pause(
-    State(controller): State<Controller>,
+async fn pause(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let v1::PauseLesson { paused } = read(&body)?;
+    let v1::PauseLesson { paused } = read_json(&body)?;
     let action = LessonAction::PauseLesson { code, paused };
-    controller.change(&user, action).await?;
+    bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -139,34 +156,34 @@ enum Work {
 
 /// The query of DELETE `/api/v1/lessons/{code}`.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Ending {
+struct Ending {
     #[serde(default)]
     work: Work,
 }
 
 /// DELETE `/api/v1/lessons/{code}`: ends a lesson.
-pub(crate) async fn end(
-    State(controller): State<Controller>,
+async fn end(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
     Query(Ending { work }): Query<Ending>,
 ) -> Result<StatusCode, V1Error> {
     let keep = matches!(work, Work::Keep);
-    controller
+    bramble
         .change(&user, LessonAction::EndLesson { code, keep })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// POST `/api/v1/lessons/{code}/copy`: gives each pupil a copy of a function with source code.
-pub(crate) async fn copy(
-    State(controller): State<Controller>,
+async fn copy(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
     body: Bytes,
 ) -> Result<Json<v1::Copied>, V1Error> {
-    let v1::CopyFunction { function: name } = read(&body)?;
-    let state = controller.state();
+    let v1::CopyFunction { function: name } = read_json(&body)?;
+    let state = bramble.state();
     if !state.lessons().contains_key(&code) {
         return Err(no_such_lesson().into());
     }
@@ -186,32 +203,29 @@ pub(crate) async fn copy(
     let copies = copies(&state, &code, &function.spec, source);
     let source = Arc::clone(&source.source);
     drop(state);
-    let (controller, user, source) = (&controller, &user, &source);
+    let (bramble, user, source) = (&bramble, &user, &source);
     let shares = copies.into_iter().map(|(pupil, share)| async move {
         let Share::Deploy { spec, expect } = share else {
             return (pupil, None);
         };
         let source = Arc::clone(source);
         let action = FunctionAction::DeploySource { spec, source, expect };
-        (pupil, Some(controller.change(user, action).await))
+        (pupil, Some(bramble.change(user, action).await))
     });
     let mut answer = v1::Copied::default();
     for (pupil, copied) in join_all(shares).await {
         match copied {
             None => answer.kept.push(pupil),
             Some(Ok(_)) => answer.copied += 1,
-            Some(Err(error)) => _ = answer.refused.insert(pupil, error.into_parts().1),
+            Some(Err(error)) => _ = answer.refused.insert(pupil, error.into_parts().1.into()),
         }
     }
     Ok(Json(answer))
 }
 
 /// GET `/api/v1/lessons/{code}/export`: the functions of all pupils as files, in a tar archive.
-pub(crate) async fn export(
-    State(controller): State<Controller>,
-    Path(code): Path<String>,
-) -> Result<Response, V1Error> {
-    let (state, now) = (controller.state(), controller.clock.wall());
+async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Result<Response, V1Error> {
+    let (state, now) = (bramble.state(), bramble.clock.wall());
     if !state.lessons().contains_key(&code) {
         return Err(no_such_lesson().into());
     }

@@ -13,17 +13,29 @@ use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
 
 use super::{
-    codes,
-    seats::{Seat, read_name},
+    Lessons, codes,
+    seats::{Joins, Seat, read_name},
 };
 use crate::{
-    Controller, Visitor,
-    access::auth::{AuthError, is_same_origin},
-    http::{ApiError, V1Error, read},
+    access::{
+        CodeRateLimiter, Visitor,
+        auth::{Auth, AuthError, is_same_origin},
+    },
+    http::{Allow, ApiError, Route, Tag, V1Error, get, post, read_json},
+    leader::Bramble,
 };
 
+pub(super) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        post("/api/v1/join", Allow::Public, join)
+            .doc(Tag::Lessons, "Join a lesson with its code and a first name")
+            .describe(|op| op.json_body::<v1::Join>().returns::<v1::Joined>()),
+        get("/join", Allow::Public, page),
+    ]
+}
+
 /// GET `/join`: to the page for pupils. This address is short enough to be typed.
-pub(crate) async fn page(RawQuery(query): RawQuery) -> Redirect {
+async fn page(RawQuery(query): RawQuery) -> Redirect {
     let query = query.unwrap_or_default();
     // What else an address may have, no header takes.
     let query: String = query.chars().filter(char::is_ascii_graphic).collect();
@@ -32,26 +44,26 @@ pub(crate) async fn page(RawQuery(query): RawQuery) -> Redirect {
 
 /// POST `/api/v1/join`: opens a session for a pupil, who may be new or come back; 409 if the name is taken and nobody says to be that
 /// pupil.
-pub(crate) async fn join(
-    State(controller): State<Controller>,
+async fn join(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(limiter): State<CodeRateLimiter>,
+    State(joins): State<Joins>,
     visitor: Option<Extension<Visitor>>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
     // Browsers send it with every POST, programs do not.
     if headers.contains_key(header::ORIGIN) && !is_same_origin(&headers) {
-        return Err(ApiError::from_auth(AuthError::CrossOrigin, &headers).into());
+        return Err(AuthError::CrossOrigin.for_request(&headers).into());
     }
-    let v1::Join { code, name, again } = read(&body)?;
-    let state = controller.state();
+    let v1::Join { code, name, again } = read_json(&body)?;
+    let state = bramble.state();
     let typed = codes::plain(&code);
     let mut known = state.lessons().keys();
     let code = known.find(|code| codes::plain(code) == typed).cloned();
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    if !controller
-        .code_rate_limiter
-        .lets_enter(from, Instant::now(), code.is_some())
-    {
+    if !limiter.lets_enter(from, Instant::now(), code.is_some()) {
         return Err(ApiError::with_status(
             StatusCode::TOO_MANY_REQUESTS,
             "too many wrong codes came from your address: wait a minute",
@@ -63,7 +75,7 @@ pub(crate) async fn join(
     })?;
     let name = read_name(&name).map_err(ApiError::bad_request)?;
     // Kept until this controller has applied the command.
-    let (seat, _kept) = controller.joins.seat(&state, &code, &name);
+    let (seat, _kept) = joins.seat(&state, &code, &name);
     let (namespace, pupil) = match seat {
         Seat::Taken { pupil, .. } if !again => {
             let words = format!(
@@ -78,16 +90,11 @@ pub(crate) async fn join(
     drop(state);
     // A password that they are given at this moment ends the session, or keeps it from beginning.
     let _no_change = match is_user {
-        true => Some(controller.auth.changing.lock().await),
+        true => Some(auth.changing.lock().await),
         false => None,
     };
     let has_password = |user: &User| !user.is_pupil();
-    if controller
-        .state()
-        .users()
-        .get(&namespace)
-        .is_some_and(has_password)
-    {
+    if bramble.state().users().get(&namespace).is_some_and(has_password) {
         return Err(ApiError::forbidden(format!(
             "{} has a password by now: sign in with it, as {namespace}, or choose another name",
             pupil.name
@@ -95,24 +102,22 @@ pub(crate) async fn join(
         .into());
     }
     let user = namespace.clone();
-    let opened = controller
-        .auth
-        .open_session_by(&headers, |id, client| match is_user {
-            true => Action::Access(AccessAction::OpenSession { id, user, client }),
-            false => Action::Lesson(LessonAction::JoinLesson {
-                code,
-                namespace: user,
-                pupil,
-                session: Some(id),
-                client,
-            }),
-        });
+    let opened = auth.open_session_by(&headers, |id, client| match is_user {
+        true => Action::Access(AccessAction::OpenSession { id, user, client }),
+        false => Action::Lesson(LessonAction::JoinLesson {
+            code,
+            namespace: user,
+            pupil,
+            session: Some(id),
+            client,
+        }),
+    });
     let token = opened.await?.map_err(|refusal| match refusal {
         // Other refusals mean that the name is taken.
         Refusal::TooMany { .. } => ApiError::forbidden(refusal.to_string()),
         refusal => refusal.into(),
     })?;
-    let function = last_written(&controller.state(), &namespace);
+    let function = last_written(&bramble.state(), &namespace);
     let joined = v1::Joined { namespace, function };
     Ok(([(header::SET_COOKIE, token.cookie())], Json(joined)).into_response())
 }

@@ -1,17 +1,52 @@
-//! Lessons: a class joins with a code, and each pupil has a namespace of their own (docs/teaching/lessons.md).
+//! Lessons: a class joins with a code, and each pupil gets a namespace (docs/teaching/lessons.md).
 //!
-//! - `http`: the teacher's routes, below `/api/v1/lessons`
-//! - `join`: `/api/v1/join`, where pupils come in
-//! - `codes`, `seats`, `copies`, `export`, pure: codes of two words, the namespaces of pupils, who gets a copy of a function, all work as
-//!   files
+//! - [`http`]: the teacher's routes; [`join`]: the pupils' routes
+//! - [`codes`], [`seats`], [`copies`], [`export`]: pure logic for lesson codes, pupils' namespaces, copying a function and exporting work
 //!
-//! Not here: what a pupil may change and use (`cluster`), the pages (`web`).
+//! `cluster` enforces what pupils may change and use.
 
 mod codes;
 mod copies;
 mod export;
-pub(crate) mod http;
-pub(crate) mod join;
+mod http;
+mod join;
 mod seats;
 
-pub(crate) use seats::Joins;
+use crate::{
+    access::{CodeRateLimiter, auth::Auth},
+    http::{Route, bind, provides},
+    leader::Bramble,
+};
+use seats::Joins;
+
+/// The handles for running lessons.
+#[derive(Clone, Debug)]
+pub(crate) struct Lessons {
+    bramble: Bramble,
+    auth: Auth,
+    limiter: CodeRateLimiter,
+    joins: Joins,
+}
+
+provides!(Lessons {
+    bramble: Bramble,
+    auth: Auth,
+    limiter: CodeRateLimiter,
+    joins: Joins,
+});
+
+impl Lessons {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, limiter: &CodeRateLimiter) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            limiter: limiter.clone(),
+            joins: Joins::default(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes(), join::routes()])
+    }
+}

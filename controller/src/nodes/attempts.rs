@@ -1,10 +1,22 @@
 //! Limits the notices about rejected peers in the activity list: each kind only once in a while, and not too many,
 //! since every line is written to the controllers' cards. Pure: time is passed in.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
-use api::sync::{RejectedPeer, Wanted};
+use api::{
+    NodeId,
+    sync::{RejectedPeer, Wanted},
+};
+use cluster::{Action, NodeAction};
 use tokio::time::Instant;
+use tracing::info;
+
+use super::waiting_nodes::MAX_WAITING;
+use crate::leader::Bramble;
 
 /// Time before the same notice is repeated.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
@@ -14,17 +26,20 @@ const MOST: usize = 12;
 
 /// The latest notices.
 #[derive(Debug, Default)]
-pub(crate) struct NoticeLimiter(Vec<(Instant, RejectedPeer)>);
+struct NoticeLimiter(Vec<(Instant, RejectedPeer)>);
 
 impl NoticeLimiter {
     /// The notice about a peer rejected at `now`, unless the limit suppresses it.
-    pub(crate) fn tell(&mut self, rejected_peer: &RejectedPeer, now: Instant) -> Option<String> {
+    fn notice(&mut self, rejected_peer: &RejectedPeer, now: Instant) -> Option<String> {
         let RejectedPeer {
             from, wanted, why, ..
         } = rejected_peer;
-        self.0.retain(|(told, _)| now.duration_since(*told) < AGAIN_AFTER);
-        let same = |told: &RejectedPeer| (&told.from, &told.wanted, &told.why) == (from, wanted, why);
-        let is_known = self.0.iter().any(|(_, told)| same(told));
+        self.0
+            .retain(|(recorded, _)| now.duration_since(*recorded) < AGAIN_AFTER);
+        let same = |recorded: &RejectedPeer| {
+            (&recorded.from, &recorded.wanted, &recorded.why) == (from, wanted, why)
+        };
+        let is_known = self.0.iter().any(|(_, recorded)| same(recorded));
         if is_known || self.0.len() >= MOST {
             return None;
         }
@@ -38,6 +53,44 @@ impl NoticeLimiter {
             Wanted::Trust => ("A bramble", "trusted"),
         };
         Some(format!("{who} at {from} was not {what}: {why}.{more}"))
+    }
+}
+
+/// Records rejected peers in the activity list. Clones share the limits.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RejectedPeers(Arc<Mutex<Recorded>>);
+
+#[derive(Debug, Default)]
+struct Recorded {
+    limiter: NoticeLimiter,
+    /// The removed or refused nodes that have already been recorded.
+    excluded: BTreeSet<NodeId>,
+}
+
+impl RejectedPeers {
+    /// Records a peer that this or another node rejected, if this controller is the leader and the limits allow it.
+    pub(crate) fn record(&self, bramble: &Bramble, rejected_peer: &RejectedPeer) {
+        if !bramble.is_leader() {
+            return;
+        }
+        let excluded = rejected_peer.node.filter(|node| {
+            let state = bramble.state();
+            state.is_removed(*node) || state.is_refused(*node)
+        });
+        let text = {
+            let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            // Removed nodes keep retrying, so record each one only once.
+            if let Some(node) = excluded
+                && (recorded.excluded.len() >= MAX_WAITING || !recorded.excluded.insert(node))
+            {
+                return;
+            }
+            recorded.limiter.notice(rejected_peer, Instant::now())
+        };
+        let Some(text) = text else { return };
+        info!(from = %rejected_peer.from, why = rejected_peer.why, "refused an attempt to join");
+        let (bramble, action) = (bramble.clone(), Action::Node(NodeAction::NoteAttempt { text }));
+        tokio::spawn(async move { bramble.propose_and_log(action).await });
     }
 }
 
@@ -57,22 +110,24 @@ mod tests {
 
     #[test]
     fn each_of_a_kind_is_told_once_in_ten_minutes() {
-        let (mut told, now) = (NoticeLimiter::default(), Instant::now());
+        let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let another = at(9, "the join key is another");
         assert_eq!(
-            told.tell(&another, now).unwrap(),
+            limiter.notice(&another, now).unwrap(),
             "A node at 192.168.1.9 was not admitted: the join key is another."
         );
-        assert_eq!(told.tell(&another, now), None);
+        assert_eq!(limiter.notice(&another, now), None);
         assert!(
-            told.tell(&at(9, "it tries to join too often"), now).is_some(),
+            limiter
+                .notice(&at(9, "it tries to join too often"), now)
+                .is_some(),
             "for another reason"
         );
         assert!(
-            told.tell(&at(10, "the join key is another"), now).is_some(),
+            limiter.notice(&at(10, "the join key is another"), now).is_some(),
             "somebody else"
         );
-        assert!(told.tell(&another, now + AGAIN_AFTER).is_some());
+        assert!(limiter.notice(&another, now + AGAIN_AFTER).is_some());
     }
 
     #[test]
@@ -82,21 +137,24 @@ mod tests {
             ..at(9, "it holds another join key")
         };
         assert_eq!(
-            NoticeLimiter::default().tell(&pretends, Instant::now()).unwrap(),
+            NoticeLimiter::default()
+                .notice(&pretends, Instant::now())
+                .unwrap(),
             "A bramble at 192.168.1.9 was not trusted: it holds another join key."
         );
     }
 
     #[test]
     fn a_flood_from_everywhere_is_some_lines() {
-        let (mut told, now) = (NoticeLimiter::default(), Instant::now());
+        let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let lines: Vec<_> = (0..=255)
-            .filter_map(|number| told.tell(&at(number, "it tries to join too often"), now))
+            .filter_map(|number| limiter.notice(&at(number, "it tries to join too often"), now))
             .collect();
         assert_eq!(lines.len(), MOST);
         assert!(lines.last().unwrap().contains("are not recorded"), "{lines:?}");
         assert!(
-            told.tell(&at(1, "it tries to join too often"), now + AGAIN_AFTER)
+            limiter
+                .notice(&at(1, "it tries to join too often"), now + AGAIN_AFTER)
                 .is_some()
         );
     }

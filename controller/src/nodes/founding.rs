@@ -5,28 +5,24 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster::{AccessAction, Action, NodeAction, access::permissions::Role};
-use raft::ProposeError;
-use subtle::ConstantTimeEq as _;
-use tokio::time::{Instant, sleep};
+use cluster::{AccessAction, Action, NodeAction};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 use transport::Authority;
 
 use crate::{
-    Controller, ControllerConfig, ControllerError,
-    access::{auth, code_rate_limiter::Visitor},
-    http::ApiError,
+    access::{
+        auth::PasswordError,
+        first_visit::{ADMIN, put_admin},
+        random_code,
+    },
+    error::ControllerError,
+    leader::{Bramble, Vault},
 };
-
-/// The name of the user who may do everything.
-pub(crate) const ADMIN: &str = "admin";
 
 /// Pause before a proposal that no majority confirmed is repeated.
 const AGAIN: Duration = Duration::from_millis(300);
-
-/// Characters of a code, without those that look alike.
-const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 /// The initial settings of a new bramble.
 #[derive(Clone)]
@@ -50,19 +46,28 @@ impl std::fmt::Debug for Founding {
     }
 }
 
+/// The settings that a leader applies if the bramble lacks them.
+pub(crate) struct Setup<'a> {
+    /// The initial settings, if this node is the founder.
+    pub(crate) founding: Option<&'a Founding>,
+    /// The password that the admin must have, if one is configured.
+    pub(crate) admin_password: Option<&'a str>,
+}
+
 /// Runs until `stop`: while this controller leads, it creates whatever is missing.
 pub(crate) async fn run(
-    controller: &Controller,
-    config: &ControllerConfig,
+    bramble: &Bramble,
+    vault: &Vault,
+    setup: &Setup<'_>,
     stop: &CancellationToken,
 ) -> Result<(), ControllerError> {
-    let mut leadership = controller.raft.leadership();
+    let mut leadership = bramble.raft.leadership();
     loop {
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
             led = leadership.wait_for(|leadership| leadership.is_me) => if led.is_err() { return Ok(()) },
         }
-        match begin(controller, config).await {
+        match complete_setup(bramble, vault, setup).await {
             Ok(()) => {}
             // There is no majority at the moment, or another controller leads by now.
             Err(ControllerError::Found(_)) => {
@@ -79,26 +84,26 @@ pub(crate) async fn run(
 }
 
 /// Creates whatever is missing. The order matters: sealing needs the key.
-async fn begin(controller: &Controller, config: &ControllerConfig) -> Result<(), ControllerError> {
-    if let Some(founding) = &config.founding
-        && !controller.state().is_founded()
+async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> Result<(), ControllerError> {
+    if let Some(founding) = setup.founding
+        && !bramble.state().is_founded()
     {
         info!(name = founding.name, "founds the bramble");
         let name = founding.name.clone();
-        propose(controller, Action::Node(NodeAction::Found { name })).await?;
+        bramble.propose(Action::Node(NodeAction::Found { name })).await?;
     }
-    if !controller.state().is_founded() {
+    if !bramble.state().is_founded() {
         return Ok(());
     }
-    if let Some(action) = controller.vault.missing(&controller.state())? {
-        propose(controller, action).await?;
+    if let Some(action) = vault.missing(&bramble.state())? {
+        bramble.propose(action).await?;
     }
-    if let Some(password) = &config.admin_password {
-        set_password(controller, password.clone()).await?;
+    if let Some(password) = setup.admin_password {
+        set_password(bramble, password.to_owned()).await?;
     }
-    let state = controller.state();
+    let state = bramble.state();
     if state.users().is_empty() && state.first_visit_code().is_none() {
-        let (given, hash) = match &config.founding {
+        let (given, hash) = match setup.founding {
             Some(founding) => (
                 founding.first_visit_code.clone(),
                 founding.admin_password_hash.clone(),
@@ -108,35 +113,28 @@ async fn begin(controller: &Controller, config: &ControllerConfig) -> Result<(),
         let action = match hash {
             Some(hash) => put_admin(hash),
             None => Action::Access(AccessAction::PutFirstVisitCode {
-                code: given.map_or_else(random_code, Ok)?,
+                code: match given {
+                    Some(code) => code,
+                    None => random_code()?,
+                },
             }),
         };
-        propose(controller, action).await?;
+        bramble.propose(action).await?;
     }
     // This comes last because it ends the founding: a founder that was unplugged earlier still has the settings from
     // its card.
-    if let Some(founding) = &config.founding
-        && controller.state().authority().is_none()
+    if let Some(founding) = setup.founding
+        && bramble.state().authority().is_none()
     {
-        let action = controller
-            .vault
-            .seal_authority(&controller.state(), &founding.authority)?;
-        propose(controller, action).await?;
+        let action = vault.seal_authority(&bramble.state(), &founding.authority)?;
+        bramble.propose(action).await?;
     }
     Ok(())
 }
 
-async fn propose(controller: &Controller, action: Action) -> Result<(), ProposeError> {
-    controller
-        .raft
-        .propose(controller.command(action))
-        .await
-        .map(|_| ())
-}
-
 /// Sets the admin's password, unless it is the same already.
-async fn set_password(controller: &Controller, password: String) -> Result<(), ControllerError> {
-    let state = controller.state();
+async fn set_password(bramble: &Bramble, password: String) -> Result<(), ControllerError> {
+    let state = bramble.state();
     let known = state.users().get(ADMIN).map(|admin| admin.password_hash.clone());
     drop(state);
     let changed = tokio::task::spawn_blocking(move || match known {
@@ -144,108 +142,8 @@ async fn set_password(controller: &Controller, password: String) -> Result<(), C
         _ => password::hash(&password).map(Some),
     });
     let changed = changed.await.map_err(|_| password::HashError);
-    if let Some(hash) = changed.flatten().map_err(auth::PasswordError::Hash)? {
-        propose(controller, put_admin(hash)).await?;
+    if let Some(hash) = changed.flatten().map_err(PasswordError::Hash)? {
+        bramble.propose(put_admin(hash)).await?;
     }
     Ok(())
-}
-
-fn put_admin(password_hash: String) -> Action {
-    Action::Access(AccessAction::PutUser {
-        name: ADMIN.to_owned(),
-        password_hash,
-        role: Role::Admin,
-    })
-}
-
-/// Eight characters in two groups: `k7q2-m9fd`.
-pub(crate) fn random_code() -> Result<String, ControllerError> {
-    let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes).map_err(|_| crate::VaultError::Random)?;
-    let mut code: String = bytes
-        .iter()
-        .map(|byte| char::from(DIGITS[usize::from(byte & 31)]))
-        .collect();
-    code.insert(4, '-');
-    Ok(code)
-}
-
-impl Controller {
-    /// Whether no user exists yet, so that the first visitor has to choose a password.
-    pub fn awaits_first_visit(&self) -> bool {
-        let state = self.state();
-        state.is_founded() && state.users().is_empty()
-    }
-
-    /// Sets the admin password chosen by the first visitor.
-    ///
-    /// # Errors
-    /// A status and a message: if the first visit is over, the code is wrong, or the password is too short.
-    pub async fn first_visit(
-        &self,
-        from: Visitor,
-        code: &str,
-        password: &str,
-    ) -> Result<(), (::http::StatusCode, String)> {
-        self.try_first_visit(from, code, password)
-            .await
-            .map_err(ApiError::into_parts)
-    }
-
-    pub(crate) async fn try_first_visit(
-        &self,
-        from: Visitor,
-        code: &str,
-        password: &str,
-    ) -> Result<(), ApiError> {
-        let state = self.state();
-        let Some(wanted) = state.first_visit_code().filter(|_| state.users().is_empty()) else {
-            return Err(ApiError::with_status(
-                ::http::StatusCode::CONFLICT,
-                "the admin password is already set: sign in with it",
-            ));
-        };
-        if !self.code_rate_limiter.lets_try(from, Instant::now()) {
-            return Err(ApiError::with_status(
-                ::http::StatusCode::TOO_MANY_REQUESTS,
-                "too many codes were tried from your address: wait a minute",
-            ));
-        }
-        let (given, wanted) = (plain(code), plain(wanted));
-        if !bool::from(given.as_bytes().ct_eq(wanted.as_bytes())) {
-            return Err(ApiError::forbidden(
-                "wrong code: each Pi shows the right one on its screen and in its log",
-            ));
-        }
-        password::check(password).map_err(|refusal| ApiError::bad_request(refusal.to_string()))?;
-        let password = password.to_owned();
-        let hash = tokio::task::spawn_blocking(move || password::hash(&password)).await;
-        let Ok(Ok(hash)) = hash else {
-            return Err(ApiError::with_status(
-                ::http::StatusCode::SERVICE_UNAVAILABLE,
-                "the password could not be saved: try again",
-            ));
-        };
-        self.change_as(ADMIN, put_admin(hash)).await?;
-        Ok(())
-    }
-}
-
-/// Normalises a code: without the characters that people add or leave out when they copy it.
-pub(crate) fn plain(code: &str) -> String {
-    let kept = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
-    kept.flat_map(char::to_lowercase).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_code_can_be_read_out_and_typed_with_or_without_hyphen() {
-        let code = random_code().unwrap();
-        assert_eq!(code.len(), 9);
-        assert_ne!(code, random_code().unwrap());
-        assert_eq!(plain(" K7Q2 m9fd "), plain("k7q2-m9fd"));
-    }
 }

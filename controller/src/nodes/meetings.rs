@@ -7,56 +7,94 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::{join::BrambleId, v1};
-use cluster::NodeAction;
+use axum::{Extension, Json, body::Bytes, extract::State};
+use cluster::{
+    NodeAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
+};
+use http::StatusCode;
 
-use crate::{Controller, http::ApiError};
+use super::Nodes;
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, read_json},
+    leader::Bramble,
+};
 
 /// The brambles that need a user's decision. Clones share everything.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Meetings(Arc<Mutex<Vec<v1::Meeting>>>);
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        get("/api/v1/meetings", ViewNodes, list_meetings)
+            .doc(Tag::Nodes, "List other brambles that use the same join key"),
+        post("/api/v1/dissolve", ChangeNodes, dissolve)
+            .doc(
+                Tag::Nodes,
+                "Delete this bramble and move its nodes to another one",
+            )
+            .describe(|op| op.json_body::<v1::Dissolve>()),
+    ]
+}
 
 impl Meetings {
     fn lock(&self) -> MutexGuard<'_, Vec<v1::Meeting>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All of them.
+    /// Replaces the list.
+    pub(crate) fn replace(&self, others: Vec<v1::Meeting>) {
+        *self.lock() = others;
+    }
+
+    /// Returns the list.
     pub(crate) fn list(&self) -> Vec<v1::Meeting> {
         self.lock().clone()
     }
 }
 
-impl Controller {
-    /// Sets the brambles that need a user's decision: they are in sight, have proved the join key, and users have
-    /// modified them, as they have ours. Replaces the earlier list.
-    pub fn meets(&self, others: Vec<v1::Meeting>) {
-        *self.meetings.lock() = others;
-    }
+/// Dissolves this bramble into `into`, if no user has modified it.
+///
+/// # Errors
+/// A message, if a user has modified it, or no majority of controllers confirms at the moment.
+pub(crate) async fn dissolve_if_unmodified(bramble: &Bramble, into: BrambleId) -> Result<(), String> {
+    let action = NodeAction::Dissolve { into, give_up: false };
+    let outcome = bramble.propose(action).await.map_err(|error| error.to_string())?;
+    outcome.into_result().map_err(|refusal| refusal.to_string())?;
+    Ok(())
+}
 
-    /// Dissolves this bramble into `into`, if no user has modified it.
-    ///
-    /// # Errors
-    /// A message, if a user has modified it, or no majority of controllers confirms at the moment.
-    pub async fn dissolve(&self, into: BrambleId) -> Result<(), String> {
-        let command = self.command(NodeAction::Dissolve { into, give_up: false });
-        let outcome = self
-            .raft
-            .propose(command)
-            .await
-            .map_err(|error| error.to_string())?;
-        outcome.into_result().map_err(|refusal| refusal.to_string())?;
-        Ok(())
+/// Dissolves this bramble into `into`, with all that it holds, at the request of `user`.
+async fn dissolve_for_user(
+    bramble: &Bramble,
+    meetings: &Meetings,
+    user: &str,
+    into: BrambleId,
+) -> Result<(), ApiError> {
+    if !meetings.list().iter().any(|meeting| meeting.bramble == into) {
+        return Err(ApiError::conflict(
+            "no such bramble was found: it has to be powered on, on the same network, and have the same join key",
+        ));
     }
+    bramble
+        .change(user, NodeAction::Dissolve { into, give_up: true })
+        .await?;
+    Ok(())
+}
 
-    /// Dissolves this bramble into `into`, with all that it holds, at the request of `user`.
-    pub(crate) async fn give_up(&self, user: &str, into: BrambleId) -> Result<(), ApiError> {
-        if !self.meetings.list().iter().any(|meeting| meeting.bramble == into) {
-            return Err(ApiError::conflict(
-                "no such bramble was found: it has to be powered on, on the same network, and have the same join key",
-            ));
-        }
-        self.change(user, NodeAction::Dissolve { into, give_up: true })
-            .await?;
-        Ok(())
-    }
+/// GET `/api/v1/meetings`: other brambles in sight with the same join key, about which a user has to decide.
+async fn list_meetings(State(meetings): State<Meetings>) -> Json<Vec<v1::Meeting>> {
+    Json(meetings.list())
+}
+
+/// POST `/api/v1/dissolve`: dissolves this bramble, with all that it holds, into one of these.
+async fn dissolve(
+    State(bramble): State<Bramble>,
+    State(meetings): State<Meetings>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::Dissolve { into } = read_json(&body)?;
+    dissolve_for_user(&bramble, &meetings, &user, into).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

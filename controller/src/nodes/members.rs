@@ -16,48 +16,60 @@ use cluster::{
 };
 use raft::MembersError;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::{Controller, http::ApiError};
+use crate::{
+    http::ApiError,
+    leader::{Bramble, LeaderTask},
+};
 
 /// Time between passes without a change.
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The same while members change: until all intended voters have a vote, a bramble depends on fewer nodes than it
 /// has.
-const NEXT_LOOK: Duration = Duration::from_millis(50);
+const INTERVAL_WHILE_CHANGING: Duration = Duration::from_millis(50);
 
 /// How long a departing controller may take to hand its data over.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(20);
 
-/// Runs until `stop`: while this controller leads, it takes the next step. Not without a majority: silent nodes may still count as up
-/// then, and one of them would be asked to lead.
-pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let (mut patience, mut progress) = Default::default();
-    let mut pause = LOOK;
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = sleep(pause) => {}
-        }
-        pause = LOOK;
-        if !controller.raft.leadership().borrow().is_me {
-            (patience, progress) = Default::default();
-        } else if controller.is_followed()
-            && controller.state().is_founded()
-            && pass(controller, &mut patience, &mut progress).await
-        {
-            pause = NEXT_LOOK;
+/// Changes the membership by one step per pass.
+#[derive(Debug)]
+pub(super) struct Autopilot<'a> {
+    bramble: &'a Bramble,
+    patience: Patience,
+    progress: Progress,
+}
+
+impl<'a> Autopilot<'a> {
+    pub(super) fn new(bramble: &'a Bramble) -> Self {
+        Self {
+            bramble,
+            patience: Patience::default(),
+            progress: Progress::default(),
         }
     }
 }
 
+impl LeaderTask for Autopilot<'_> {
+    const INTERVAL: Duration = LOOK;
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let is_changing = self.bramble.state().is_founded()
+            && take_step(self.bramble, &mut self.patience, &mut self.progress).await;
+        is_changing.then_some(INTERVAL_WHILE_CHANGING)
+    }
+
+    fn reset(&mut self) {
+        *self = Self::new(self.bramble);
+    }
+}
+
 /// Takes one step; returns whether another one is expected soon.
-async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut Progress) -> bool {
-    let (mut members, mut lagging) = (controller.raft.members(), controller.raft.lagging());
+async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Progress) -> bool {
+    let (mut members, mut lagging) = (bramble.raft.members(), bramble.raft.lagging());
     let (next, learns) = {
-        let (state, now) = (controller.state(), controller.clock.now());
+        let (state, now) = (bramble.state(), bramble.clock.now());
         lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
         // Keeping up with the log is no progress for a learner that only lacks the key.
         for id in progress.look(&lagging, now).difference(&members.caught_up) {
@@ -66,7 +78,7 @@ async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut P
         // A voter may lead next, and needs the key of all secrets for it. The only node that has it may be unplugged
         // at any time.
         members.caught_up.retain(|id| state.keyring().serves(*id));
-        let mut memory = controller.sync_server.memory();
+        let mut memory = bramble.memory();
         memory.note_voters(&members);
         let candidates = candidates(&state, &memory, &members, patience, now);
         let is_stuck = |id: &NodeId| progress.is_stuck(*id, now) || patience.is_set_aside(*id, now);
@@ -82,18 +94,17 @@ async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut P
         )
     };
     if next == MembershipStep::Nothing {
-        let_go(controller, &members).await;
+        stop_former_controllers(bramble, &members).await;
         return learns;
     }
     if let MembershipStep::AddLearner(id) = next
-        && !controller.state().node(id).is_some_and(|node| node.controller)
+        && !bramble.state().node(id).is_some_and(|node| node.controller)
     {
-        controller
-            .sync_server
-            .propose(Action::Node(NodeAction::SetController { id, controller: true }))
+        bramble
+            .propose_and_log(Action::Node(NodeAction::SetController { id, controller: true }))
             .await;
     }
-    match controller.raft.take(&next).await {
+    match bramble.raft.take(&next).await {
         Ok(()) => {
             info!(step = ?next, "the controllers change");
             true
@@ -106,16 +117,15 @@ async fn pass(controller: &Controller, patience: &mut Patience, progress: &mut P
 }
 
 /// Tells nodes that have left the membership to stop their controller.
-async fn let_go(controller: &Controller, members: &Membership) {
-    let state = controller.state();
+async fn stop_former_controllers(bramble: &Bramble, members: &Membership) {
+    let state = bramble.state();
     let left =
         |(id, node): &(&NodeId, &std::sync::Arc<cluster::nodes::Node>)| node.controller && !members.has(id);
     let left: Vec<NodeId> = state.nodes().iter().filter(left).map(|(id, _)| *id).collect();
     drop(state);
     for id in left {
-        controller
-            .sync_server
-            .propose(Action::Node(NodeAction::SetController {
+        bramble
+            .propose_and_log(Action::Node(NodeAction::SetController {
                 id,
                 controller: false,
             }))
@@ -123,40 +133,38 @@ async fn let_go(controller: &Controller, members: &Membership) {
     }
 }
 
-impl Controller {
-    /// Ends the controller of a node that is to be removed.
-    pub(crate) async fn let_leave(&self, id: NodeId) -> Result<(), ApiError> {
-        if id == self.id && self.state().nodes().len() > 1 {
-            return Err(ApiError::conflict(
-                "this node leads the bramble: exclude it from being a controller first, and remove it when another leads",
-            ));
-        }
-        if id == self.id {
-            return Err(ApiError::conflict("this is the only Pi of the bramble"));
-        }
-        let deadline = Instant::now() + LEAVE_PATIENCE;
-        loop {
-            let members = self.raft.members();
-            let outcome = if members.voters_before.is_some() {
-                // The loop above finishes it.
-                Err(MembersError::Underway)
-            } else if members.voters.contains(&id) {
-                let mut voters = members.voters;
-                voters.remove(&id);
-                self.raft.set_voters(voters).await
-            } else if members.learners.contains(&id) {
-                self.raft.remove_learner(id).await
-            } else {
-                return Ok(());
-            };
-            if let Err(error) = outcome {
-                if Instant::now() > deadline {
-                    return Err(ApiError::conflict(format!(
-                        "it cannot stop being a controller at the moment: {error}"
-                    )));
-                }
-                sleep(LOOK).await;
+/// Ends the controller of a node that is to be removed.
+pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(), ApiError> {
+    if id == bramble.id && bramble.state().nodes().len() > 1 {
+        return Err(ApiError::conflict(
+            "this node leads the bramble: exclude it from being a controller first, and remove it when another leads",
+        ));
+    }
+    if id == bramble.id {
+        return Err(ApiError::conflict("this is the only Pi of the bramble"));
+    }
+    let deadline = Instant::now() + LEAVE_PATIENCE;
+    loop {
+        let members = bramble.raft.members();
+        let outcome = if members.voters_before.is_some() {
+            // The loop above finishes it.
+            Err(MembersError::Underway)
+        } else if members.voters.contains(&id) {
+            let mut voters = members.voters;
+            voters.remove(&id);
+            bramble.raft.set_voters(voters).await
+        } else if members.learners.contains(&id) {
+            bramble.raft.remove_learner(id).await
+        } else {
+            return Ok(());
+        };
+        if let Err(error) = outcome {
+            if Instant::now() > deadline {
+                return Err(ApiError::conflict(format!(
+                    "it cannot stop being a controller at the moment: {error}"
+                )));
             }
+            sleep(LOOK).await;
         }
     }
 }

@@ -10,16 +10,17 @@ use axum::{
 };
 use cluster::{
     NodeAction,
+    access::permissions::Permission::ChangeNodes,
     nodes::power::{CannotOrder, order},
 };
 use http::StatusCode;
 use raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
-use crate::{Controller, access::auth::SignedIn};
+use super::{Nodes, list::find_node};
 use crate::{
-    http::{ApiError, V1Error, read},
-    nodes::http::node,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
+    leader::Bramble,
 };
 
 /// How long an order for all nodes waits for those that a new leader has not heard yet: by then they have reported, or are down.
@@ -28,61 +29,72 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two looks meanwhile.
 const LOOK: Duration = Duration::from_millis(250);
 
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        post("/api/v1/nodes/{name}/drain", ChangeNodes, drain)
+            .doc(Tag::Nodes, "Cordon a node and move its replicas to other nodes"),
+        post("/api/v1/nodes/{name}/power", ChangeNodes, one)
+            .doc(
+                Tag::Nodes,
+                "Shut down or reboot a node once other nodes have taken over its work",
+            )
+            .describe(|op| op.json_body::<v1::Power>().status(StatusCode::ACCEPTED)),
+        post("/api/v1/power", ChangeNodes, all)
+            .doc(Tag::Nodes, "Shut down or reboot all nodes, the leader last")
+            .describe(|op| op.json_body::<v1::Power>().status(StatusCode::ACCEPTED)),
+    ]
+}
+
 /// POST `/api/v1/nodes/{name}/drain`: moves the replicas of a node to others, and places no new ones there.
-pub(crate) async fn drain(
-    State(controller): State<Controller>,
+async fn drain(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
-    let id = node(&controller, &name)?;
-    controller.change(&user, NodeAction::DrainNode { id }).await?;
+    let id = find_node(&bramble, &name)?;
+    bramble.change(&user, NodeAction::DrainNode { id }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// POST `/api/v1/nodes/{name}/power`: shuts down or reboots the machine of a node.
-pub(crate) async fn one(
-    State(controller): State<Controller>,
+async fn one(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let id = node(&controller, &name)?;
-    Ok(tell(&controller, &user, Some(id), &body).await?)
+    let id = find_node(&bramble, &name)?;
+    Ok(order_power_action(&bramble, &user, Some(id), &body).await?)
 }
 
 /// POST `/api/v1/power`: shuts down or reboots all machines.
-pub(crate) async fn all(
-    State(controller): State<Controller>,
+async fn all(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    Ok(tell(&controller, &user, None, &body).await?)
+    Ok(order_power_action(&bramble, &user, None, &body).await?)
 }
 
-async fn tell(
-    controller: &Controller,
+async fn order_power_action(
+    bramble: &Bramble,
     user: &str,
     node: Option<NodeId>,
     body: &[u8],
 ) -> Result<StatusCode, ApiError> {
-    let v1::Power { action } = read(body)?;
+    let v1::Power { action } = read_json(body)?;
     let deadline = Instant::now() + PATIENCE;
-    let told = loop {
+    let ordered = loop {
         // Only a leader has heard from the nodes.
-        if !controller.is_followed() {
+        if !bramble.is_followed() {
             return Err(ProposeError::NoLeader.into());
         }
-        let told = order(
-            &controller.state(),
-            &controller.sync_server.memory().reports,
-            node,
-            action,
-        );
-        match told {
+        let ordered = order(&bramble.state(), &bramble.memory().reports, node, action);
+        match ordered {
             Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => sleep(LOOK).await,
-            told => break told.map_err(|problem| ApiError::conflict(problem.to_string()))?,
+            ordered => break ordered.map_err(|problem| ApiError::conflict(problem.to_string()))?,
         }
     };
-    controller.change(user, told).await?;
+    bramble.change(user, ordered).await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -9,27 +9,27 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    NodeId,
     sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
     v1,
     versioned::decode,
 };
 use axum::{Extension, body::Bytes, extract::State};
-use cluster::{
-    Recovery,
-    nodes::{Node, NodePhase},
-};
+use cluster::{Recovery, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
 use futures_util::future::join_all;
+use gateway::Gateway;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tracing::info;
-use transport::{Body, Peer};
+use transport::{Body, Client, Peer};
 
+use super::Nodes;
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error, read},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
+    leader::Bramble,
 };
 
 /// The path at which a node that is on is asked to recover the bramble.
@@ -48,30 +48,61 @@ const ASKED: usize = 8;
 /// Longest answer that is read.
 const MAX_ANSWER_BYTES: usize = 1024;
 
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        post(RECOVER_PATH, ChangeNodes, recover)
+            .works_without_leader()
+            .doc(
+                Tag::Nodes,
+                "Recover the bramble from this node's copy after permanent loss of quorum",
+            )
+            .describe(|op| op.json_body::<v1::Recover>().status(StatusCode::ACCEPTED)),
+    ]
+}
+
 /// POST `/api/v1/recover`: begins a new bramble of this controller alone, from its copy; the other nodes follow it.
-pub(crate) async fn recover(
-    State(controller): State<Controller>,
+async fn recover(
+    State(recoverer): State<Recoverer>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let v1::Recover { bramble } = read(&body)?;
-    let after = controller.check_recovery(&bramble).await?;
+    let v1::Recover { bramble: name } = read_json(&body)?;
+    let after = recoverer.check_recovery(&name).await?;
     info!(user, "recovers the bramble from the copy on this node");
-    controller.recovery.send_replace(Some(Recovery {
-        on: controller.id,
+    recoverer.requested.send_replace(Some(Recovery {
+        on: recoverer.bramble.id,
         by: user,
-        at: controller.clock.wall(),
+        at: recoverer.bramble.clock.wall(),
         after,
         luck: fastrand::u8(..),
     }));
     Ok(StatusCode::ACCEPTED)
 }
 
-impl Controller {
+/// Checks recovery requests, and detects recoveries that this controller missed. Clones share the request.
+#[derive(Clone, Debug)]
+pub(crate) struct Recoverer {
+    bramble: Bramble,
+    bulk: Client,
+    gateway: Gateway,
+    /// The recovery that a user has requested, if any.
+    requested: Arc<watch::Sender<Option<Recovery>>>,
+}
+
+impl Recoverer {
+    pub(super) fn new(bramble: &Bramble, bulk: &Client, gateway: &Gateway) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            bulk: bulk.clone(),
+            gateway: gateway.clone(),
+            requested: Arc::default(),
+        }
+    }
+
     /// Refuses a recovery with the reason why it is not the right thing here. Returns the latest epoch that any node knows.
     async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
-        let state = self.state();
-        if !state.is_founded() || self.is_behind() {
+        let state = self.bramble.state();
+        if !state.is_founded() || self.bramble.raft.is_behind() {
             return Err(ApiError::conflict(
                 "this Pi's copy of the bramble's data is not complete: run `bramble recover` at another Pi",
             ));
@@ -82,16 +113,16 @@ impl Controller {
                 state.name()
             )));
         }
-        let others = self.other_nodes(|_| true);
+        let others = self.bramble.other_nodes(|_| true);
         if self.latest_epoch(&others, ROUTES_PATH).await.is_some() {
             return Err(ApiError::conflict(
                 "nothing has to be recovered: another Pi leads this bramble, and takes changes",
             ));
         }
         let known = self.known_epoch(&others).await;
-        let survey = self.raft.survey().await;
+        let survey = self.bramble.raft.survey().await;
         // Those that missed a recovery do not lead, however many they are.
-        if known <= state.epoch() && self.raft.members().is_majority(&survey.able) {
+        if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.able) {
             let names: Vec<String> = survey.able.iter().map(|id| state.node_name(*id)).collect();
             return Err(ApiError::conflict(format!(
                 "nothing has to be recovered: enough controllers answer to change the bramble ({}). If it takes no changes all the \
@@ -109,8 +140,8 @@ impl Controller {
     }
 
     /// Returns the recovery that a user asked this node for, once somebody did.
-    pub async fn asked_to_recover(&self) -> Recovery {
-        let mut asked = self.recovery.subscribe();
+    pub(crate) async fn asked_to_recover(&self) -> Recovery {
+        let mut asked = self.requested.subscribe();
         let asked = asked.wait_for(Option::is_some).await;
         match asked.ok().and_then(|asked| asked.clone()) {
             Some(recovery) => recovery,
@@ -120,27 +151,28 @@ impl Controller {
     }
 
     /// Whether the others went on without this controller, whose log is of no use any more.
-    pub fn is_left_behind(&self) -> bool {
-        self.raft.is_left_behind() && self.gateway.routes().revision.epoch > self.state().epoch()
+    pub(crate) fn is_left_behind(&self) -> bool {
+        self.bramble.raft.is_left_behind()
+            && self.gateway.routes().revision.epoch > self.bramble.state().epoch()
     }
 
     /// Lets this controller stand for election, unless a node says that the bramble was recovered without it. Returns if it leads
     /// all the same when one says so, because those who know were out of reach before: then it has to end.
-    pub async fn stand(&self) {
+    pub(crate) async fn stand(&self) {
         let mut stands = false;
         loop {
-            let own = self.state().epoch();
-            let leads = self.raft.leadership().borrow().is_me;
+            let own = self.bramble.state().epoch();
+            let leads = self.bramble.is_leader();
             // One that has no state yet misleads nobody, nor does one that follows another.
             let may_mislead = own > 0 && (leads || !stands);
-            let is_missed = may_mislead && self.known_epoch(&self.who_may_know()).await > own;
+            let is_missed = may_mislead && self.known_epoch(&self.nodes_to_ask()).await > own;
             match (is_missed, stands) {
                 (true, true) => {
                     info!("the bramble was recovered without this controller, which gives up leading");
                     return;
                 }
                 (false, false) => {
-                    self.raft.stand().await;
+                    self.bramble.raft.stand().await;
                     stands = true;
                 }
                 _ => {}
@@ -151,24 +183,14 @@ impl Controller {
 
     /// Nodes that may know of a recovery: all others, or, while a majority follows this controller, those that do not report to
     /// it. Not all at once in a large bramble.
-    fn who_may_know(&self) -> Vec<Peer> {
-        let is_followed = self.is_followed();
-        let mut nodes = self.other_nodes(|node| !is_followed || node.phase == NodePhase::Down);
+    fn nodes_to_ask(&self) -> Vec<Peer> {
+        let is_followed = self.bramble.is_followed();
+        let mut nodes = self
+            .bramble
+            .other_nodes(|node| !is_followed || node.phase == NodePhase::Down);
         fastrand::shuffle(&mut nodes);
         nodes.truncate(ASKED);
         nodes
-    }
-
-    /// The other nodes, as far as `which` chooses them.
-    pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
-        let state = self.state();
-        let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
-        let others = others.filter(|(_, node)| which(node));
-        let peer = |(id, node): (&NodeId, &Arc<Node>)| Peer {
-            id: *id,
-            address: node.facts.address,
-        };
-        others.map(peer).collect()
     }
 
     /// The latest epoch that this node or any of these others follows.

@@ -2,12 +2,19 @@
 
 use api::FunctionName;
 use axum::{Extension, body::Bytes, extract::State};
-use cluster::{Action, PlacementAction, access::permissions, placement::autoscale::after_alert};
+use cluster::{
+    Action, PlacementAction,
+    access::permissions::{self, Permission::ChangeFunctions},
+    placement::autoscale::after_alert,
+};
 use http::StatusCode;
 use serde::Deserialize;
+use serde_json::Value;
 
-use crate::http::error::ApiError;
-use crate::{Controller, access::auth::SignedIn};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, post},
+    leader::Bramble,
+};
 
 /// What an Alertmanager sends.
 #[derive(Debug, Deserialize)]
@@ -29,9 +36,20 @@ struct AlertLabels {
     function_name: String,
 }
 
+pub(super) fn routes() -> Vec<Route<Bramble>> {
+    vec![
+        post("/system/alert", ChangeFunctions, alert)
+            .doc(
+                Tag::Functions,
+                "Scale functions on a Prometheus alert, as the OpenFaaS gateway does",
+            )
+            .describe(|op| op.json_body::<Value>().status(StatusCode::OK)),
+    ]
+}
+
 /// POST: scales the functions of all alerts. Unknown functions are skipped, and one failure does not stop the others.
-pub(crate) async fn alert(
-    State(controller): State<Controller>,
+async fn alert(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
@@ -40,7 +58,7 @@ pub(crate) async fn alert(
     let mut statuses = Vec::new();
     let mut messages = Vec::new();
     for (number, alert) in alerts.iter().enumerate() {
-        if let Err(error) = scale(&controller, &user, alert).await {
+        if let Err(error) = scale(&bramble, &user, alert).await {
             let (status, message) = error.into_parts();
             statuses.push(status);
             messages.push(format!("[{number}] {message}"));
@@ -53,9 +71,9 @@ pub(crate) async fn alert(
     }
 }
 
-async fn scale(controller: &Controller, user: &str, alert: &Alert) -> Result<(), ApiError> {
+async fn scale(bramble: &Bramble, user: &str, alert: &Alert) -> Result<(), ApiError> {
     let action = {
-        let state = controller.state();
+        let state = bramble.state();
         let name = alert.labels.function_name.parse::<FunctionName>().ok();
         let Some(function) = name.and_then(|name| state.function(&name)) else {
             return Ok(());
@@ -71,5 +89,5 @@ async fn scale(controller: &Controller, user: &str, alert: &Alert) -> Result<(),
         }
         action
     };
-    controller.change(user, action).await.map(drop)
+    bramble.change(user, action).await.map(drop)
 }

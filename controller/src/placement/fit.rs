@@ -2,36 +2,52 @@
 
 use api::{
     fit::{Fit, FitQuestion, MAX_FUNCTIONS},
-    stack::StackListing,
+    stack::{MAX_STACK_BYTES, StackListing},
 };
 use axum::{
     Extension, Json,
     body::Bytes,
     extract::{State, rejection::BytesRejection},
 };
+use cluster::access::permissions::Permission::ChangeFunctions;
 use tokio::task::spawn_blocking;
 
-use crate::{Controller, access::auth::SignedIn};
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
+    leader::Bramble,
 };
 
-pub(crate) use api::stack::MAX_STACK_BYTES;
+pub(super) fn routes() -> Vec<Route<Bramble>> {
+    vec![
+        post("/api/v1/fit", ChangeFunctions, fit)
+            .doc(
+                Tag::Functions,
+                "Check whether deployments would fit, and on which nodes, without deploying them",
+            )
+            .describe(|op| op.json_body::<FitQuestion>()),
+        post("/api/v1/stack", ChangeFunctions, stack)
+            .max_body(MAX_STACK_BYTES)
+            .doc(
+                Tag::Functions,
+                "List the deployments in a stack file without deploying them",
+            )
+            .describe(|op| op.file_body("application/yaml")),
+    ]
+}
 
 /// POST `/api/v1/fit`: what would become of deployments.
-pub(crate) async fn fit(
-    State(controller): State<Controller>,
+async fn fit(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<Json<Vec<Fit>>, V1Error> {
-    let question: FitQuestion = read(&body)?;
+    let question: FitQuestion = read_json(&body)?;
     if question.functions.len() > MAX_FUNCTIONS {
         let words = format!("ask about {MAX_FUNCTIONS} functions at most");
         return Err(ApiError::bad_request(words).into());
     }
-    let state = controller.state();
-    let memory = controller.sync_server.memory();
+    let state = bramble.state();
+    let memory = bramble.memory();
     Ok(Json(cluster::placement::fit::fit(
         &state,
         &memory.reports,
@@ -41,7 +57,7 @@ pub(crate) async fn fit(
 }
 
 /// POST `/api/v1/stack`: the deployments of a stack file.
-pub(crate) async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>, V1Error> {
+async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>, V1Error> {
     let file = body.map_err(|error| {
         let kib = MAX_STACK_BYTES / 1024;
         let words = format!("the file did not arrive whole: a stack file may have {kib} KiB at most");

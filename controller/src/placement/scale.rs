@@ -8,26 +8,37 @@ use axum::{
     body::Bytes,
     extract::{Path, Query, State},
 };
-use cluster::{PlacementAction, functions::Function};
+use cluster::{PlacementAction, access::permissions::Permission::ChangeFunctions, functions::Function};
 use http::StatusCode;
 
-use crate::{Controller, access::auth::SignedIn};
 use crate::{
-    functions::openfaas::{NamespaceQuery, existing_name, from_json, namespace},
-    http::error::ApiError,
+    functions::openfaas::{NamespaceQuery, existing_name, namespace},
+    http::{ApiError, Route, SignedIn, Tag, post, read_openfaas_json},
+    leader::Bramble,
 };
+
+pub(super) fn routes() -> Vec<Route<Bramble>> {
+    vec![
+        post("/system/scale-function/{name}", ChangeFunctions, scale)
+            .doc(
+                Tag::Functions,
+                "Scale a function. The response reports if a label limits the number of replicas",
+            )
+            .describe(|op| op.json_body::<ScaleServiceRequest>().status(StatusCode::ACCEPTED)),
+    ]
+}
 
 /// POST: set the number of replicas; 0 is allowed. The name in the path is the one that counts. If the function's
 /// labels limit the number, the answer says so.
-pub(crate) async fn scale(
-    State(controller): State<Controller>,
+async fn scale(
+    State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<(StatusCode, String), ApiError> {
-    let request: ScaleServiceRequest = from_json(&body)?;
-    let namespace = namespace(&controller, &request.namespace, &query.namespace)?;
+    let request: ScaleServiceRequest = read_openfaas_json(&body)?;
+    let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
     let name = existing_name(&name, namespace)?;
     let replicas = u32::try_from(request.replicas)
         .ok()
@@ -40,8 +51,8 @@ pub(crate) async fn scale(
         replicas,
         reason: String::new(),
     };
-    controller.change(&who.user, action).await?;
-    let state = controller.state();
+    bramble.change(&who.user, action).await?;
+    let state = bramble.state();
     let words = state
         .function(&name)
         .and_then(|function| held(function, replicas));

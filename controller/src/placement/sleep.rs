@@ -2,28 +2,40 @@
 
 use api::v1;
 use axum::{Extension, Json, body::Bytes, extract::State};
-use cluster::SettingsAction;
+use cluster::{
+    SettingsAction,
+    access::permissions::Permission::{ChangeFunctions, ViewFunctions},
+};
 use http::StatusCode;
 
-use crate::{Controller, access::auth::SignedIn};
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
+    leader::Bramble,
 };
 
+pub(super) fn routes() -> Vec<Route<Bramble>> {
+    vec![
+        get("/api/v1/sleep", ViewFunctions, show)
+            .doc(Tag::Functions, "Get the default idle time before functions sleep"),
+        put("/api/v1/sleep", ChangeFunctions, change)
+            .doc(Tag::Functions, "Set the default idle time before functions sleep")
+            .describe(|op| op.json_body::<v1::Sleep>()),
+    ]
+}
+
 /// GET `/api/v1/sleep`: the setting.
-pub(crate) async fn show(State(controller): State<Controller>) -> Json<v1::Sleep> {
-    let after_seconds = controller.state().sleep_after_s();
+async fn show(State(bramble): State<Bramble>) -> Json<v1::Sleep> {
+    let after_seconds = bramble.state().sleep_after_s();
     Json(v1::Sleep { after_seconds })
 }
 
 /// PUT `/api/v1/sleep`: changes the setting.
-pub(crate) async fn change(
-    State(controller): State<Controller>,
+async fn change(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let v1::Sleep { after_seconds } = read(&body)?;
+    let v1::Sleep { after_seconds } = read_json(&body)?;
     if after_seconds == Some(0) {
         return Err(ApiError::bad_request(
             "after_seconds must be 1 or more, or absent so that only functions with a label for it sleep",
@@ -31,7 +43,7 @@ pub(crate) async fn change(
         .into());
     }
     let after_s = after_seconds;
-    controller
+    bramble
         .change(&user, SettingsAction::SetSleep { after_s })
         .await?;
     Ok(StatusCode::NO_CONTENT)

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use cluster::{State, queue::QueuedCall};
 
 use super::{
+    Queue,
     intake::QueueError,
     requests::{from_file, to_file},
 };
-use crate::Controller;
 
 /// A call, and where its request is.
 pub(crate) type Place = (QueuedCall, String, usize);
@@ -23,7 +23,7 @@ pub(crate) fn places(state: &State) -> Vec<Place> {
         .collect()
 }
 
-impl Controller {
+impl Queue {
     /// The request at this place, as one is stored; `None` if the call is done.
     pub(crate) async fn stored_request(&self, file: &str, place: usize) -> Option<Vec<u8>> {
         let request = self.queued_request(file, place).await?;

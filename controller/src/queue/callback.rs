@@ -8,11 +8,8 @@ use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use tokio::time::{sleep, timeout};
 
-use super::{CALLER, egress, requests::StoredRequest};
-use crate::{
-    Controller,
-    outbound::{FetchError, open, open_at, origin},
-};
+use super::{CALLER, Queue, egress, requests::StoredRequest};
+use crate::outbound::{FetchError, open, open_at, origin};
 
 /// The header of a call with the address for its result.
 pub(super) const URL: HeaderName = HeaderName::from_static("x-callback-url");
@@ -133,7 +130,7 @@ pub(super) fn headers(
     headers
 }
 
-impl Controller {
+impl Queue {
     /// Delivers the result of the call `number`, with retries if `may_retry`; returns the reason if that failed.
     pub(super) async fn call_back(
         &self,
@@ -143,7 +140,7 @@ impl Controller {
     ) -> Result<(), String> {
         let mut pauses = PAUSES.iter().filter(|_| may_retry);
         // A deleted call frees its slot at the next attempt.
-        while self.state().queue().call(number).is_some() {
+        while self.bramble.state().queue().call(number).is_some() {
             let (error, pause) = match timeout(LIMIT, self.deliver(&result)).await {
                 Ok(Ok(())) => break,
                 Ok(Err(Failure::Blocked(blocked))) => (blocked.to_string(), None),
@@ -184,7 +181,7 @@ impl Controller {
             caller,
             ..
         } = result;
-        let answer = match egress::rules(&self.state(), caller.as_ref()) {
+        let answer = match egress::rules(&self.bramble.state(), caller.as_ref()) {
             None => open(&Method::POST, &url, headers, body).await,
             Some(rules) => {
                 let addresses = egress::addresses(&url, &rules).await.map_err(Failure::Blocked)?;

@@ -1,6 +1,6 @@
 //! `/api/v1/calls`: lists, shows, retries and deletes queued calls.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api::{FunctionName, v1};
 use axum::{
@@ -9,19 +9,21 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
-    Action, QueueAction,
-    access::permissions::{Permission::ChangeFunctions, allows},
+    QueueAction,
+    access::permissions::{
+        Permission::{ChangeFunctions, ViewFunctions},
+        allows,
+    },
     queue::{CallBatch, QueuedCall, without_credentials},
 };
 use http::{HeaderName, StatusCode, header};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::requests::StoredRequest;
+use super::{Queue, requests::StoredRequest};
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
+    leader::{Bramble, delete_calls},
 };
 
 /// Most calls in one answer.
@@ -38,7 +40,7 @@ const HARMLESS: [&str; 5] = [
 
 /// The query of GET `/api/v1/calls`.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Filter {
+struct Filter {
     /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
     function: Option<String>,
     /// Only calls of functions in this namespace.
@@ -50,7 +52,7 @@ pub(crate) struct Filter {
 /// The query of DELETE `/api/v1/calls`. A misspelt filter is refused, because ignoring it would delete too much.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Selection {
+struct Selection {
     /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
     function: Option<String>,
     /// Only calls of functions in this namespace.
@@ -60,6 +62,20 @@ pub(crate) struct Selection {
     /// Must be `true` if there is no filter.
     #[serde(default)]
     all: bool,
+}
+
+pub(super) fn routes() -> Vec<Route<Queue>> {
+    vec![
+        get("/api/v1/calls", ViewFunctions, list).doc(Tag::Invocations, "List queued calls, oldest first"),
+        delete("/api/v1/calls", ChangeFunctions, remove_many)
+            .doc(Tag::Invocations, "Delete the queued calls that match a filter"),
+        get("/api/v1/calls/{number}", ViewFunctions, show)
+            .doc(Tag::Invocations, "Get a queued call and its request"),
+        delete("/api/v1/calls/{number}", ChangeFunctions, remove)
+            .doc(Tag::Invocations, "Delete a queued call"),
+        post("/api/v1/calls/{number}/retry", ChangeFunctions, retry)
+            .doc(Tag::Invocations, "Retry a dead letter"),
+    ]
 }
 
 impl Filter {
@@ -75,7 +91,7 @@ impl Filter {
     /// Returns the matching calls, the oldest first.
     fn calls<'a>(
         &'a self,
-        controller: &'a Controller,
+        queue: &'a Queue,
         state: &'a cluster::State,
     ) -> Result<impl Iterator<Item = (&'a QueuedCall, v1::QueuedCall)>, ApiError> {
         let function = self.function()?;
@@ -84,23 +100,24 @@ impl Filter {
             function.as_ref().is_none_or(|name| call.function == *name)
                 && self.namespace.as_ref().is_none_or(is_in)
         });
-        let views = calls.map(|(number, call, batch)| (call, view(controller, number, call, batch)));
+        let views = calls.map(|(number, call, batch)| (call, view(queue, number, call, batch)));
         Ok(views.filter(|(_, view)| self.state.is_none_or(|state| view.state == state)))
     }
 }
 
 /// GET `/api/v1/calls`: the queued calls, the oldest first.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
+    State(queue): State<Queue>,
     Query(filter): Query<Filter>,
 ) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
-    let state = controller.state();
-    let calls = filter.calls(&controller, &state)?.take(SHOWN);
+    let state = bramble.state();
+    let calls = filter.calls(&queue, &state)?.take(SHOWN);
     Ok(Json(calls.map(|(_, view)| view).collect()))
 }
 
-fn view(controller: &Controller, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
-    let (runs, attempts) = controller.queue.dispatcher().progress(number);
+fn view(queue: &Queue, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
+    let (runs, attempts) = queue.dispatcher().progress(number);
     v1::QueuedCall {
         number,
         id: call.id.clone(),
@@ -124,19 +141,20 @@ fn no_such_call(number: u64) -> ApiError {
 }
 
 /// GET `/api/v1/calls/{number}`: a call with its request.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
+    State(queue): State<Queue>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(number): Path<u64>,
 ) -> Result<Json<v1::QueuedRequest>, V1Error> {
     let (call, file, place, may_change) = {
-        let state = controller.state();
+        let state = bramble.state();
         let (call, batch, place) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
         let may_change = allows(&state, &user, ChangeFunctions, Some(call.function.namespace())).is_ok();
-        let call = view(&controller, number, call, batch);
+        let call = view(&queue, number, call, batch);
         (call, batch.file.clone(), place, may_change)
     };
-    let request = controller.queued_request(&file, place).await;
+    let request = queue.queued_request(&file, place).await;
     let request = request.ok_or_else(|| ApiError::not_found("the request of this call is lost"))?;
     Ok(Json(request_view(call, request, may_change)))
 }
@@ -174,13 +192,13 @@ fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) 
 }
 
 /// POST `/api/v1/calls/{number}/retry`: tries a call again that was given up.
-pub(crate) async fn retry(
-    State(controller): State<Controller>,
+async fn retry(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(number): Path<u64>,
 ) -> Result<StatusCode, V1Error> {
     let is_failed = {
-        let state = controller.state();
+        let state = bramble.state();
         let (call, ..) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
         call.failed.is_some()
     };
@@ -188,28 +206,27 @@ pub(crate) async fn retry(
         return Err(ApiError::conflict(format!("call {number} was not given up: it runs by itself")).into());
     }
     let calls = [number].into();
-    controller
-        .change(&user, QueueAction::RetryCalls { calls })
-        .await?;
+    bramble.change(&user, QueueAction::RetryCalls { calls }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// DELETE `/api/v1/calls/{number}`: deletes a call. One that runs is not interrupted.
-pub(crate) async fn delete(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(number): Path<u64>,
 ) -> Result<StatusCode, V1Error> {
-    if controller.state().queue().call(number).is_none() {
+    if bramble.state().queue().call(number).is_none() {
         return Err(no_such_call(number).into());
     }
-    controller.change(&user, deletion([number].into())).await?;
+    bramble.change(&user, delete_calls([number].into())).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// DELETE `/api/v1/calls`: deletes the matching calls of all functions that the user may change.
-pub(crate) async fn delete_many(
-    State(controller): State<Controller>,
+async fn remove_many(
+    State(bramble): State<Bramble>,
+    State(queue): State<Queue>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(Selection {
         function,
@@ -230,7 +247,7 @@ pub(crate) async fn delete_many(
         state,
     };
     let numbers: BTreeSet<u64> = {
-        let state = controller.state();
+        let state = bramble.state();
         let may_change = |namespace: &str| allows(&state, &user, ChangeFunctions, Some(namespace));
         let function = filter.function()?;
         let named = function.as_ref().map(FunctionName::namespace);
@@ -238,36 +255,13 @@ pub(crate) async fn delete_many(
             .or(filter.namespace.as_deref())
             .map(may_change)
             .transpose()?;
-        let calls = filter.calls(&controller, &state)?;
+        let calls = filter.calls(&queue, &state)?;
         let own = calls.filter(|(call, _)| may_change(call.function.namespace()).is_ok());
         own.map(|(_, view)| view.number).collect()
     };
     let deleted = numbers.len();
     if deleted > 0 {
-        controller.change(&user, deletion(numbers)).await?;
+        bramble.change(&user, delete_calls(numbers)).await?;
     }
     Ok(Json(v1::DeletedCalls { deleted }))
-}
-
-/// Returns the action that deletes these calls.
-pub(super) fn deletion(done: BTreeSet<u64>) -> Action {
-    let failed = BTreeMap::new();
-    Action::Queue(QueueAction::SettleCalls { done, failed })
-}
-
-impl Controller {
-    /// Deletes the calls of the functions that existed `before`, and have been removed since. Calls that this misses, for example
-    /// because the leader is lost, are given up at their next attempt.
-    pub(crate) async fn delete_orphaned_calls(&self, before: &cluster::State) {
-        let state = self.state();
-        let was_removed = |name| before.function(name).is_some() && state.function(name).is_none();
-        let orphans = state
-            .queue()
-            .calls()
-            .filter(|(_, call, _)| was_removed(&call.function));
-        let orphans: BTreeSet<u64> = orphans.map(|(number, ..)| number).collect();
-        if !orphans.is_empty() {
-            _ = self.raft.propose(self.command(deletion(orphans))).await;
-        }
-    }
 }

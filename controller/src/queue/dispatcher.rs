@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    CALLER,
+    CALLER, Queue,
     callback::{self, CallResult},
     results::ResultError,
 };
-use crate::{Controller, outbound::retry_after};
+use crate::outbound::retry_after;
 
 /// How long a function may take until its answer begins, if its own time limit is not longer: queued calls are for what takes long.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -43,9 +43,9 @@ enum Ended {
 }
 
 /// Makes calls while this controller leads. After `stop`, it starts no more, and returns once those under way are settled.
-pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let mut state = controller.raft.watch();
-    let mut leadership = controller.raft.leadership();
+pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
+    let mut state = queue.bramble.raft.watch();
+    let mut leadership = queue.bramble.raft.leadership();
     let mut tasks = JoinSet::new();
     let (mut settled, mut settling) = (Settled::default(), false);
     let mut led_in_term = None;
@@ -58,29 +58,29 @@ pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
             let leadership = leadership.borrow_and_update();
             leadership.is_me.then_some(leadership.term)
         };
-        let dispatcher = || controller.queue.dispatcher();
+        let dispatcher = || queue.dispatcher();
         // A leader that is cut off may have a successor, which makes the same calls.
-        let leads = !is_stopping && term.is_some() && controller.raft.has_majority();
+        let leads = !is_stopping && term.is_some() && queue.bramble.raft.has_majority();
         if leads && led_in_term != term {
             dispatcher().relearn();
         }
         if leads {
-            let next = dispatcher().next(&state.borrow_and_update(), controller.clock.now());
+            let next = dispatcher().next(&state.borrow_and_update(), queue.bramble.clock.now());
             for number in next {
-                let controller = controller.clone();
-                tasks.spawn(async move { make(&controller, number).await });
+                let queue = queue.clone();
+                tasks.spawn(async move { make_call(&queue, number).await });
             }
         }
         led_in_term = term.filter(|_| leads);
         if !settling && !settled.is_empty() {
             settling = true;
-            let (controller, settled) = (controller.clone(), std::mem::take(&mut settled));
-            tasks.spawn(async move { settle(&controller, settled).await });
+            let (queue, settled) = (queue.clone(), std::mem::take(&mut settled));
+            tasks.spawn(async move { settle(&queue, settled).await });
         }
         let wakes_at = dispatcher().wakes_at().filter(|_| leads);
         let pause = match term.is_some() && !leads {
             true => Some(AGAIN),
-            false => wakes_at.map(|at| at.since(controller.clock.now())),
+            false => wakes_at.map(|at| at.since(queue.bramble.clock.now())),
         };
         let ended = tokio::select! {
             () = stop.cancelled(), if !is_stopping => continue,
@@ -95,7 +95,7 @@ pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
             () = async { match pause { Some(pause) => sleep(pause).await, None => pending().await } } => continue,
             Some(ended) = tasks.join_next() => ended,
         };
-        let now = controller.clock.now();
+        let now = queue.bramble.clock.now();
         match ended {
             Ok(Ended::Call(number, answer, result)) => {
                 let verdict = dispatcher().answered(&state.borrow(), number, answer, now);
@@ -106,9 +106,9 @@ pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
                     (verdict, Some(result)) => {
                         let slot = dispatcher().calls_back(&state.borrow(), number, result.body.len() as u64);
                         let may_retry = slot.as_ref().is_some_and(|slot| slot.may_retry);
-                        let controller = controller.clone();
+                        let queue = queue.clone();
                         tasks.spawn(async move {
-                            let called_back = controller.call_back(number, *result, may_retry).await;
+                            let called_back = queue.call_back(number, *result, may_retry).await;
                             let outcome = match verdict {
                                 Verdict::GivenUp(reason) => Err(reason),
                                 _ => called_back,
@@ -142,9 +142,9 @@ pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
 }
 
 /// Notes in the state how calls ended.
-async fn settle(controller: &Controller, settled: Settled) -> Ended {
-    let action = settled.action(&controller.state());
-    let is_made = controller.raft.propose(controller.command(action)).await.is_ok();
+async fn settle(queue: &Queue, settled: Settled) -> Ended {
+    let action = settled.action(&queue.bramble.state());
+    let is_made = queue.bramble.propose(action).await.is_ok();
     if !is_made {
         sleep(AGAIN).await;
     }
@@ -152,9 +152,9 @@ async fn settle(controller: &Controller, settled: Settled) -> Ended {
 }
 
 /// Makes one call.
-async fn make(controller: &Controller, number: u64) -> Ended {
+async fn make_call(queue: &Queue, number: u64) -> Ended {
     let found = {
-        let state = controller.state();
+        let state = queue.bramble.state();
         let call = state.queue().call(number);
         call.map(|(call, batch, place)| (call.clone(), batch.file.clone(), place))
     };
@@ -166,7 +166,7 @@ async fn make(controller: &Controller, number: u64) -> Ended {
     let Some((call, file, place)) = found else {
         return Ended::Call(number, lost, None);
     };
-    let Some(stored) = controller.queued_request(&file, place).await else {
+    let Some(stored) = queue.queued_request(&file, place).await else {
         return Ended::Call(number, lost, None);
     };
     let context = callback::Context::of(&stored.headers, &super::http::call_id(&stored.headers));
@@ -179,7 +179,7 @@ async fn make(controller: &Controller, number: u64) -> Ended {
     *request.headers_mut() = stored.headers;
     let caller = request.headers_mut().remove(CALLER);
     let began = Instant::now();
-    let response = controller.gateway.invoke_queued(request, LIMIT).await;
+    let response = queue.gateway.invoke_queued(request, LIMIT).await;
     let answer = Answer {
         status: response.status().as_u16(),
         by_gateway: response.headers().contains_key(BY_GATEWAY),
@@ -192,13 +192,13 @@ async fn make(controller: &Controller, number: u64) -> Ended {
             Ended::Call(number, read.unwrap_or(answer), None)
         }
         Some(url) => {
-            let read = timeout(LIMIT, controller.read_result(&call.function, body)).await;
+            let read = timeout(LIMIT, queue.read_result(&call.function, body)).await;
             let (answer, status, body) = match read {
                 Ok(Ok(body)) => (answer, parts.status, body),
                 // Another run would not make it shorter.
                 Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
-                    (function_says(status), status, Bytes::new())
+                    (function_status(status), status, Bytes::new())
                 }
                 _ => (broken(answer), StatusCode::BAD_GATEWAY, Bytes::new()),
             };
@@ -228,7 +228,7 @@ async fn read_to_end(mut body: gateway::Body, answer: Answer) -> Answer {
     answer
 }
 
-fn function_says(status: StatusCode) -> Answer {
+fn function_status(status: StatusCode) -> Answer {
     Answer {
         status: status.as_u16(),
         by_gateway: false,

@@ -12,11 +12,8 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, text::replace};
-use axum::{
-    body::{Body, to_bytes},
-    response::{IntoResponse, Response},
-};
+use api::text::replace;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -25,10 +22,10 @@ use tracing::warn;
 use transport::Peer;
 
 use super::{
-    FILES_PREFIX,
+    FILES_PREFIX, Queue,
     requests::{StoredRequest, from_file},
 };
-use crate::Controller;
+use crate::http::NodeRequest;
 
 /// Longest file: what is gathered, the last request, and their headers.
 const MAX_BYTES: usize = 16 << 20;
@@ -114,10 +111,10 @@ fn is_name(name: &str) -> bool {
     name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-impl Controller {
+impl Queue {
     /// The request at `place` of a file; `None` if no controller has the file any more.
     pub(super) async fn queued_request(&self, name: &str, place: usize) -> Option<StoredRequest> {
-        let files = &self.queue.files;
+        let files = &self.files;
         let decoded = || files.decoded.lock().unwrap_or_else(PoisonError::into_inner);
         let found = decoded().iter().find(|(file, _)| file == name).cloned();
         let requests = match found {
@@ -139,7 +136,7 @@ impl Controller {
 
     /// The requests in this controller's copy of a file. A damaged copy is removed: the keeper gets another one.
     async fn own_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
-        let files = &self.queue.files;
+        let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(
             |error| warn!(%error, name, "a file of queued calls cannot be read: asks the other controllers for it"),
         );
@@ -177,9 +174,9 @@ impl Controller {
 
     /// The other members of Raft, with their addresses.
     pub(super) fn other_controllers(&self) -> Vec<Peer> {
-        let members = self.raft.members();
-        let state = self.state();
-        let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
+        let members = self.bramble.raft.members();
+        let state = self.bramble.state();
+        let others = state.nodes().iter().filter(|(id, _)| **id != self.bramble.id);
         others
             .filter(|(id, _)| members.has(id))
             .map(|(id, node)| Peer {
@@ -191,26 +188,22 @@ impl Controller {
 }
 
 /// Answers another controller that sends or wants the file `name`.
-pub(crate) async fn node_request(
-    controller: &Controller,
-    from: NodeId,
-    name: &str,
-    request: Request<Body>,
-) -> Response {
-    if !controller.is_member(from) {
+pub(super) async fn serve(queue: Queue, request: NodeRequest) -> Response {
+    let name = request.rest.clone();
+    if !queue.bramble.raft.members().has(&request.from) {
         return StatusCode::FORBIDDEN.into_response();
     }
-    let files = &controller.queue.files;
-    if request.method() == Method::GET {
-        return match files.read(name).await {
+    let files = &queue.files;
+    if request.http.method() == Method::GET {
+        return match files.read(&name).await {
             Ok(file) => file.into_response(),
             Err(_) => StatusCode::NOT_FOUND.into_response(),
         };
     }
-    let Ok(body) = to_bytes(request.into_body(), MAX_BYTES).await else {
+    let Ok(body) = request.bytes(MAX_BYTES).await else {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     };
-    match files.write(name.to_owned(), body).await {
+    match files.write(name, body).await {
         Ok(()) => StatusCode::OK.into_response(),
         Err(error) => {
             warn!(%error, "failed to store queued calls");

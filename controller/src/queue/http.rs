@@ -9,20 +9,44 @@ use axum::{
     extract::{Path, State, rejection::BytesRejection},
     response::{IntoResponse, Response},
 };
-use cluster::queue::QueuedCall;
+use cluster::{access::permissions::Permission::ChangeFunctions, queue::QueuedCall};
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 
 use super::{
-    CALLER, callback,
-    calls::deletion,
-    egress,
+    CALLER, Queue, callback, egress,
     intake::{QueueError, stored_id},
     requests::StoredRequest,
 };
-use crate::{Controller, Visitor, access::auth::SignedIn, http::ApiError, outbound::origin};
+use crate::{
+    access::Visitor,
+    http::{Allow, ApiError, Route, SignedIn, Tag, delete, post},
+    leader::{Bramble, delete_calls},
+    outbound::origin,
+};
 
 /// Longest body of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
+
+pub(super) fn routes() -> Vec<Route<Queue>> {
+    vec![
+        // Queueing a call is public, like invoking a function.
+        post("/async-function/{*path}", Allow::Public, enqueue)
+            .max_body(MAX_BODY_BYTES)
+            .doc(
+                Tag::Invocations,
+                "Queue a call. The path is the function's name, followed by the path to pass to it",
+            )
+            .describe(|op| {
+                op.file_body("*/*")
+                    .optional_body()
+                    .returns_nothing()
+                    .status(StatusCode::ACCEPTED)
+            }),
+        delete("/async-function/{*path}", ChangeFunctions, cancel)
+            .doc(Tag::Invocations, "Cancel the queued calls with this X-Call-Id")
+            .describe(|op| op.status(StatusCode::ACCEPTED)),
+    ]
+}
 
 /// The function, and the path of its invocation, for the part of a path behind `/async-function/`.
 ///
@@ -50,8 +74,9 @@ pub(super) fn call_id(headers: &HeaderMap) -> String {
 }
 
 /// POST `/async-function/{name}…`: queues a call.
-pub(crate) async fn enqueue(
-    State(controller): State<Controller>,
+async fn enqueue(
+    State(bramble): State<Bramble>,
+    State(queue): State<Queue>,
     visitor: Option<Extension<Visitor>>,
     parts: Parts,
     body: Result<Bytes, BytesRejection>,
@@ -66,7 +91,7 @@ pub(crate) async fn enqueue(
     let mut headers = parts.headers;
     if let Some(url) = headers.get(callback::URL) {
         let url = callback::read_url(url).map_err(ApiError::bad_request)?;
-        let rules = egress::rules(&controller.state(), headers.get(CALLER));
+        let rules = egress::rules(&bramble.state(), headers.get(CALLER));
         if let Some(rules) = rules.filter(|_| !callback::is_gateway(&url)) {
             let refuse = |blocked| ApiError::forbidden(format!("X-Callback-Url {}: {blocked}", origin(&url)));
             egress::check(&url, &rules).map_err(refuse)?;
@@ -76,7 +101,7 @@ pub(crate) async fn enqueue(
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     // Set aside, because signing removes every header that `Connection` names.
     let caller = headers.remove(CALLER);
-    let answer = controller
+    let answer = queue
         .gateway
         .sign_queued(&mut headers, (visitor.address(), 0).into());
     headers.extend(caller.map(|caller| (CALLER, caller)));
@@ -89,7 +114,7 @@ pub(crate) async fn enqueue(
         failed: None,
     };
     let request = StoredRequest { path, headers, body };
-    match controller.queue_call(call, request, None).await {
+    match queue.queue_call(call, request, None).await {
         Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),
         Err(error) => Ok(error.into_response()),
     }
@@ -107,13 +132,13 @@ impl IntoResponse for QueueError {
 }
 
 /// DELETE `/async-function/{id}`: cancels the calls with this `X-Call-Id` that do not run yet.
-pub(crate) async fn cancel(
-    State(controller): State<Controller>,
+async fn cancel(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(id): Path<String>,
 ) -> Result<StatusCode, ApiError> {
     let calls: BTreeSet<u64> = {
-        let state = controller.state();
+        let state = bramble.state();
         let calls = state
             .queue()
             .calls()
@@ -123,7 +148,7 @@ pub(crate) async fn cancel(
     if calls.is_empty() {
         return Err(ApiError::not_found(format!("no queued call has the id {id}")));
     }
-    controller.change(&user, deletion(calls)).await?;
+    bramble.change(&user, delete_calls(calls)).await?;
     Ok(StatusCode::ACCEPTED)
 }
 

@@ -25,10 +25,12 @@ use tokio::{
 };
 use tracing::warn;
 
-use super::requests::{StoredRequest, to_file};
+use super::{
+    Queue,
+    requests::{StoredRequest, to_file},
+};
 use crate::{
-    Controller,
-    access::shares::{Permit, Permits},
+    access::{Permit, Permits},
     http::ApiError,
 };
 
@@ -102,7 +104,7 @@ impl Intake {
     }
 }
 
-impl Controller {
+impl Queue {
     /// Queues a call; returns once it is accepted.
     pub(super) async fn queue_call(
         &self,
@@ -131,9 +133,9 @@ impl Controller {
         fired: Option<Timestamp>,
         is_restored: bool,
     ) -> Result<(), QueueError> {
-        let intake = &self.queue.intake;
+        let intake = &self.intake;
         let room = {
-            let (state, namespace) = (self.state(), call.function.namespace());
+            let (state, namespace) = (self.bramble.state(), call.function.namespace());
             let share = match Tier::of(&state, namespace) {
                 _ if is_restored => BUFFER_BYTES,
                 Tier::Default => DEFAULT_BUFFER_BYTES,
@@ -159,7 +161,7 @@ impl Controller {
 
     /// Refuses the calls that exceed their namespace's share, and returns the others in one batch per namespace.
     fn admit_calls(&self, arrivals: Vec<Arrival>) -> Vec<Vec<Arrival>> {
-        let state = self.state();
+        let state = self.bramble.state();
         let mut calls = Usage::of(&state, Resource::QueuedCalls);
         let mut bytes = Usage::of(&state, Resource::QueuedBytes);
         let mut batches = BTreeMap::<&str, Vec<Arrival>>::new();
@@ -187,7 +189,7 @@ impl Controller {
         let outcome = self.store(&arrivals).await;
         for arrival in arrivals {
             if outcome.is_ok() {
-                self.queue.dispatcher().accepted(&arrival.call.function);
+                self.dispatcher().accepted(&arrival.call.function);
             }
             // The client may be gone.
             _ = arrival.accepted.send(outcome.clone());
@@ -195,7 +197,7 @@ impl Controller {
     }
 
     async fn store(&self, arrivals: &[Arrival]) -> Result<(), QueueError> {
-        let outdated = controllers_before(&self.state(), Release::V0_6).join(", ");
+        let outdated = controllers_before(&self.bramble.state(), Release::V0_6).join(", ");
         if !outdated.is_empty() {
             return Err(QueueError::Outdated(outdated));
         }
@@ -214,40 +216,41 @@ impl Controller {
             calls: arrivals.iter().map(|arrival| arrival.call.clone()).collect(),
             fired: fired.collect::<BTreeMap<_, _>>(),
         };
-        let proposed = self.raft.propose(self.command(action)).await;
-        proposed
-            .map(drop)
-            .map_err(|error: ProposeError| QueueError::NotProposed(ApiError::from(error).into_parts().1))
+        let proposed = self.bramble.propose(action).await;
+        proposed.map(drop).map_err(|error: ProposeError| {
+            QueueError::NotProposed(ApiError::from(error).into_parts().1.into())
+        })
     }
 
     /// Stores a file here and on the other controllers; returns as soon as a majority has it.
     async fn store_on_majority(&self, name: &str, file: Bytes) -> bool {
         let mut copies = JoinSet::new();
         copies.spawn({
-            let (files, name, file, me) = (self.queue.files.clone(), name.to_owned(), file.clone(), self.id);
+            let (files, name, file, me) =
+                (self.files.clone(), name.to_owned(), file.clone(), self.bramble.id);
             async move { files.write(name, file).await.is_ok().then_some(me) }
         });
         for peer in self.other_controllers() {
-            let (controller, name, file) = (self.clone(), name.to_owned(), file.clone());
-            copies.spawn(async move { controller.send_file(peer, &name, file).await.then_some(peer.id) });
+            let (queue, name, file) = (self.clone(), name.to_owned(), file.clone());
+            copies.spawn(async move { queue.send_file(peer, &name, file).await.then_some(peer.id) });
         }
         let mut have_it = BTreeSet::new();
         while let Some(copied) = copies.join_next().await {
             have_it.extend(copied.ok().flatten());
-            if self.raft.members().is_majority(&have_it) {
+            if self.bramble.raft.members().is_majority(&have_it) {
                 // The others get it all the same.
                 copies.detach_all();
                 return true;
             }
         }
-        warn!(stored = ?have_it, members = ?self.raft.members(), "queued calls are on too few controllers");
+        warn!(stored = ?have_it, members = ?self.bramble.raft.members(), "queued calls are on too few controllers");
         false
     }
 }
 
 /// Stores calls as they arrive.
-pub(super) async fn run(controller: &Controller) {
-    let mut receiver = controller.queue.intake.receiver.lock().await;
+pub(super) async fn run(queue: &Queue) {
+    let mut receiver = queue.intake.receiver.lock().await;
     while let Some(first) = receiver.recv().await {
         let mut bytes = first.request.bytes();
         let mut arrivals = vec![first];
@@ -258,7 +261,7 @@ pub(super) async fn run(controller: &Controller) {
             bytes += next.request.bytes();
             arrivals.push(next);
         }
-        let batches = controller.admit_calls(arrivals).into_iter();
-        join_all(batches.map(|batch| controller.accept(batch))).await;
+        let batches = queue.admit_calls(arrivals).into_iter();
+        join_all(batches.map(|batch| queue.accept(batch))).await;
     }
 }

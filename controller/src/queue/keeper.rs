@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use crate::Controller;
+use super::Queue;
 
 /// Time between two looks: a file may come a moment after the state, and go a moment after its calls.
 const LOOK: Duration = Duration::from_secs(5);
@@ -17,27 +17,27 @@ const LOOK: Duration = Duration::from_secs(5);
 const EARLY: Duration = Duration::from_secs(60);
 
 /// Keeps the files complete and few.
-pub(super) async fn run(controller: &Controller) {
+pub(super) async fn run(queue: &Queue) {
     let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
     let mut was_empty = true;
     loop {
-        if controller.raft.leadership().borrow().leader.is_none() {
+        if queue.bramble.raft.leadership().borrow().leader.is_none() {
             // The state may lack the last calls until there is a leader.
             unneeded.clear();
             sleep(LOOK).await;
             continue;
         }
         let needed: BTreeSet<String> = {
-            let state = controller.state();
+            let state = queue.bramble.state();
             state.queue().files().map(str::to_owned).collect()
         };
-        let files = &controller.queue.files;
+        let files = &queue.files;
         // The card is not looked at while nothing is or was queued.
         if files.were_written() || !was_empty || !needed.is_empty() {
             let there = files.list().await;
             was_empty = there.is_empty();
             for name in needed.difference(&there) {
-                if let Some(file) = controller.fetch_file(name).await {
+                if let Some(file) = queue.fetch_file(name).await {
                     _ = files.write(name.clone(), file).await;
                 }
             }

@@ -13,11 +13,11 @@
 
 mod backup;
 mod callback;
-pub(crate) mod calls;
+mod calls;
 mod dispatcher;
 mod egress;
 mod files;
-pub(crate) mod http;
+mod http;
 mod intake;
 mod keeper;
 mod mqtt;
@@ -32,45 +32,100 @@ use std::{
 };
 
 use cluster::queue::{Dispatcher, triggers};
+use gateway::Gateway;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use transport::Client;
 
-use crate::{Controller, access::shares::Permits};
+use crate::{
+    access::Permits,
+    http::{NodeRoute, Route, bind, provides},
+    leader::{Bramble, Vault, run_while_leading},
+};
 use files::Files;
 use intake::Intake;
+use schedules::Scheduler;
 
 pub(crate) use backup::places;
 pub use egress::{CALLER, UNKNOWN_CALLER};
-pub(crate) use files::node_request;
-pub(crate) use mqtt::show as show_mqtt;
 
 /// Path prefix of requests between controllers for the files; the file's name follows.
-pub(crate) const FILES_PREFIX: &str = "/v1/queue/";
+const FILES_PREFIX: &str = "/v1/queue/";
 
 /// How long calls and messages that are under way may delay a planned stop.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
-/// The queue's part of a controller. Clones share everything.
+/// The call queue of one controller. Clones share everything.
 #[derive(Clone, Debug)]
-pub(crate) struct CallQueue {
+pub(crate) struct Queue {
+    bramble: Bramble,
+    vault: Vault,
+    /// The client for long transfers between nodes.
+    bulk: Client,
+    /// This node's gateway, which makes the calls.
+    gateway: Gateway,
     files: Files,
     intake: Intake,
-    /// The memory for large results that wait for their callback.
+    /// The memory budget for large results that are waiting for their callback.
     results: Permits,
-    /// The memory of the leader.
+    /// The leader's record of running and waiting calls.
     dispatcher: Arc<Mutex<Dispatcher>>,
-    /// What the leader knows about schedules and the MQTT broker.
+    /// The leader's record of schedules and the MQTT connection.
     triggers: Arc<Mutex<triggers::Memory>>,
 }
 
-impl CallQueue {
-    /// The queue whose files are in `dir`.
-    pub(crate) fn new(dir: PathBuf) -> Self {
+provides!(Queue { bramble: Bramble });
+
+impl Queue {
+    pub(crate) fn new(
+        bramble: &Bramble,
+        vault: &Vault,
+        bulk: &Client,
+        gateway: &Gateway,
+        dir: PathBuf,
+    ) -> Self {
         Self {
+            bramble: bramble.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+            gateway: gateway.clone(),
             files: Files::new(dir),
             intake: Intake::new(),
             results: Permits::new(results::TOTAL_BYTES),
             dispatcher: Arc::default(),
             triggers: Arc::default(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [calls::routes(), http::routes(), mqtt::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::prefix(FILES_PREFIX, self, files::serve)]
+    }
+
+    /// Runs the queue until `stop` is cancelled. Calls and messages in progress are then finished, so that the next leader does not
+    /// repeat them.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let draining = async { tokio::join!(dispatcher::run(self, stop), mqtt::run(self, stop)) };
+        let others = async {
+            tokio::join!(
+                intake::run(self),
+                keeper::run(self),
+                stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Scheduler(self))),
+            )
+        };
+        let overdue = async {
+            stop.cancelled().await;
+            sleep(STOP_GRACE).await;
+        };
+        tokio::select! {
+            _ = draining => {}
+            _ = others => {}
+            () = overdue => {}
         }
     }
 
@@ -80,26 +135,5 @@ impl CallQueue {
 
     pub(crate) fn triggers(&self) -> MutexGuard<'_, triggers::Memory> {
         self.triggers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Runs until `stop`, and then finishes what is under way: the next leader would repeat those calls and messages.
-pub(crate) async fn run(controller: &Controller, stop: &CancellationToken) {
-    let draining = async { tokio::join!(dispatcher::run(controller, stop), mqtt::run(controller, stop)) };
-    let others = async {
-        tokio::join!(
-            intake::run(controller),
-            keeper::run(controller),
-            stop.run_until_cancelled(schedules::run(controller)),
-        )
-    };
-    let overdue = async {
-        stop.cancelled().await;
-        tokio::time::sleep(STOP_GRACE).await;
-    };
-    tokio::select! {
-        _ = draining => {}
-        _ = others => {}
-        () = overdue => {}
     }
 }

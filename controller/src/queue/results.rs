@@ -9,10 +9,8 @@ use http_body::Body;
 use http_body_util::BodyExt;
 use tokio::time::sleep;
 
-use crate::{
-    Controller,
-    access::shares::{Permit, Permits},
-};
+use super::Queue;
+use crate::access::{Permit, Permits};
 
 /// Longest result that is sent to a callback; a longer one is reported as status 413.
 const MAX_BYTES: usize = 4 << 20;
@@ -45,25 +43,19 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-impl Controller {
+impl Queue {
     /// Reads a result of `function`. A large one waits until its namespace has memory for it.
     pub(super) async fn read_result(
         &self,
         function: &FunctionName,
         body: gateway::Body,
     ) -> Result<Bytes, ResultError> {
-        let results = match Tier::of(&self.state(), function.namespace()) {
+        let results = match Tier::of(&self.bramble.state(), function.namespace()) {
             Tier::Default => 16,
             Tier::Ordinary => 4,
             Tier::Pupil => 1,
         };
-        read(
-            body,
-            &self.queue.results,
-            function.namespace(),
-            results * MAX_BYTES,
-        )
-        .await
+        read(body, &self.results, function.namespace(), results * MAX_BYTES).await
     }
 }
 

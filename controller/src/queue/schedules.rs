@@ -7,11 +7,10 @@ use bytes::Bytes;
 use cluster::queue::{QueuedCall, triggers};
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue};
-use tokio::time::sleep;
 use tracing::warn;
 
-use super::{intake::QueueError, requests::StoredRequest};
-use crate::Controller;
+use super::{Queue, intake::QueueError, requests::StoredRequest};
+use crate::leader::LeaderTask;
 
 /// The longest and the shortest time between two checks of the schedules. The clock may be set, and functions deployed, at any time.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
@@ -20,40 +19,42 @@ const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
 /// How many calls are queued at the same time.
 const AT_ONCE: usize = 64;
 
-/// Queues the runs as they become due.
-pub(super) async fn run(controller: &Controller) {
-    let mut pause = LONGEST_PAUSE;
-    loop {
-        sleep(pause).await;
-        pause = LONGEST_PAUSE;
-        if !controller.is_followed() {
-            continue;
-        }
+/// Queues scheduled runs as they become due.
+#[derive(Debug)]
+pub(super) struct Scheduler<'a>(pub(super) &'a Queue);
+
+impl LeaderTask for Scheduler<'_> {
+    const INTERVAL: Duration = LONGEST_PAUSE;
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let queue = self.0;
         let due = {
-            let state = controller.state();
-            let (now, zone) = (controller.clock.wall(), controller.clock.zone(&state));
-            triggers::due(&state, &controller.queue.triggers(), now, &zone)
+            let state = queue.bramble.state();
+            let (now, zone) = (queue.bramble.clock.wall(), queue.bramble.clock.zone(&state));
+            triggers::due(&state, &queue.triggers(), now, &zone)
         };
         // All are queued before the next check, so that none is queued twice.
         let runs = stream::iter(due.runs);
-        let queue = |(function, time)| queue_run(controller, function, time);
-        runs.for_each_concurrent(AT_ONCE, queue).await;
-        if let Some(next) = due.next {
-            let left = next.millis().saturating_sub(controller.clock.wall().millis());
-            pause = Duration::from_millis(left).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-        }
+
+        runs.for_each_concurrent(AT_ONCE, |(function, time)| queue_run(queue, function, time))
+            .await;
+        let left = due
+            .next?
+            .millis()
+            .saturating_sub(queue.bramble.clock.wall().millis());
+        Some(Duration::from_millis(left).clamp(SHORTEST_PAUSE, LONGEST_PAUSE))
     }
 }
 
 /// Queues the run that is due at `time`. If the function's share of the queue is full, the run is skipped; after any other failure
 /// it stays due.
-async fn queue_run(controller: &Controller, function: FunctionName, time: Timestamp) {
+async fn queue_run(queue: &Queue, function: FunctionName, time: Timestamp) {
     let headers = event_headers("cron-connector", schedule::CRON);
-    match queue_event(controller, &function, headers, &Bytes::new(), Some(time)).await {
+    match queue_event(queue, &function, headers, &Bytes::new(), Some(time)).await {
         Ok(()) => {}
         Err(error @ QueueError::Full(_)) => {
-            let mut memory = controller.queue.triggers();
-            memory.note_skipped(&controller.state(), &function, time, error.to_string());
+            let mut memory = queue.triggers();
+            memory.note_skipped(&queue.bramble.state(), &function, time, error.to_string());
         }
         Err(error) => warn!(%function, %error, "failed to run a function by its schedule"),
     }
@@ -71,14 +72,14 @@ pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
 
 /// Queues a call of a function for an event, and records `fired` as its last run.
 pub(super) async fn queue_event(
-    controller: &Controller,
+    queue: &Queue,
     function: &FunctionName,
     mut headers: HeaderMap,
     body: &Bytes,
     fired: Option<Timestamp>,
 ) -> Result<(), QueueError> {
     let own = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
-    let answer = controller.gateway.sign_queued(&mut headers, own);
+    let answer = queue.gateway.sign_queued(&mut headers, own);
     let call = QueuedCall {
         id: super::http::call_id(&answer),
         function: function.clone(),
@@ -89,5 +90,5 @@ pub(super) async fn queue_event(
         headers,
         body: body.clone(),
     };
-    controller.queue_call(call, request, fired).await
+    queue.queue_call(call, request, fired).await
 }

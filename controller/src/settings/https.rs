@@ -3,29 +3,29 @@
 //! The authority is made when somebody first needs it: from then on, earlier versions of this program cannot read the state.
 
 use api::{
-    https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain},
+    https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain, NewCertificate},
     secrets::SecretBytes,
     versioned::encode,
 };
 use axum::{
     Extension, Json,
-    body::{Body, Bytes},
+    body::Bytes,
     extract::State,
     response::{IntoResponse, Response},
 };
 use cluster::{
     Action, SettingsAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
     settings::https::{HttpsChange, SealedChain},
     state::versions::Release,
 };
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use transport::https::{certify, check, describe, fingerprint, new_authority};
 
+use super::Settings;
 use crate::{
-    Controller, VaultError,
-    access::auth::SignedIn,
-    functions::secrets::read_request,
-    http::{ApiError, V1Error, read},
+    http::{Allow, ApiError, NodeRequest, Route, SignedIn, Tag, V1Error, delete, get, put, read_json},
+    leader::{Bramble, Vault, VaultError},
 };
 
 /// The header in which the node that took a request tells its port for HTTPS.
@@ -37,102 +37,128 @@ const AUTHORITY_PURPOSE: &str = "the authority for HTTPS";
 /// Purpose bound to the sealed key of a given certificate.
 pub(crate) const GIVEN_PURPOSE: &str = "the given certificate for HTTPS";
 
-impl Controller {
-    /// The certificate with its key sealed for `purpose`.
-    pub(crate) fn seal_chain(
-        &self,
-        state: &cluster::State,
-        purpose: &str,
-        keyed: KeyedChain,
-    ) -> Result<SealedChain, VaultError> {
-        Ok(SealedChain {
-            key: self.vault.seal_for(state, purpose, &keyed.key.0)?,
-            chain: keyed.chain,
-        })
-    }
-
-    /// The certificate with its key in the clear.
-    pub(crate) fn open_chain(
-        &self,
-        state: &cluster::State,
-        purpose: &str,
-        sealed: &SealedChain,
-    ) -> Result<KeyedChain, VaultError> {
-        Ok(KeyedChain {
-            key: SecretBytes(self.vault.open_for(state, purpose, &sealed.key)?.to_vec()),
-            chain: sealed.chain.clone(),
-        })
-    }
-
-    /// The authority for HTTPS; made now, if there is none.
-    async fn https_authority(&self) -> Result<SealedChain, ApiError> {
-        if self.state().https().authority.is_none() && self.is_followed() {
-            let change = HttpsChange::Authority(self.new_https_authority()?);
-            self.sync_server
-                .propose(Action::Settings(SettingsAction::ChangeHttps { change }))
-                .await;
-        }
-        let authority = self.state().https().authority.clone();
-        authority
-            .ok_or_else(|| ApiError::unavailable("HTTPS begins as soon as a Pi leads: try again in a moment"))
-    }
-
-    fn new_https_authority(&self) -> Result<SealedChain, ApiError> {
-        let state = self.state();
-        if !self.all_controllers_have(Release::V0_6) {
-            return Err(ApiError::unavailable(
-                "HTTPS begins once all controllers are updated",
-            ));
-        }
-        let authority = new_authority(state.name()).map_err(|_| VaultError::Random)?;
-        Ok(self.seal_chain(&state, AUTHORITY_PURPOSE, authority)?)
-    }
-
-    async fn certificates(
-        &self,
-        CertificatesRequest { names }: CertificatesRequest,
-    ) -> Result<Certificates, ApiError> {
-        let authority = self.https_authority().await?;
-        let state = self.state();
-        let authority = self.open_chain(&state, AUTHORITY_PURPOSE, &authority)?;
-        let https = state.https();
-        let given = https
-            .given
-            .as_ref()
-            .map(|given| self.open_chain(&state, GIVEN_PURPOSE, given));
-        Ok(Certificates {
-            revision: https.revision,
-            only: https.only,
-            own: certify(&authority, &names).map_err(|error| ApiError::unavailable(error.to_string()))?,
-            given: given.transpose()?,
-            names,
-        })
-    }
-
-    async fn change_https(&self, user: &str, change: HttpsChange) -> Result<StatusCode, V1Error> {
-        self.change(user, SettingsAction::ChangeHttps { change }).await?;
-        Ok(StatusCode::NO_CONTENT)
-    }
+pub(super) fn routes() -> Vec<Route<Settings>> {
+    vec![
+        get("/api/v1/https", ViewNodes, show)
+            .doc(Tag::Settings, "Get the certificates and the HTTPS-only setting"),
+        put("/api/v1/https", ChangeNodes, change)
+            .doc(Tag::Settings, "Turn HTTPS-only mode on or off")
+            .describe(|op| op.json_body::<HttpsOnly>()),
+        // Devices download it before signing in, and every TLS handshake reveals it anyway.
+        get("/api/v1/https/authority", Allow::Public, authority)
+            .doc(
+                Tag::Settings,
+                "Download the root certificate of the bramble's certificate authority",
+            )
+            .describe(|op| op.returns_file("application/x-x509-ca-cert")),
+        put("/api/v1/https/certificate", ChangeNodes, upload_certificate)
+            .doc(
+                Tag::Settings,
+                "Upload a certificate to serve for the names it covers",
+            )
+            .describe(|op| op.json_body::<NewCertificate>()),
+        delete("/api/v1/https/certificate", ChangeNodes, remove)
+            .doc(Tag::Settings, "Remove the uploaded certificate"),
+    ]
 }
 
-/// Answers a node's request for its certificates. Only the leader does: others may not know the latest settings.
-pub(crate) async fn answer(controller: &Controller, body: Body) -> Response {
-    if !controller.is_followed() {
-        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+/// The certificate with its key sealed for `purpose`.
+pub(crate) fn seal_chain(
+    vault: &Vault,
+    state: &cluster::State,
+    purpose: &str,
+    keyed: KeyedChain,
+) -> Result<SealedChain, VaultError> {
+    Ok(SealedChain {
+        key: vault.seal_for(state, purpose, &keyed.key.0)?,
+        chain: keyed.chain,
+    })
+}
+
+/// The certificate with its key in the clear.
+pub(crate) fn open_chain(
+    vault: &Vault,
+    state: &cluster::State,
+    purpose: &str,
+    sealed: &SealedChain,
+) -> Result<KeyedChain, VaultError> {
+    Ok(KeyedChain {
+        key: SecretBytes(vault.open_for(state, purpose, &sealed.key)?.to_vec()),
+        chain: sealed.chain.clone(),
+    })
+}
+
+/// The authority for HTTPS; made now, if there is none.
+async fn https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
+    if bramble.state().https().authority.is_none() && bramble.is_followed() {
+        let change = HttpsChange::Authority(new_https_authority(bramble, vault)?);
+        bramble
+            .propose_and_log(Action::Settings(SettingsAction::ChangeHttps { change }))
+            .await;
     }
-    let Some(request) = read_request(body).await else {
-        return StatusCode::BAD_REQUEST.into_response();
-    };
-    let certificates = controller.certificates(request).await;
-    certificates
+    let authority = bramble.state().https().authority.clone();
+    authority
+        .ok_or_else(|| ApiError::unavailable("HTTPS begins as soon as a Pi leads: try again in a moment"))
+}
+
+fn new_https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
+    let state = bramble.state();
+    if !bramble.all_controllers_have(Release::V0_6) {
+        return Err(ApiError::unavailable(
+            "HTTPS begins once all controllers are updated",
+        ));
+    }
+    let authority = new_authority(state.name()).map_err(|_| VaultError::Random)?;
+    Ok(seal_chain(vault, &state, AUTHORITY_PURPOSE, authority)?)
+}
+
+async fn certificates(
+    bramble: &Bramble,
+    vault: &Vault,
+    CertificatesRequest { names }: CertificatesRequest,
+) -> Result<Certificates, ApiError> {
+    let authority = https_authority(bramble, vault).await?;
+    let state = bramble.state();
+    let authority = open_chain(vault, &state, AUTHORITY_PURPOSE, &authority)?;
+    let https = state.https();
+    let given = https
+        .given
+        .as_ref()
+        .map(|given| open_chain(vault, &state, GIVEN_PURPOSE, given));
+    Ok(Certificates {
+        revision: https.revision,
+        only: https.only,
+        own: certify(&authority, &names).map_err(|error| ApiError::unavailable(error.to_string()))?,
+        given: given.transpose()?,
+        names,
+    })
+}
+
+async fn change_https(bramble: &Bramble, user: &str, change: HttpsChange) -> Result<StatusCode, V1Error> {
+    bramble
+        .change(user, SettingsAction::ChangeHttps { change })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns a node's certificates. Only the leader responds, because other controllers may not have the latest settings.
+pub(super) async fn node_certificates(
+    Settings { bramble, vault }: Settings,
+    request: NodeRequest,
+) -> Result<Response, StatusCode> {
+    if !bramble.is_followed() {
+        return Err(StatusCode::SERVICE_UNAVAILABLE);
+    }
+    let certificates = certificates(&bramble, &vault, request.decode().await?).await;
+    Ok(certificates
         .map(|certificates| encode(&certificates))
-        .into_response()
+        .into_response())
 }
 
 /// GET `/api/v1/https`: certificates and settings.
-pub(crate) async fn show(State(controller): State<Controller>, headers: HeaderMap) -> Json<Https> {
-    let authority = controller.https_authority().await.ok();
-    let state = controller.state();
+async fn show(State(bramble): State<Bramble>, State(vault): State<Vault>, headers: HeaderMap) -> Json<Https> {
+    let authority = https_authority(&bramble, &vault).await.ok();
+    let state = bramble.state();
     let https = state.https();
     Json(Https {
         only: https.only,
@@ -145,13 +171,13 @@ pub(crate) async fn show(State(controller): State<Controller>, headers: HeaderMa
 }
 
 /// PUT `/api/v1/https`: switches *HTTPS only*. Whoever switches it on has shown that they get in afterwards.
-pub(crate) async fn change(
-    State(controller): State<Controller>,
+async fn change(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let HttpsOnly { only } = read(&body)?;
+    let HttpsOnly { only } = read_json(&body)?;
     // The node that took the request has checked this header.
     if only
         && headers
@@ -161,15 +187,15 @@ pub(crate) async fn change(
         let words = "HTTPS only can be switched on only over HTTPS, so that you are not locked out: use the address with https://";
         return Err(ApiError::bad_request(words).into());
     }
-    controller.change_https(&user, HttpsChange::Only(only)).await
+    change_https(&bramble, &user, HttpsChange::Only(only)).await
 }
 
 /// GET `/api/v1/https/authority`: the certificate that devices are to trust.
-pub(crate) async fn authority(State(controller): State<Controller>) -> Result<Response, V1Error> {
-    let authority = controller.https_authority().await?;
+async fn authority(State(bramble): State<Bramble>, State(vault): State<Vault>) -> Result<Response, V1Error> {
+    let authority = https_authority(&bramble, &vault).await?;
     let file = format!(
         "attachment; filename=\"{}-authority.crt\"",
-        controller.state().name()
+        bramble.state().name()
     );
     let headers = [
         (header::CONTENT_TYPE, "application/x-x509-ca-cert".to_owned()),
@@ -179,23 +205,22 @@ pub(crate) async fn authority(State(controller): State<Controller>) -> Result<Re
 }
 
 /// PUT `/api/v1/https/certificate`: serves this certificate for its names.
-pub(crate) async fn give(
-    State(controller): State<Controller>,
+async fn upload_certificate(
+    State(bramble): State<Bramble>,
+    State(vault): State<Vault>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let given = check(&read(&body)?, controller.clock.wall());
+    let given = check(&read_json(&body)?, bramble.clock.wall());
     let given = given.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let given = controller.seal_chain(&controller.state(), GIVEN_PURPOSE, given)?;
-    controller
-        .change_https(&user, HttpsChange::Given(Some(given)))
-        .await
+    let given = seal_chain(&vault, &bramble.state(), GIVEN_PURPOSE, given)?;
+    change_https(&bramble, &user, HttpsChange::Given(Some(given))).await
 }
 
 /// DELETE `/api/v1/https/certificate`: goes on with the bramble's own certificates alone.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Result<StatusCode, V1Error> {
-    controller.change_https(&user, HttpsChange::Given(None)).await
+    change_https(&bramble, &user, HttpsChange::Given(None)).await
 }

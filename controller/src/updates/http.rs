@@ -13,7 +13,10 @@ use axum::{
 };
 use cluster::{
     UpdateAction,
-    access::permissions::{Permission, allows},
+    access::permissions::{
+        Permission::{ChangeNodes, ViewNodes},
+        allows,
+    },
     updates::{self, UpdateChange},
 };
 use futures_util::TryStreamExt as _;
@@ -21,11 +24,15 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::BodyDataStream;
 use hyper::body::Incoming;
 use tokio::time::timeout;
+use transport::Client;
 
+use super::{
+    Updates,
+    start::{start_update, start_update_from},
+};
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error, read},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
+    leader::Bramble,
     outbound::{FetchError, open},
 };
 
@@ -38,6 +45,39 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The answer to a request that began an update.
 type Started = Result<(StatusCode, Json<v1::StartedUpdate>), V1Error>;
 
+pub(super) fn routes() -> Vec<Route<Updates>> {
+    vec![
+        get("/api/v1/updates", ViewNodes, show).doc(
+            Tag::Nodes,
+            "Get each node's version and the progress of the latest update",
+        ),
+        post("/api/v1/updates", ChangeNodes, start)
+            .doc(Tag::Nodes, "Upload an update file and install it on all nodes")
+            .describe(|op| {
+                op.file_body("application/octet-stream")
+                    .status(StatusCode::ACCEPTED)
+            }),
+        delete("/api/v1/updates", ChangeNodes, stop)
+            .doc(Tag::Nodes, "Stop an update, so that no more nodes install it"),
+        put("/api/v1/updates/address", ChangeNodes, set_address)
+            .doc(Tag::Nodes, "Set the URL to download updates from")
+            .describe(|op| op.json_body::<v1::UpdateAddress>()),
+        post("/api/v1/updates/fetch", ChangeNodes, fetch)
+            .doc(Tag::Nodes, "Download an update file and install it on all nodes")
+            .describe(|op| {
+                op.json_body::<v1::UpdateAddress>()
+                    .optional_body()
+                    .status(StatusCode::ACCEPTED)
+            }),
+        post("/api/v1/updates/stick", ChangeNodes, from_stick)
+            .doc(
+                Tag::Nodes,
+                "Install the newest update from a USB stick on all nodes",
+            )
+            .describe(|op| op.status(StatusCode::ACCEPTED)),
+    ]
+}
+
 fn started(version: Version) -> (StatusCode, Json<v1::StartedUpdate>) {
     let version = version.to_string();
     (StatusCode::ACCEPTED, Json(v1::StartedUpdate { version }))
@@ -48,92 +88,95 @@ fn length(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// GET `/api/v1/updates`: which version runs where, and how the latest update goes.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Json<v1::Updates> {
-    let (state, members) = (controller.state(), controller.raft.members());
-    let memory = controller.sync_server.memory();
-    let mut updates = updates::view(&state, &memory.reports, &members, controller.clock.now());
+    let (state, members) = (bramble.state(), bramble.raft.members());
+    let memory = bramble.memory();
+    let mut updates = updates::view(&state, &memory.reports, &members, bramble.clock.now());
     // There may be a token in it.
-    if allows(&state, &user, Permission::ChangeNodes, None).is_err() {
+    if allows(&state, &user, ChangeNodes, None).is_err() {
         updates.address = None;
     }
     Json(updates)
 }
 
 /// POST `/api/v1/updates`: takes an update file, and brings its version to all nodes.
-pub(crate) async fn start(
-    State(controller): State<Controller>,
+async fn start(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Body,
 ) -> Started {
     let file = body.into_data_stream().map_err(Into::into);
-    let version = controller.begin_update(&user, length(&headers), file).await?;
+    let version = start_update(&bramble, &bulk, &user, length(&headers), file).await?;
     Ok(started(version))
 }
 
 /// DELETE `/api/v1/updates`: no further node gets the version.
-pub(crate) async fn stop(
-    State(controller): State<Controller>,
+async fn stop(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Result<StatusCode, V1Error> {
-    let latest = controller.state().updates().latest.clone();
+    let latest = bramble.state().updates().latest.clone();
     let update = latest.filter(|update| update.stopped.is_none());
     let update = update.ok_or_else(|| ApiError::conflict("there is no update to stop"))?;
     let change = UpdateChange::Stop {
         number: update.number,
         reason: format!("{user} stopped it"),
     };
-    controller
+    bramble
         .change(&user, UpdateAction::ChangeUpdate { change })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// PUT `/api/v1/updates/address`: sets the address that is asked for newer versions.
-pub(crate) async fn set_address(
-    State(controller): State<Controller>,
+async fn set_address(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let v1::UpdateAddress { address } = read(&body)?;
+    let v1::UpdateAddress { address } = read_json(&body)?;
     address.as_deref().map(url).transpose()?;
     let change = UpdateChange::SetAddress { address };
-    controller
+    bramble
         .change(&user, UpdateAction::ChangeUpdate { change })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// POST `/api/v1/updates/fetch`: fetches an update file from an address, and brings its version to all nodes.
-pub(crate) async fn fetch(
-    State(controller): State<Controller>,
+async fn fetch(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Started {
     let v1::UpdateAddress { address } = match body.is_empty() {
         true => v1::UpdateAddress::default(),
-        false => read(&body)?,
+        false => read_json(&body)?,
     };
-    let address = address.or_else(|| controller.state().updates().address.clone());
+    let address = address.or_else(|| bramble.state().updates().address.clone());
     let address = address.ok_or_else(|| {
         ApiError::bad_request("there is no address for updates: set one, or choose an update file")
     })?;
     let answer = download(address).await?;
     let length = length(answer.headers());
     let file = BodyDataStream::new(answer.into_body()).map_err(Into::into);
-    let version = controller.begin_update(&user, length, file).await?;
+    let version = start_update(&bramble, &bulk, &user, length, file).await?;
     Ok(started(version))
 }
 
 /// POST `/api/v1/updates/stick`: brings the newest version on a USB stick to all nodes.
-pub(crate) async fn from_stick(
-    State(controller): State<Controller>,
+async fn from_stick(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Started {
-    let found = updates::on_stick(&controller.state(), &controller.sync_server.memory().reports);
+    let found = updates::on_stick(&bramble.state(), &bramble.memory().reports);
     let (_, node) = found.ok_or_else(|| {
         ApiError::conflict(
             "there is no newer update on a USB stick: plug one in that has a file such as bramble-0.6.0.update, and wait some seconds",
@@ -141,7 +184,7 @@ pub(crate) async fn from_stick(
     })?;
     let request = Request::post(STICK_UPDATE_PATH).body(transport::Body::empty());
     let request = request.expect("a constant path");
-    let version = controller.begin_update_from(&user, node, request).await?;
+    let version = start_update_from(&bramble, &bulk, &user, node, request).await?;
     Ok(started(version))
 }
 

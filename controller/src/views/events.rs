@@ -12,16 +12,21 @@ use axum::{
         sse::{Event, KeepAlive, Sse},
     },
 };
+use cluster::access::permissions::Permission::ViewNodes;
 use futures_util::{StreamExt, future::select_all, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::http::{ApiError, V1Error};
+use super::{
+    Views,
+    live::{Listener, Live, Page},
+    show::link::{check_show_code, until_revoked},
+};
 use crate::{
-    Controller, Visitor,
-    leader::clock::Clock,
-    views::live::{Listener, Page},
+    access::{Visitor, auth::Auth},
+    http::{Allow, ApiError, Route, Tag, V1Error, get},
+    leader::{Bramble, Clock},
 };
 
 /// Pages take a stream that is silent for longer than two of these for one whose Pi has lost its power.
@@ -33,71 +38,100 @@ const LOOK: Duration = Duration::from_secs(1);
 /// A leader is heard several times in this time.
 const JUST_NOW: Duration = Duration::from_millis(500);
 
+pub(super) fn routes() -> Vec<Route<Views>> {
+    vec![
+        // These streams include functions too. Every role that can view nodes can also view functions.
+        get("/api/v1/events", ViewNodes, events)
+            .doc(Tag::Nodes, "Stream live updates of nodes, functions and events")
+            .describe(|op| op.returns_text("text/event-stream")),
+        get("/api/v1/show", ViewNodes, show)
+            .doc(Tag::Nodes, "Stream the projector view")
+            .describe(|op| op.returns_text("text/event-stream")),
+        get("/api/v1/show/{code}", Allow::Public, show_to_guest)
+            .doc(
+                Tag::Nodes,
+                "Stream the projector view with the code of the read-only link",
+            )
+            .describe(|op| op.returns_text("text/event-stream")),
+    ]
+}
+
 /// Streams complete lists of nodes, functions and events whenever they change.
-pub(crate) async fn events(
-    State(controller): State<Controller>,
+async fn events(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(live): State<Live>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    for_user(controller, Page::Portal, headers)
+    for_user(&bramble, &auth, &live, Page::Portal, headers)
 }
 
 /// Streams what the projector shows.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(live): State<Live>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    for_user(controller, Page::Projector, headers)
+    for_user(&bramble, &auth, &live, Page::Projector, headers)
 }
 
 /// The same for whoever has the code of the read-only link, until that is withdrawn.
-pub(crate) async fn show_to_guest(
-    State(controller): State<Controller>,
+async fn show_to_guest(
+    State(bramble): State<Bramble>,
+    State(live): State<Live>,
     visitor: Option<Extension<Visitor>>,
     Path(code): Path<String>,
 ) -> Result<Response, V1Error> {
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    controller.check_show_code(from, &code).map_err(|status| {
+    check_show_code(&bramble, &live, from, &code).map_err(|status| {
         let words = match status {
             StatusCode::TOO_MANY_REQUESTS => "too many wrong codes came from your address: wait a minute",
             _ => "this link is wrong, or was withdrawn: ask for a new one",
         };
         ApiError::with_status(status, words)
     })?;
-    let until = controller.clone();
-    follow(controller, Page::Guest, async move {
-        until.until_withdrawn(&code).await
+    let watched = bramble.clone();
+    follow(&bramble, &live, Page::Guest, async move {
+        until_revoked(&watched, &code).await
     })
 }
 
 /// The stream of a user, until the session ends.
-fn for_user(controller: Controller, page: Page, headers: HeaderMap) -> Result<Response, V1Error> {
-    let auth = controller.auth.clone();
-    follow(
-        controller,
-        page,
-        async move { auth.until_signed_out(&headers).await },
-    )
+fn for_user(
+    bramble: &Bramble,
+    auth: &Auth,
+    live: &Live,
+    page: Page,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    let auth = auth.clone();
+    follow(bramble, live, page, async move {
+        auth.until_signed_out(&headers).await
+    })
 }
 
 /// The stream of a page, until it is no longer `allowed`.
 fn follow(
-    controller: Controller,
+    bramble: &Bramble,
+    live: &Live,
     page: Page,
     allowed: impl Future<Output = ()> + Send + 'static,
 ) -> Result<Response, V1Error> {
-    let listener = controller.live.listen(page).ok_or_else(|| {
+    let listener = live.listen(page).ok_or_else(|| {
         let words = "too many pages are open on this bramble: close some, or wait until others do";
         ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, words)
     })?;
-    let clock = controller.clock;
+    let clock = bramble.clock;
     let events = stream::unfold(listener, move |mut listener| async move {
         let event = next(&mut listener, clock).await?;
         Some((Ok::<_, Infallible>(event), listener))
     });
+    let bramble = bramble.clone();
     let ended = async move {
         tokio::select! {
             () = allowed => {}
-            () = until_led_elsewhere(&controller) => {}
+            () = until_led_elsewhere(&bramble) => {}
         }
     };
     let ping = Event::default().event("ping").data("null");
@@ -110,14 +144,11 @@ fn follow(
 }
 
 /// Returns when another controller leads, which knows more: the page asks again, and is passed on to it.
-async fn until_led_elsewhere(controller: &Controller) {
+async fn until_led_elsewhere(bramble: &Bramble) {
     loop {
         sleep(LOOK).await;
-        let silence = controller
-            .sync_server
-            .standstill
-            .leader_silence(controller.clock.now());
-        if !controller.raft.leadership().borrow().is_me && silence < JUST_NOW {
+        let silence = bramble.standstill.leader_silence(bramble.clock.now());
+        if !bramble.is_leader() && silence < JUST_NOW {
             return;
         }
     }

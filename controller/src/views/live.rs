@@ -22,11 +22,11 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::show::Scene;
 use crate::{
-    access::code_rate_limiter::CodeRateLimiter,
-    leader::sync_server::SyncServer,
-    nodes::{standstill::Noticed, waiting_nodes::WaitingNodes},
-    views::show::Scene,
+    access::CodeRateLimiter,
+    leader::{Bramble, Noticed},
+    nodes::WaitingNodes,
 };
 
 /// Shortest time between two renderings: people cannot follow more than two a second.
@@ -48,7 +48,7 @@ const MAX_LISTENERS: usize = 128;
 const MAX_GUESTS: usize = 64;
 
 /// An empty list, as JSON.
-const NOBODY: &str = "[]";
+const EMPTY_LIST: &str = "[]";
 
 /// Rendered JSON; `None` until it is rendered.
 type Shown = Option<Arc<str>>;
@@ -61,20 +61,19 @@ pub(crate) struct Live {
 
 #[derive(Debug)]
 struct Inner {
-    sync_server: SyncServer,
+    bramble: Bramble,
     nodes: watch::Sender<Shown>,
     functions: watch::Sender<Shown>,
     activity: watch::Sender<Shown>,
     lessons: watch::Sender<Shown>,
     waiting: watch::Sender<Shown>,
     scene: watch::Sender<Shown>,
-    joining: WaitingNodes,
+    waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
     /// Apart from the tries of other codes: pages whose link was withdrawn must not keep a class from joining.
     guest_tries: CodeRateLimiter,
     listeners: AtomicUsize,
     rendering: AtomicBool,
-    closing: CancellationToken,
 }
 
 /// What kind of page listens.
@@ -108,22 +107,21 @@ impl Drop for Listener {
 }
 
 impl Live {
-    pub(crate) fn new(sync_server: SyncServer, joining: WaitingNodes) -> Self {
+    pub(crate) fn new(bramble: Bramble, waiting_nodes: WaitingNodes) -> Self {
         Self {
             inner: Arc::new(Inner {
-                sync_server,
+                bramble,
                 nodes: watch::Sender::new(None),
                 functions: watch::Sender::new(None),
                 activity: watch::Sender::new(None),
-                lessons: watch::Sender::new(Some(NOBODY.into())),
-                waiting: watch::Sender::new(Some(NOBODY.into())),
+                lessons: watch::Sender::new(Some(EMPTY_LIST.into())),
+                waiting: watch::Sender::new(Some(EMPTY_LIST.into())),
                 scene: watch::Sender::new(None),
-                joining,
+                waiting_nodes,
                 guests: Arc::new(Semaphore::new(MAX_GUESTS)),
                 guest_tries: CodeRateLimiter::default(),
                 listeners: AtomicUsize::new(0),
                 rendering: AtomicBool::new(false),
-                closing: CancellationToken::new(),
             }),
         }
     }
@@ -145,7 +143,7 @@ impl Live {
         };
         let if_any = |kind, shown: &watch::Sender<Shown>| {
             let mut shown = shown.subscribe();
-            if shown.borrow().as_deref() != Some(NOBODY) {
+            if shown.borrow().as_deref() != Some(EMPTY_LIST) {
                 shown.mark_changed();
             }
             (kind, shown)
@@ -162,14 +160,14 @@ impl Live {
         };
         let mut listener = Listener {
             kinds,
-            standstill: inner.sync_server.standstill.watch(),
-            closing: inner.closing.clone(),
+            standstill: inner.bramble.standstill.watch(),
+            closing: inner.bramble.closing.clone(),
             _guest: guest,
             inner,
         };
         listener.standstill.mark_changed();
         if !self.inner.rendering.swap(true, Ordering::AcqRel) {
-            tokio::spawn(render_while_looked_at(Arc::clone(&self.inner)));
+            tokio::spawn(render_while_watched(Arc::clone(&self.inner)));
         }
         Some(listener)
     }
@@ -178,36 +176,27 @@ impl Live {
     pub(crate) fn guest_tries(&self) -> &CodeRateLimiter {
         &self.inner.guest_tries
     }
-
-    /// Cancelled when this controller stops.
-    pub(crate) fn closing(&self) -> CancellationToken {
-        self.inner.closing.clone()
-    }
-
-    /// Ends every stream, because this controller stops.
-    pub(crate) fn close(&self) {
-        self.inner.closing.cancel();
-    }
 }
 
 /// Renders changes until there are no listeners left.
-async fn render_while_looked_at(inner: Arc<Inner>) {
-    let mut state = inner.sync_server.state();
+async fn render_while_watched(inner: Arc<Inner>) {
+    let mut state = inner.bramble.raft.watch();
     let mut vitals_shown: Option<Instant> = None;
     // What was rendered last: the revision, the silent nodes, and whether somebody could lead.
     let mut rendered: Option<(Revision, BTreeSet<NodeId>, bool)> = None;
     loop {
-        if inner.listeners.load(Ordering::Acquire) == 0 || inner.closing.is_cancelled() {
+        if inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled() {
             // The next listener must not see stale data.
             for shown in [&inner.nodes, &inner.functions, &inner.activity, &inner.scene] {
                 shown.send_replace(None);
             }
             for shown in [&inner.lessons, &inner.waiting] {
-                shown.send_replace(Some(NOBODY.into()));
+                shown.send_replace(Some(EMPTY_LIST.into()));
             }
             inner.rendering.store(false, Ordering::Release);
             // A listener may have come between the check and the store.
-            let deserted = inner.listeners.load(Ordering::Acquire) == 0 || inner.closing.is_cancelled();
+            let deserted =
+                inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled();
             if deserted || inner.rendering.swap(true, Ordering::AcqRel) {
                 return;
             }
@@ -216,9 +205,9 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
         }
         let (seen, now) = {
             let latest = state.borrow_and_update().clone();
-            let is_led = !inner.sync_server.standstill.is_on();
+            let is_led = !inner.bramble.standstill.is_on();
             // Sooner than it is decided: a board that fell silent looks so at once.
-            let silent = inner.sync_server.silent(&latest);
+            let silent = inner.bramble.silent(&latest);
             let seen = latest.as_seen(&silent, is_led);
             (seen, Some((latest.revision(), silent, is_led)))
         };
@@ -226,7 +215,7 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
         rendered = now;
         let vitals_due = vitals_shown.is_none_or(|at| at.elapsed() >= VITALS_EVERY);
         {
-            let memory = inner.sync_server.memory();
+            let memory = inner.bramble.memory();
             if changed || vitals_due {
                 show(&inner.nodes, &views::nodes(&seen, &memory));
                 vitals_shown = Some(Instant::now());
@@ -240,7 +229,7 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
                 show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions));
             }
         }
-        show(&inner.waiting, &inner.joining.list(&seen));
+        show(&inner.waiting, &inner.waiting_nodes.list(&seen));
         if changed {
             let mut events = views::events(&seen);
             events.truncate(EVENTS_SHOWN);
@@ -255,7 +244,7 @@ async fn render_while_looked_at(inner: Arc<Inner>) {
         for _ in 0..LOOKS {
             sleep(PAUSE / LOOKS).await;
             let latest = Arc::clone(&state.borrow());
-            let silent = inner.sync_server.silent(&latest);
+            let silent = inner.bramble.silent(&latest);
             if rendered.as_ref().is_some_and(|(_, shown, _)| *shown != silent) {
                 break;
             }

@@ -9,93 +9,104 @@ use api::{sync::ReplicaUsage, text::metrics::Metrics, v1};
 use axum::{Json, extract::State};
 use cluster::{
     LeaderMemory,
+    access::permissions::Permission::ViewNodes,
     leader::usage::{self, Used},
     views,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::Controller;
+use super::Views;
+use crate::{
+    http::{Route, Tag, get},
+    leader::Bramble,
+    queue::Queue,
+};
 
 /// The port on which every node answers Prometheus.
 pub const PORT: u16 = 8082;
 
-impl Controller {
-    /// Adds functions, nodes and queue, if this controller leads: so each is counted once.
-    pub fn write_metrics(&self, out: &mut Metrics) {
-        if !self.is_followed() {
-            return;
-        }
-        let state = self.state();
-        let functions: Vec<_> = state.functions().iter().collect();
-        let name = "gateway_service_count";
-        out.begin(name, "gauge", "Current count of replicas for function");
-        for (function, its) in &functions {
-            out.sample(name, &[("function_name", &function.to_string())], its.wanted);
-        }
-        let name = "gateway_service_ready_count";
-        out.begin(name, "gauge", "The number of replicas that are ready.");
-        for (function, _) in &functions {
-            let ready = state
-                .replicas_of(function)
-                .filter(|(_, replica)| state.is_serving(replica));
-            out.sample(name, &[("function_name", &function.to_string())], ready.count());
-        }
-        scaling::write(self, out, &state);
-        queue::write(self, out, &state);
-        let name = "bramble_queued_calls";
-        out.begin(
-            name,
-            "gauge",
-            "The number of queued calls, those that were given up among them.",
-        );
-        for (is_failed, word) in [(false, "waiting"), (true, "failed")] {
-            let calls = state
-                .queue()
-                .calls()
-                .filter(|(_, call, _)| call.failed.is_some() == is_failed);
-            out.sample(name, &[("state", word)], calls.count());
-        }
-        write_usage(&state, &self.sync_server.memory(), out);
-        let nodes = views::nodes(&state, &self.sync_server.memory());
-        let mut each = |name: &str, help: &str, value: &dyn Fn(&v1::Node) -> Option<f64>| {
-            out.begin(name, "gauge", help);
-            for node in &nodes {
-                if let Some(value) = value(node) {
-                    out.sample(name, &[("node", &node.name)], value);
-                }
-            }
-        };
-        let is_up = |node: &v1::Node| matches!(node.phase, v1::NodePhase::Up | v1::NodePhase::Cordoned);
-        each("bramble_node_up", "Whether the node is reachable.", &|node| {
-            Some(f64::from(u8::from(is_up(node))))
-        });
-        #[expect(clippy::cast_precision_loss, reason = "a byte more or less is not seen")]
-        let bytes = |bytes: u64| bytes as f64;
-        each(
-            "bramble_node_memory_available_bytes",
-            "Memory that could still be used.",
-            &|node| node.memory_available_bytes.map(bytes),
-        );
-        each(
-            "bramble_node_disk_free_bytes",
-            "Free space on the card.",
-            &|node| node.disk_free_bytes.map(bytes),
-        );
-        each(
-            "bramble_node_load1",
-            "Runnable processes on average over a minute.",
-            &|node| node.load,
-        );
-        each(
-            "bramble_node_temperature_celsius",
-            "Temperature of the processor.",
-            &|node| node.temperature_c,
-        );
-        let name = "bramble_raft_term";
-        out.begin(name, "gauge", "The Raft term: it grows with every election.");
-        out.sample(name, &[], self.leadership().borrow().term);
+pub(super) fn routes() -> Vec<Route<Views>> {
+    vec![get("/api/v1/metrics/targets", ViewNodes, targets).doc(
+        Tag::Nodes,
+        "List the metrics endpoints for Prometheus service discovery",
+    )]
+}
+
+/// Adds functions, nodes and queue, if this controller leads: so each is counted once.
+pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics) {
+    if !bramble.is_followed() {
+        return;
     }
+    let state = bramble.state();
+    let functions: Vec<_> = state.functions().iter().collect();
+    let name = "gateway_service_count";
+    out.begin(name, "gauge", "Current count of replicas for function");
+    for (function, its) in &functions {
+        out.sample(name, &[("function_name", &function.to_string())], its.wanted);
+    }
+    let name = "gateway_service_ready_count";
+    out.begin(name, "gauge", "The number of replicas that are ready.");
+    for (function, _) in &functions {
+        let ready = state
+            .replicas_of(function)
+            .filter(|(_, replica)| state.is_serving(replica));
+        out.sample(name, &[("function_name", &function.to_string())], ready.count());
+    }
+    scaling::write(bramble, out, &state);
+    queue::write(queue, out, &state);
+    let name = "bramble_queued_calls";
+    out.begin(
+        name,
+        "gauge",
+        "The number of queued calls, those that were given up among them.",
+    );
+    for (is_failed, word) in [(false, "waiting"), (true, "failed")] {
+        let calls = state
+            .queue()
+            .calls()
+            .filter(|(_, call, _)| call.failed.is_some() == is_failed);
+        out.sample(name, &[("state", word)], calls.count());
+    }
+    write_usage(&state, &bramble.memory(), out);
+    let nodes = views::nodes(&state, &bramble.memory());
+    let mut each = |name: &str, help: &str, value: &dyn Fn(&v1::Node) -> Option<f64>| {
+        out.begin(name, "gauge", help);
+        for node in &nodes {
+            if let Some(value) = value(node) {
+                out.sample(name, &[("node", &node.name)], value);
+            }
+        }
+    };
+    let is_up = |node: &v1::Node| matches!(node.phase, v1::NodePhase::Up | v1::NodePhase::Cordoned);
+    each("bramble_node_up", "Whether the node is reachable.", &|node| {
+        Some(f64::from(u8::from(is_up(node))))
+    });
+    #[expect(clippy::cast_precision_loss, reason = "a byte more or less is not seen")]
+    let bytes = |bytes: u64| bytes as f64;
+    each(
+        "bramble_node_memory_available_bytes",
+        "Memory that could still be used.",
+        &|node| node.memory_available_bytes.map(bytes),
+    );
+    each(
+        "bramble_node_disk_free_bytes",
+        "Free space on the card.",
+        &|node| node.disk_free_bytes.map(bytes),
+    );
+    each(
+        "bramble_node_load1",
+        "Runnable processes on average over a minute.",
+        &|node| node.load,
+    );
+    each(
+        "bramble_node_temperature_celsius",
+        "Temperature of the processor.",
+        &|node| node.temperature_c,
+    );
+    let name = "bramble_raft_term";
+    out.begin(name, "gauge", "The Raft term: it grows with every election.");
+    out.sample(name, &[], bramble.raft.leadership().borrow().term);
 }
 
 /// Adds what replicas use, by the names that Kubernetes gives these metrics, and what functions have used.
@@ -148,7 +159,7 @@ fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics)
 
 /// One group of Prometheus's HTTP service discovery.
 #[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct TargetGroup {
+struct TargetGroup {
     /// Address and port.
     targets: [String; 1],
     labels: Labels,
@@ -161,8 +172,8 @@ struct Labels {
 }
 
 /// GET `/api/v1/metrics/targets`: where Prometheus reads the metrics of each node.
-pub(crate) async fn targets(State(controller): State<Controller>) -> Json<Vec<TargetGroup>> {
-    let state = controller.state();
+async fn targets(State(bramble): State<Bramble>) -> Json<Vec<TargetGroup>> {
+    let state = bramble.state();
     let nodes = state.nodes().values();
     let groups = nodes.map(|node| {
         let mut address = node.facts.address;

@@ -1,7 +1,78 @@
-//! Read-only views of the bramble: live data for the portal, the projector, and metrics.
+//! Read-only views of the bramble: live data for the portal, the projector, the activity list and metrics.
 
-pub(crate) mod events;
-pub(crate) mod live;
+mod activity;
+mod events;
+mod live;
 pub(crate) mod metrics;
 pub(crate) mod show;
-pub(crate) mod v1;
+
+use api::sync::PROBLEM_PREFIX;
+use axum::response::{IntoResponse, Response};
+use http::StatusCode;
+
+use crate::{
+    access::auth::Auth,
+    http::{NodeRequest, NodeRoute, Route, bind, provides},
+    leader::Bramble,
+    nodes::WaitingNodes,
+};
+use live::Live;
+
+/// The handles for the views.
+#[derive(Clone, Debug)]
+pub(crate) struct Views {
+    bramble: Bramble,
+    auth: Auth,
+    pub(crate) live: Live,
+}
+
+provides!(Views {
+    bramble: Bramble,
+    auth: Auth,
+    live: Live,
+});
+
+impl Views {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, waiting_nodes: &WaitingNodes) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            live: Live::new(bramble.clone(), waiting_nodes.clone()),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(
+            self,
+            [
+                activity::routes(),
+                events::routes(),
+                show::link::routes(),
+                show::plugs::routes(),
+                metrics::routes(),
+            ],
+        )
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::prefix(PROBLEM_PREFIX, &self.bramble, problem)]
+    }
+}
+
+/// Explains to a gateway why a function has no ready replica, or responds with 204 if there is no known problem. Only the leader
+/// knows; other controllers respond with 404.
+async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
+    if !bramble.is_followed() {
+        return StatusCode::NOT_FOUND.into_response();
+    }
+    let (now, wall) = (bramble.clock.now(), bramble.clock.wall());
+    let function = request.rest.parse().ok();
+    let (state, memory) = (bramble.state(), bramble.memory());
+    let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, now, wall));
+    problem.map_or_else(
+        || StatusCode::NO_CONTENT.into_response(),
+        IntoResponse::into_response,
+    )
+}

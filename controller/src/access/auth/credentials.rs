@@ -3,8 +3,7 @@
 use base64::Engine as _;
 use http::{HeaderMap, HeaderName, header};
 
-/// The cookie that carries a session of the portal. Gateways never pass it on to functions.
-pub const SESSION_COOKIE: &str = "bramble_session";
+use crate::http::SESSION_COOKIE;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");

@@ -21,22 +21,24 @@ use cluster::{
         tokens::{self, Token, Unusable},
     },
 };
-use http::{HeaderMap, Method};
-use raft::{ProposeError, Raft};
+use http::{HeaderMap, Method, StatusCode};
+use raft::ProposeError;
 use tokio::sync::Mutex;
 use transport::join::as_it_looks;
 use zeroize::Zeroizing;
 
-pub(crate) use credentials::is_same_origin;
-pub use credentials::{SESSION_COOKIE, cookies, is_browser};
-pub use remembered::PasswordError;
-pub use sessions::SessionToken;
-
+use crate::{
+    http::{ApiError, Authenticator, SignedIn},
+    leader::Bramble,
+};
 use credentials::Credentials;
 use remembered::PasswordCheck;
 use sessions::Sessions;
 
-use crate::leader::{clock::Clock, sync_server::SyncServer};
+pub(crate) use credentials::is_same_origin;
+pub use credentials::{cookies, is_browser};
+pub use remembered::PasswordError;
+pub use sessions::SessionToken;
 
 /// How soon a streaming response ends after its session did.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
@@ -44,7 +46,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(5);
 /// Authenticates requests. Clones share everything.
 #[derive(Clone, Debug)]
 pub struct Auth {
-    sync_server: SyncServer,
+    bramble: Bramble,
     passwords: Arc<PasswordCheck>,
     sessions: Sessions,
     /// Held while a user is changed, because each change writes the whole user and must not undo another one; and while a session or
@@ -77,23 +79,39 @@ pub(crate) fn new_token() -> String {
     v1::token(&sessions::random())
 }
 
-/// An authenticated user.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SignedIn {
-    /// The user's name.
-    pub user: String,
+impl AuthError {
+    /// Converts the error to a response for a request with these headers. Only programs are asked for Basic credentials, because
+    /// browsers would remember them.
+    pub(crate) fn for_request(self, headers: &HeaderMap) -> ApiError {
+        let status = match self {
+            Self::Invalid | Self::Token(_) => StatusCode::UNAUTHORIZED,
+            Self::CrossOrigin => StatusCode::FORBIDDEN,
+            Self::Busy => StatusCode::TOO_MANY_REQUESTS,
+            Self::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        ApiError::with_status(status, self.to_string())
+            .asking_for_credentials(self == Self::Invalid && !is_browser(headers))
+    }
+}
+
+impl Authenticator for Auth {
+    async fn authenticate(&self, method: &Method, headers: &HeaderMap) -> Result<SignedIn, ApiError> {
+        let signed_in = self.identify(method, headers).await;
+        signed_in.map_err(|error| error.for_request(headers))
+    }
+
+    fn role(&self, user: &str) -> Option<Role> {
+        self.bramble.state().users().get(user).map(|user| user.role)
+    }
 }
 
 impl Auth {
-    /// Authenticates against the users in the state.
-    pub(crate) fn new(sync_server: SyncServer, raft: Raft, clock: Clock) -> Self {
+    pub(crate) fn new(bramble: &Bramble) -> Self {
         Self {
-            sync_server: sync_server.clone(),
+            bramble: bramble.clone(),
             passwords: Arc::default(),
             sessions: Sessions {
-                sync_server,
-                raft,
-                clock,
+                bramble: bramble.clone(),
                 provisional: Arc::default(),
             },
             changing: Arc::default(),
@@ -101,16 +119,9 @@ impl Auth {
     }
 
     fn password_hash(&self, user: &str) -> Option<String> {
-        let state = self.sync_server.state();
-        let state = state.borrow();
+        let state = self.bramble.state();
         let hash = state.users().get(user).map(|user| user.password_hash.clone());
         hash.filter(|hash| !hash.is_empty())
-    }
-
-    fn role(&self, user: &str) -> Option<Role> {
-        let state = self.sync_server.state();
-        let state = state.borrow();
-        state.users().get(user).map(|user| user.role)
     }
 
     /// Returns the user who sent a request with these headers. For a request that changes something, a session counts
@@ -159,15 +170,14 @@ impl Auth {
     /// The error for credentials that are wrong as far as this controller knows: it may have missed a user, a new password or a
     /// token.
     fn unknown(&self) -> AuthError {
-        match self.sessions.raft.leadership().borrow().leader {
-            None if !self.sync_server.standstill.is_on() => AuthError::NoLeader,
+        match self.bramble.raft.leadership().borrow().leader {
+            None if !self.bramble.standstill.is_on() => AuthError::NoLeader,
             _ => AuthError::Invalid,
         }
     }
 
     fn token(&self, text: &str) -> Option<Arc<Token>> {
-        let state = self.sync_server.state();
-        let state = state.borrow();
+        let state = self.bramble.state();
         state.tokens().get(&SessionId::from_token(text)).cloned()
     }
 
@@ -176,7 +186,7 @@ impl Auth {
         let token = self.token(text);
         let token = token.filter(|token| user.is_none_or(|user| user == token.user));
         let token = token.ok_or_else(|| self.unknown())?;
-        tokens::check(&token, self.sessions.clock.wall())?;
+        tokens::check(&token, self.bramble.clock.wall())?;
         Ok(SignedIn {
             user: token.user.clone(),
         })

@@ -8,14 +8,14 @@ use std::{
 use api::SessionId;
 use base64::Engine as _;
 use cluster::{
-    AccessAction, Action, Command, Moment, Outcome, Refusal,
+    AccessAction, Action, Moment, Outcome, Refusal,
     access::sessions,
     state::versions::{Release, controllers_before},
 };
-use raft::{ProposeError, Raft};
+use raft::ProposeError;
 
-use super::{AuthError, SESSION_COOKIE};
-use crate::leader::{clock::Clock, sync_server::SyncServer};
+use super::AuthError;
+use crate::{http::SESSION_COOKIE, leader::Bramble};
 
 /// Most sessions that begin here during a standstill: a class.
 const MAX_PROVISIONAL: usize = 64;
@@ -48,9 +48,7 @@ impl std::fmt::Debug for SessionToken {
 /// All sessions of the bramble.
 #[derive(Clone, Debug)]
 pub(super) struct Sessions {
-    pub(super) sync_server: SyncServer,
-    pub(super) raft: Raft,
-    pub(super) clock: Clock,
+    pub(super) bramble: Bramble,
     /// Sessions that began during a standstill, with its beginning and their users. Only this controller knows them, and they end with
     /// it: somebody may have been removed, or given another password, where this controller could not hear of it.
     pub(super) provisional: Arc<Mutex<BTreeMap<SessionId, (Moment, String)>>>,
@@ -63,12 +61,12 @@ impl Sessions {
         client: String,
         make: impl FnOnce(SessionId, Option<String>) -> Action,
     ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
-        let state = self.sync_server.state().borrow().clone();
+        let state = self.bramble.state();
         let unused = self
-            .sync_server
+            .bramble
             .memory()
             .sessions
-            .make_room(&state, self.clock.now());
+            .make_room(&state, self.bramble.clock.now());
         // Earlier versions of this program know no names of clients.
         let client = controllers_before(&state, Release::V0_6)
             .is_empty()
@@ -80,7 +78,10 @@ impl Sessions {
         let token = SessionToken(random());
         let id = SessionId::from_token(&token.0);
         let outcome = self.propose(make(id, client)).await?;
-        self.sync_server.memory().sessions.opened(id, self.clock.now());
+        self.bramble
+            .memory()
+            .sessions
+            .opened(id, self.bramble.clock.now());
         Ok(outcome.into_result().map(|_| token))
     }
 
@@ -90,7 +91,7 @@ impl Sessions {
 
     /// Opens a session for `user` that lasts as long as the present standstill; `None` if there is none.
     pub(super) fn open_provisional(&self, user: String) -> Option<SessionToken> {
-        let began = self.sync_server.standstill.noticed()?.since;
+        let began = self.bramble.standstill.noticed()?.since;
         let token = SessionToken(random());
         let mut provisional = self.provisional();
         provisional.retain(|_, (its, _)| *its == began);
@@ -105,13 +106,13 @@ impl Sessions {
     /// controller knows has to do.
     pub(super) fn user(&self, token: &str) -> Result<String, AuthError> {
         // Cloned before the memory is locked: a task that waits to write the state would keep others from both.
-        let state = self.sync_server.state().borrow().clone();
+        let state = self.bramble.state();
         let id = SessionId::from_token(token);
-        let leads = self.raft.leadership().borrow().is_me;
+        let leads = self.bramble.is_leader();
         let user = match leads {
             true => {
-                let mut memory = self.sync_server.memory();
-                let user = memory.sessions.user(&state, id, self.clock.now());
+                let mut memory = self.bramble.memory();
+                let user = memory.sessions.user(&state, id, self.bramble.clock.now());
                 user.map(str::to_owned)
             }
             false => sessions::signed_in(&state, id).map(str::to_owned),
@@ -119,7 +120,7 @@ impl Sessions {
         if let Some(user) = user {
             return Ok(user);
         }
-        match self.sync_server.standstill.noticed() {
+        match self.bramble.standstill.noticed() {
             Some(noticed) => {
                 let provisional = self.provisional();
                 let found = provisional.get(&id).filter(|(began, _)| *began == noticed.since);
@@ -134,7 +135,7 @@ impl Sessions {
     pub(super) async fn end(&self, token: &str) -> Result<(), ProposeError> {
         let id = SessionId::from_token(token);
         self.provisional().remove(&id);
-        if !self.sync_server.state().borrow().sessions().contains_key(&id) {
+        if !self.bramble.state().sessions().contains_key(&id) {
             return Ok(());
         }
         self.close([id].into()).await
@@ -147,12 +148,11 @@ impl Sessions {
     }
 
     async fn propose(&self, action: Action) -> Result<Outcome, ProposeError> {
-        let command = Command::by_bramble(self.clock.wall(), action);
         tokio::select! {
             biased;
             // Nobody who signs in is kept waiting for what cannot be.
-            () = self.sync_server.standstill.begun() => Err(ProposeError::NoLeader),
-            outcome = self.raft.propose(command) => outcome,
+            () = self.bramble.standstill.begun() => Err(ProposeError::NoLeader),
+            outcome = self.bramble.propose(action) => outcome,
         }
     }
 }

@@ -6,26 +6,77 @@ use axum::{
     body::Bytes,
     extract::{Path, State},
 };
-use cluster::{AccessAction, access::namespaces::Namespace, state::command::Expect};
+use cluster::{
+    AccessAction,
+    access::{
+        namespaces::Namespace,
+        permissions::Permission::{ChangeNamespaces, ViewFunctions},
+    },
+    state::command::Expect,
+};
 use http::StatusCode;
 
-use super::super::namespaces::{existing, put};
-use crate::{Controller, access::auth::SignedIn};
-use crate::{functions::openfaas::from_json, http::error::ApiError};
+use super::{existing, save};
+use crate::{
+    access::Access,
+    http::{ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
+    leader::Bramble,
+};
+
+pub(crate) fn routes() -> Vec<Route<Access>> {
+    vec![
+        get("/system/namespaces", ViewFunctions, list).doc(Tag::Namespaces, "List namespace names"),
+        post("/system/namespaces", ChangeNamespaces, create)
+            .doc(Tag::Namespaces, "Create a namespace")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::CREATED)),
+        get("/system/namespaces/{name}", ViewFunctions, show).doc(Tag::Namespaces, "Get a namespace"),
+        post("/system/namespaces/{name}", ChangeNamespaces, create_named)
+            .doc(Tag::Namespaces, "Create a namespace with this name")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::CREATED)),
+        put("/system/namespaces/{name}", ChangeNamespaces, update)
+            .doc(Tag::Namespaces, "Update a namespace's labels and annotations")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::ACCEPTED)),
+        delete("/system/namespaces/{name}", ChangeNamespaces, remove)
+            .doc(Tag::Namespaces, "Remove a namespace and everything in it")
+            .describe(|op| {
+                op.json_body::<FunctionNamespace>()
+                    .optional_body()
+                    .status(StatusCode::ACCEPTED)
+            }),
+        // The official clients use the singular.
+        post("/system/namespace/", ChangeNamespaces, create)
+            .doc(Tag::Namespaces, "Create a namespace")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::CREATED)),
+        get("/system/namespace/{name}", ViewFunctions, show).doc(Tag::Namespaces, "Get a namespace"),
+        post("/system/namespace/{name}", ChangeNamespaces, create_named)
+            .doc(Tag::Namespaces, "Create a namespace with this name")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::CREATED)),
+        put("/system/namespace/{name}", ChangeNamespaces, update)
+            .doc(Tag::Namespaces, "Update a namespace's labels and annotations")
+            .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::ACCEPTED)),
+        delete("/system/namespace/{name}", ChangeNamespaces, remove)
+            .doc(Tag::Namespaces, "Remove a namespace and everything in it")
+            .describe(|op| {
+                op.json_body::<FunctionNamespace>()
+                    .optional_body()
+                    .status(StatusCode::ACCEPTED)
+            }),
+    ]
+}
 
 /// GET: the names. The first one is the default, which clients show first.
-pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<String>> {
-    let mut names: Vec<_> = controller.state().namespaces().into_keys().collect();
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<String>> {
+    let mut names: Vec<_> = bramble.state().namespaces().into_keys().collect();
     names.sort_by_key(|name| name != DEFAULT_NAMESPACE);
     Json(names)
 }
 
 /// GET: one namespace.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
     Path(name): Path<String>,
 ) -> Result<Json<FunctionNamespace>, ApiError> {
-    let found = existing(&controller.state(), &name)?;
+    let found = existing(&bramble.state(), &name)?;
     let namespace = FunctionNamespace {
         name,
         annotations: found.annotations,
@@ -38,7 +89,7 @@ pub(crate) async fn show(
 fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
     let mut sent: FunctionNamespace = match body.is_empty() {
         true => FunctionNamespace::default(),
-        false => from_json(body)?,
+        false => read_openfaas_json(body)?,
     };
     if sent.name.is_empty() {
         in_path.clone_into(&mut sent.name);
@@ -56,17 +107,17 @@ fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
 }
 
 /// POST without a name in the path: creates a namespace; 409 if the name exists.
-pub(crate) async fn create(
-    controller: State<Controller>,
+async fn create(
+    bramble: State<Bramble>,
     who: Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    create_named(controller, who, Path(String::new()), body).await
+    create_named(bramble, who, Path(String::new()), body).await
 }
 
 /// POST: the same.
-pub(crate) async fn create_named(
-    State(controller): State<Controller>,
+async fn create_named(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
     body: Bytes,
@@ -77,13 +128,13 @@ pub(crate) async fn create_named(
         annotations: sent.annotations,
         ..Namespace::default()
     };
-    put(&controller, &user, sent.name, namespace, Expect::Absent).await?;
+    save(&bramble, &user, sent.name, namespace, Expect::Absent).await?;
     Ok(StatusCode::CREATED)
 }
 
 /// PUT: replaces labels and annotations.
-pub(crate) async fn update(
-    State(controller): State<Controller>,
+async fn update(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
     body: Bytes,
@@ -92,21 +143,21 @@ pub(crate) async fn update(
     let namespace = Namespace {
         labels: sent.labels,
         annotations: sent.annotations,
-        ..existing(&controller.state(), &name)?
+        ..existing(&bramble.state(), &name)?
     };
-    put(&controller, &user, name, namespace, Expect::Present).await?;
+    save(&bramble, &user, name, namespace, Expect::Present).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 /// DELETE: removes a namespace with its functions and secrets.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
     let FunctionNamespace { name, .. } = read(&name, &body)?;
-    controller
+    bramble
         .change(&user, AccessAction::RemoveNamespace { name })
         .await?;
     Ok(StatusCode::ACCEPTED)

@@ -12,23 +12,31 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use cluster::functions::secrets::{PAYLOAD, SecretName};
+use cluster::{
+    access::permissions::Permission::ChangeFunctions,
+    functions::secrets::{PAYLOAD, SecretName},
+};
 use futures_util::{StreamExt, stream};
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use http::{HeaderMap, HeaderName, StatusCode, header};
+use http::{HeaderMap, StatusCode, header};
 use serde::Serialize;
 use sha2::Sha256;
 use tokio::{
     sync::{mpsc, oneshot},
     task::spawn_blocking,
 };
+use transport::Client;
 use zeroize::Zeroizing;
 
-use super::{NO_SECRETS, build};
-use crate::{Controller, access::auth::SignedIn, functions::images::http::may_change_images, http::ApiError};
+use super::{BuildLimits, NO_SECRETS, build};
+use crate::{
+    functions::{Functions, images::http::may_change_images},
+    http::{Allow, ApiError, Route, SignedIn, Tag, get, post},
+    leader::{Bramble, Vault},
+};
 
 /// The header in which a request without a user has its signature.
-pub(crate) const SIGNATURE: HeaderName = HeaderName::from_static("x-build-signature");
+const SIGNATURE: &str = "x-build-signature";
 
 /// Lines of the log that wait for the client.
 const LINES: usize = 64;
@@ -46,6 +54,22 @@ struct BuildResult {
     status: &'static str,
     #[serde(skip_serializing_if = "String::is_empty")]
     error: String,
+}
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        post("/build", Allow::OrSigned(ChangeFunctions, SIGNATURE), build_image)
+            .doc(
+                Tag::Images,
+                "Build an image and stream the log, like the OpenFaaS remote builder",
+            )
+            .describe(|op| {
+                op.file_body("application/octet-stream")
+                    .returns_text("application/x-ndjson")
+            }),
+        get("/publickey", Allow::Public, public_key)
+            .doc(Tag::Images, "Report that build secrets are not supported"),
+    ]
 }
 
 impl From<Result<String, String>> for BuildResult {
@@ -67,8 +91,11 @@ impl From<Result<String, String>> for BuildResult {
 
 /// POST `/build`: builds an image, and sends its log line by line if the client can read that. Clients show what is in such
 /// an answer only, so all but a missing right is told there.
-pub(crate) async fn post(
-    State(controller): State<Controller>,
+async fn build_image(
+    State(bramble): State<Bramble>,
+    State(vault): State<Vault>,
+    State(bulk): State<Client>,
+    State(limits): State<BuildLimits>,
     who: Option<Extension<SignedIn>>,
     headers: HeaderMap,
     body: Body,
@@ -76,14 +103,14 @@ pub(crate) async fn post(
     // Before the body is read, and the nodes work.
     let secret = match &who {
         Some(Extension(who)) => {
-            may_change_images(&controller, &who.user)?;
+            may_change_images(&bramble, &who.user)?;
             None
         }
-        None => Some(payload_secret(&controller)?),
+        None => Some(payload_secret(&bramble, &vault)?),
     };
     // All signed requests count as one user. No user can have an empty name.
     let owner = who.as_ref().map_or("", |Extension(who)| &who.user);
-    let archive = controller.upload_room.receive(owner, &headers, body).await?;
+    let archive = limits.room.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
         let (headers, archive) = (headers.clone(), archive.clone());
         // Tens of megabytes keep a Pi busy for a second.
@@ -95,14 +122,14 @@ pub(crate) async fn post(
         }
     }
     // Only now: a request that is slow, or refused, holds up nobody.
-    let turn = controller.build_turns.next(owner).await?;
+    let turn = limits.turns.next(owner).await?;
     let user = who.map(|Extension(who)| who.user);
     let (log, mut lines) = mpsc::channel(LINES);
     let (end, ended) = oneshot::channel();
     tokio::spawn(async move {
         let _turn = turn;
         tokio::select! {
-            built = build(&controller, user.as_deref(), archive, &log) => {
+            built = build(&bramble, &bulk, user.as_deref(), archive, &log) => {
                 _ = end.send(BuildResult::from(built));
             }
             // The client is gone, and with this the nodes stop.
@@ -160,7 +187,7 @@ async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
 }
 
 /// GET `/publickey`: the key for secrets of a build. `faas-cli` asks for it if a function has some, and shows the answer.
-pub(crate) async fn public_key() -> ApiError {
+async fn public_key() -> ApiError {
     ApiError::with_status(StatusCode::NOT_IMPLEMENTED, NO_SECRETS)
 }
 
@@ -168,9 +195,9 @@ fn unsigned(words: &str) -> ApiError {
     ApiError::with_status(StatusCode::UNAUTHORIZED, words)
 }
 
-fn payload_secret(controller: &Controller) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+fn payload_secret(bramble: &Bramble, vault: &Vault) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     let name = SecretName::new(DEFAULT_NAMESPACE, PAYLOAD);
-    let secret = controller.vault.open(&controller.state(), &name);
+    let secret = vault.open(&bramble.state(), &name);
     secret
         .map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
         .ok_or_else(|| {

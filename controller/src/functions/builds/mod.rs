@@ -15,12 +15,13 @@ mod dockerfile;
 pub(crate) mod fuzz;
 pub(crate) mod http;
 mod stages;
-pub(crate) mod turns;
-pub(crate) mod upload;
+mod turns;
+mod upload;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
+    net::SocketAddr,
     sync::Arc,
 };
 
@@ -36,7 +37,10 @@ use cluster::{
     Action, FunctionAction,
     functions::{images, secrets::PAYLOAD},
 };
-use futures_util::{StreamExt, TryStreamExt, stream, stream::BoxStream};
+use futures_util::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use tokio::{sync::mpsc, task::spawn_blocking};
@@ -45,11 +49,13 @@ use tokio_util::{
     io::StreamReader,
 };
 use tracing::info;
-use transport::{BoxError, Peer};
+use transport::{BoxError, Client, Peer};
 
-use crate::Controller;
+use crate::leader::Bramble;
 use archive::BuildRequest;
 use dockerfile::platform_arg;
+use turns::BuildTurns;
+use upload::UploadRoom;
 
 /// Why a build cannot use secrets.
 const NO_SECRETS: &str = "secrets for builds need BuildKit, which a bramble does without: leave them out, and bring private \
@@ -62,10 +68,18 @@ const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, r
 /// Longest line of a node: a line of the log with each byte escaped, or the facts of an image.
 const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
 
+/// Limits how many builds run, and how much memory their uploads use. Clones share the limits.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BuildLimits {
+    turns: BuildTurns,
+    room: UploadRoom,
+}
+
 /// Has nodes build the image in `archive`, a request of `user` or a signed one, and sends the lines of their log to `log`.
 /// Returns the image's name, under which functions can be deployed from then on.
 async fn build(
-    controller: &Controller,
+    bramble: &Bramble,
+    bulk: &Client,
     user: Option<&str>,
     archive: Bytes,
     log: &mpsc::Sender<String>,
@@ -87,14 +101,10 @@ async fn build(
             names: &names,
             context_bytes: request.context.iter().map(|piece| piece.len() as u64).sum(),
         };
-        images::builders(
-            &controller.state(),
-            &controller.sync_server.memory().reports,
-            build,
-        )?
+        images::builders(&bramble.state(), &bramble.memory().reports, build)?
     };
     for missing in request.platforms.iter().filter(|it| !builders.contains_key(*it)) {
-        say(
+        write_log(
             log,
             format!("no node has {missing}: the image is not built for it"),
         )
@@ -103,17 +113,24 @@ async fn build(
     let mut news = stream::SelectAll::new();
     for (platform, node) in &builders {
         let node = *node;
-        let name = controller.state().node_name(node);
-        say(log, format!("{name} builds {image} for {platform}")).await;
+        let name = bramble.state().node_name(node);
+        write_log(log, format!("{name} builds {image} for {platform}")).await;
         // Lines of several nodes are told apart.
         let prefix = match builders.len() {
             1 => String::new(),
             _ => format!("{platform}: "),
         };
         let order = order(&request, platform);
-        let said = on_node(controller.clone(), node, &order, request.context.clone());
+        let reports = on_node(
+            bulk.clone(),
+            node,
+            bramble.address(node),
+            &order,
+            request.context.clone(),
+        );
         news.push(
-            said.map(move |news| (node, name.clone(), prefix.clone(), news))
+            reports
+                .map(move |news| (node, name.clone(), prefix.clone(), news))
                 .boxed(),
         );
     }
@@ -126,12 +143,12 @@ async fn build(
         match news.map_err(|error| format!("{name}: {error}"))? {
             BuildNews::Log(line) => {
                 was_denied = !line.starts_with("Step ") && (was_denied || is_denial(&line));
-                say(log, format!("{prefix}{line}")).await;
+                write_log(log, format!("{prefix}{line}")).await;
             }
             BuildNews::Built(held) => _ = built.insert(node, held),
             BuildNews::Failed(why) => {
                 if was_denied && may_lack_workdir_owner {
-                    say(log, WORKDIR_HINT.to_owned()).await;
+                    write_log(log, WORKDIR_HINT.to_owned()).await;
                 }
                 return Err(format!("{name}: {why}"));
             }
@@ -140,16 +157,16 @@ async fn build(
     if built.len() < builders.len() {
         return Err("a node stopped in the middle of it; try again".to_owned());
     }
-    let facts = images::built(&controller.state(), &built, controller.clock.wall());
+    let facts = images::built(&bramble.state(), &built, bramble.clock.wall());
     let action = Action::Function(FunctionAction::PutImage {
         name: image.clone(),
         facts: Arc::new(facts),
     });
     let known = match user {
-        Some(user) => controller.change(user, action).await,
-        None => controller.change_as(PAYLOAD, action).await,
+        Some(user) => bramble.change(user, action).await,
+        None => bramble.change_as(PAYLOAD, action).await,
     };
-    known.map_err(|error| error.into_parts().1)?;
+    known.map_err(|error| String::from(error.into_parts().1))?;
     info!(image, user, "built an image");
     Ok(image)
 }
@@ -159,7 +176,7 @@ fn is_denial(line: &str) -> bool {
     line.contains("EACCES") || line.to_lowercase().contains("permission denied")
 }
 
-async fn say(log: &mpsc::Sender<String>, line: String) {
+async fn write_log(log: &mpsc::Sender<String>, line: String) {
     // Nobody reads it any more: the build is about to be dropped.
     _ = log.send(line).await;
 }
@@ -180,8 +197,9 @@ fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
 
 /// Has `node` build; dropping what it says cancels the build.
 fn on_node(
-    controller: Controller,
+    bulk: Client,
     node: NodeId,
+    address: Option<SocketAddr>,
     order: &BuildOrder,
     context: Vec<Bytes>,
 ) -> BoxStream<'static, Result<BuildNews, String>> {
@@ -189,11 +207,11 @@ fn on_node(
     let pieces = stream::iter([line].into_iter().chain(context));
     let body = StreamBody::new(pieces.map(|piece| Ok::<_, BoxError>(Frame::data(piece))));
     let answer = async move {
-        let address = controller.address(node).ok_or("it was removed")?;
+        let address = address.ok_or("it was removed")?;
         let request = Request::post(BUILD_PATH)
             .body(transport::Body::other(body))
             .expect("a constant path");
-        let answer = controller.bulk.request(Peer { id: node, address }, request).await;
+        let answer = bulk.request(Peer { id: node, address }, request).await;
         let answer = answer.map_err(|error| error.to_string())?;
         match answer.status() {
             StatusCode::OK => {}

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    access::shares::{Permit, Permits},
+    access::{Permit, Permits},
     http::ApiError,
 };
 

@@ -11,7 +11,7 @@ use http_body_util::BodyExt;
 use tokio::time::timeout;
 
 use crate::{
-    access::shares::{Permit, Permits},
+    access::{Permit, Permits},
     http::ApiError,
 };
 

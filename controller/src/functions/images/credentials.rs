@@ -9,9 +9,11 @@ use api::{
     text,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use cluster::State;
+use cluster::{State, functions::secrets::SecretName};
 use serde_json::Value;
 use zeroize::Zeroizing;
+
+use crate::leader::Vault;
 
 /// Name of the secret with the credentials for all functions of its namespace.
 pub(crate) const SECRET: &str = "registry";
@@ -90,6 +92,14 @@ fn host_of(name: &str) -> &str {
     match name.split('/').next().unwrap_or_default() {
         "index.docker.io" | "registry-1.docker.io" => "docker.io",
         host => host,
+    }
+}
+
+impl OpenSecret for Vault {
+    fn open(&self, state: &State, namespace: &str, name: &str) -> Option<Zeroizing<Vec<u8>>> {
+        Self::open(self, state, &SecretName::new(namespace, name))
+            .ok()
+            .flatten()
     }
 }
 

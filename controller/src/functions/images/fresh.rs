@@ -15,54 +15,52 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::time::timeout;
-use transport::Peer;
+use transport::{Client, Peer};
 
-use crate::Controller;
+use crate::leader::Bramble;
 
 /// How long a deployment waits for the nodes. A busy Pi needs some tenths of a second; the images of one that does not answer
 /// count as they were reported.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-impl Controller {
-    /// Makes sure that the leader knows which image a node calls `image` now.
-    pub(crate) async fn refresh_images(&self, image: &str) {
-        if built_in(image).is_some() {
-            return;
-        }
-        let asked: FuturesUnordered<_> = {
-            let state = self.state();
-            let nodes = state.nodes().iter();
-            // Processes run built-in images only.
-            let able = nodes
-                .filter(|(_, node)| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process);
-            let peers = able.map(|(id, node)| Peer {
-                id: *id,
-                address: node.facts.address,
-            });
-            peers.map(|peer| self.images_on(peer)).collect()
-        };
-        let record = asked.for_each(|(node, images)| {
-            if let Some(images) = images {
-                self.sync_server.memory().reports.record_images(node, images);
-            }
-            std::future::ready(())
+/// Makes sure that the leader knows which image a node calls `image` now.
+pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str) {
+    if built_in(image).is_some() {
+        return;
+    }
+    let asked: FuturesUnordered<_> = {
+        let state = bramble.state();
+        let nodes = state.nodes().iter();
+        // Processes run built-in images only.
+        let able =
+            nodes.filter(|(_, node)| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process);
+        let peers = able.map(|(id, node)| Peer {
+            id: *id,
+            address: node.facts.address,
         });
-        _ = timeout(PATIENCE, record).await;
-    }
+        peers.map(|peer| images_on(bulk, peer)).collect()
+    };
+    let record = asked.for_each(|(node, images)| {
+        if let Some(images) = images {
+            bramble.memory().reports.record_images(node, images);
+        }
+        std::future::ready(())
+    });
+    _ = timeout(PATIENCE, record).await;
+}
 
-    async fn images_on(&self, peer: Peer) -> (NodeId, Option<Holdings>) {
-        let ask = async {
-            let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
-            let answer = self.bulk.request(peer, request).await.ok()?;
-            // Nodes of earlier versions know no such question.
-            if answer.status() != StatusCode::OK {
-                return None;
-            }
-            let body = Limited::new(answer.into_body(), MAX_REQUEST_BYTES)
-                .collect()
-                .await;
-            decode(&body.ok()?.to_bytes()).ok()
-        };
-        (peer.id, ask.await)
-    }
+async fn images_on(bulk: &Client, peer: Peer) -> (NodeId, Option<Holdings>) {
+    let ask = async {
+        let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
+        let answer = bulk.request(peer, request).await.ok()?;
+        // Nodes of earlier versions know no such question.
+        if answer.status() != StatusCode::OK {
+            return None;
+        }
+        let body = Limited::new(answer.into_body(), MAX_REQUEST_BYTES)
+            .collect()
+            .await;
+        decode(&body.ok()?.to_bytes()).ok()
+    };
+    (peer.id, ask.await)
 }

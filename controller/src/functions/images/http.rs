@@ -2,7 +2,12 @@
 
 use std::sync::Arc;
 
-use api::{images::Reference, v1};
+use api::{
+    NodeId,
+    images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference},
+    v1,
+    versioned::decode,
+};
 use axum::{
     Extension, Json,
     body::Body,
@@ -10,89 +15,106 @@ use axum::{
 };
 use cluster::{
     FunctionAction,
-    access::permissions::{self, Permission},
+    access::permissions::{
+        self,
+        Permission::{ChangeFunctions, ViewFunctions},
+    },
     functions::images,
 };
-use http::{HeaderMap, StatusCode, header};
+use futures_util::TryStreamExt as _;
+use http::{HeaderMap, Request, StatusCode, header};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tracing::info;
+use transport::Client;
 
 use crate::{
-    Controller,
-    access::auth::SignedIn,
-    http::{ApiError, V1Error},
+    functions::Functions,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
+    leader::{Bramble, ask_node, upload},
 };
 
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/api/v1/images", ViewFunctions, list).doc(Tag::Images, "List all images"),
+        post("/api/v1/images", ChangeFunctions, push)
+            .doc(Tag::Images, "Upload an image archive created by `docker save`")
+            .describe(|op| op.file_body("application/x-tar")),
+        delete("/api/v1/images", ChangeFunctions, remove).doc(Tag::Images, "Remove an image from all nodes"),
+    ]
+}
+
 /// Refuses users who change things only in some namespaces: all functions share the images.
-pub(crate) fn may_change_images(controller: &Controller, user: &str) -> Result<(), ApiError> {
-    permissions::allows(&controller.state(), user, Permission::ChangeFunctions, None)?;
+pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), ApiError> {
+    permissions::allows(&bramble.state(), user, ChangeFunctions, None)?;
     Ok(())
 }
 
 /// GET: all images.
-pub(crate) async fn list(State(controller): State<Controller>) -> Json<Vec<v1::Image>> {
-    let state = controller.state();
-    let memory = controller.sync_server.memory();
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Image>> {
+    let state = bramble.state();
+    let memory = bramble.memory();
     Json(images::list(&state, &memory.reports))
 }
 
 /// POST: receives an archive of images, as `docker save` makes it, and passes it to a node.
-pub(crate) async fn push(
-    State(controller): State<Controller>,
+async fn push(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(who): Extension<SignedIn>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<v1::PushedImages>, V1Error> {
-    may_change_images(&controller, &who.user)?;
+    may_change_images(&bramble, &who.user)?;
     let length = headers
         .get(header::CONTENT_LENGTH)
         .and_then(|value| value.to_str().ok()?.parse().ok());
     let node = {
-        let state = controller.state();
-        let place = images::place_for(&state, &controller.sync_server.memory().reports, length);
+        let state = bramble.state();
+        let place = images::place_for(&state, &bramble.memory().reports, length);
         place.map_err(|words| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, words))?
     };
     info!(%node, ?length, "takes an archive of images");
-    let loaded = controller.load_images(node, length, body).await?;
+    let loaded = load_images(&bramble, &bulk, node, length, body).await?;
     for (name, image) in &loaded.images {
-        let facts = images::pushed(&controller.state(), name, image, node, controller.clock.wall());
+        let facts = images::pushed(&bramble.state(), name, image, node, bramble.clock.wall());
         let action = FunctionAction::PutImage {
             name: name.clone(),
             facts: Arc::new(facts),
         };
-        controller.change(&who.user, action).await?;
+        bramble.change(&who.user, action).await?;
     }
     Ok(Json(v1::PushedImages {
         images: loaded.images.into_keys().collect(),
-        node: controller.state().node_name(node),
+        node: bramble.state().node_name(node),
     }))
 }
 
 /// The image that a request refers to.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Named {
+struct Named {
     /// The image's name.
     #[serde(default)]
     name: String,
 }
 
 /// DELETE: removes an image that Bramble brought, from all nodes.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(who): Extension<SignedIn>,
     Query(Named { name }): Query<Named>,
 ) -> Result<StatusCode, V1Error> {
-    may_change_images(&controller, &who.user)?;
+    may_change_images(&bramble, &who.user)?;
     // Images that lost their name are listed, and removed, by id.
     let name = match name.parse::<Reference>() {
         _ if name.starts_with("sha256:") => name,
         Ok(reference) => reference.to_string(),
         Err(error) => return Err(ApiError::bad_request(error.to_string()).into()),
     };
-    let state = controller.state();
+    let state = bramble.state();
     let (image, copies) = {
-        let memory = controller.sync_server.memory();
+        let memory = bramble.memory();
         let found = images::copies(&state, &memory.reports, &name);
         found.ok_or_else(|| ApiError::not_found(format!("no node holds an image {name}")))?
     };
@@ -108,12 +130,33 @@ pub(crate) async fn remove(
         .into());
     }
     for (node, id) in copies {
-        controller.remove_image_on(node, &id).await?;
+        remove_image_on(&bramble, &bulk, node, &id).await?;
     }
     if state.pushed_images().contains_key(&name) {
-        controller
+        bramble
             .change(&who.user, FunctionAction::RemoveImage { name })
             .await?;
     }
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Has `node` load the archive in `body`; returns the images that were in it.
+async fn load_images(
+    bramble: &Bramble,
+    bulk: &Client,
+    node: NodeId,
+    length: Option<u64>,
+    body: Body,
+) -> Result<Loaded, ApiError> {
+    let archive = body.into_data_stream().map_err(Into::into);
+    let answer = ask_node(bramble, bulk, node, upload(LOAD_PATH, length, archive)).await?;
+    decode(&answer).map_err(|error| ApiError::with_status(StatusCode::BAD_GATEWAY, error.to_string()))
+}
+
+/// Has `node` remove the image that its engine calls `id`, if Bramble brought it there.
+async fn remove_image_on(bramble: &Bramble, bulk: &Client, node: NodeId, id: &str) -> Result<(), ApiError> {
+    let request = Request::post(format!("{REMOVE_PATH}?id={id}"))
+        .body(transport::Body::empty())
+        .map_err(|_| ApiError::bad_request(format!("`{id}` does not name an image")))?;
+    ask_node(bramble, bulk, node, request).await.map(drop)
 }

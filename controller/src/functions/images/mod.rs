@@ -13,8 +13,8 @@
 //! Not here: decisions (`cluster::functions::images`), requests to a registry ([`crate::functions::registry`]), engines (the agent).
 
 pub(crate) mod credentials;
-mod fresh;
+pub(super) mod fresh;
 pub(crate) mod http;
 pub(crate) mod node;
-pub(crate) mod push;
+
 pub(crate) mod resolver;

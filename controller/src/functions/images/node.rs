@@ -1,40 +1,39 @@
 //! Answers agents' requests about images, over the node-to-node port.
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName,
     images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, Reference, USED_PATH},
     versioned::{decode, encode},
 };
-use axum::{
-    body::{Body, to_bytes},
-    response::{IntoResponse, Response},
-};
+use axum::response::{IntoResponse, Response};
 use cluster::{Action, FunctionAction, functions::images};
-use http::{Request, StatusCode};
+use http::StatusCode;
 
 use super::credentials;
-use crate::Controller;
+use crate::{
+    http::{NodeRequest, NodeRoute},
+    leader::{Bramble, Vault},
+};
 
 /// Longest message that is read.
 const MAX_BYTES: usize = 1 << 20;
 
-/// Answers `request` of the node `from`; `None` if it is not about images.
-pub(crate) async fn answer(
-    controller: &Controller,
-    from: NodeId,
-    request: Request<Body>,
-) -> Result<Response, Request<Body>> {
-    let answer = match request.uri().path() {
-        USED_PATH => encode(&images::used(&controller.state())).into_response(),
-        CREDENTIALS_PATH => credentials(controller, from, request.uri().query().unwrap_or_default()),
-        CLEANED_PATH => cleaned(controller, from, request.into_body()).await,
-        _ => return Err(request),
-    };
-    Ok(answer)
+pub(crate) fn node_routes(bramble: &Bramble, vault: &Vault) -> Vec<NodeRoute> {
+    vec![
+        NodeRoute::exact(USED_PATH, bramble, used),
+        NodeRoute::exact(CREDENTIALS_PATH, &(bramble.clone(), vault.clone()), credentials),
+        NodeRoute::exact(CLEANED_PATH, bramble, cleaned),
+    ]
+}
+
+/// Returns the images that are in use, which nodes must not remove.
+async fn used(bramble: Bramble, _: NodeRequest) -> Vec<u8> {
+    encode(&images::used(&bramble.state()))
 }
 
 /// Sends credentials only to a node that has to run the function, and only for the registry of its image.
-fn credentials(controller: &Controller, from: NodeId, query: &str) -> Response {
+async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -> Response {
+    let (from, query) = (request.from, request.http.uri().query().unwrap_or_default());
     let value = |name: &str| {
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         pairs
@@ -49,7 +48,7 @@ fn credentials(controller: &Controller, from: NodeId, query: &str) -> Response {
     let Ok(name) = name else {
         return StatusCode::BAD_REQUEST.into_response();
     };
-    let state = controller.state();
+    let state = bramble.state();
     let runs_it = state
         .replicas_of(&name)
         .any(|(_, replica)| replica.node == from && !replica.is_draining());
@@ -61,21 +60,22 @@ fn credentials(controller: &Controller, from: NodeId, query: &str) -> Response {
         return StatusCode::FORBIDDEN.into_response();
     };
     encode(&CredentialsAnswer {
-        credentials: credentials::of(&controller.vault, &state, &name, &image),
+        credentials: credentials::of(&vault, &state, &name, &image),
     })
     .into_response()
 }
 
-async fn cleaned(controller: &Controller, node: NodeId, body: Body) -> Response {
-    let Ok(body) = to_bytes(body, MAX_BYTES).await else {
+/// Records the images that a node has removed.
+async fn cleaned(bramble: Bramble, request: NodeRequest) -> Response {
+    let node = request.from;
+    let Ok(body) = request.bytes(MAX_BYTES).await else {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     };
     let Ok(cleaned) = decode::<Cleaned>(&body) else {
         return StatusCode::BAD_REQUEST.into_response();
     };
-    controller
-        .sync_server
-        .propose(Action::Function(FunctionAction::CleanImages { node, cleaned }))
+    bramble
+        .propose_and_log(Action::Function(FunctionAction::CleanImages { node, cleaned }))
         .await;
     StatusCode::NO_CONTENT.into_response()
 }

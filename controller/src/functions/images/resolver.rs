@@ -22,8 +22,8 @@ use tracing::info;
 
 use super::credentials;
 use crate::{
-    Controller,
     functions::registry::{RegistryError, look_up},
+    leader::{Bramble, Vault},
 };
 
 /// Time between passes without a change.
@@ -40,7 +40,7 @@ const AT_ONCE: usize = 4;
 const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
 
 /// Longest pause granted to a registry that requests one: Docker Hub counts by six hours.
-const LONGEST_WISH: Duration = Duration::from_secs(6 * 3600);
+const LONGEST_REQUESTED_PAUSE: Duration = Duration::from_secs(6 * 3600);
 
 /// A function and its version.
 type Wanted = (FunctionName, u64);
@@ -81,7 +81,7 @@ impl Pauses {
         else {
             return;
         };
-        let until = now + (*pause).min(LONGEST_WISH);
+        let until = now + (*pause).min(LONGEST_REQUESTED_PAUSE);
         self.0.entry(asked).or_insert_with(|| (registry.clone(), until));
     }
 }
@@ -96,16 +96,17 @@ struct LookupResult {
 }
 
 /// Runs until `stop`; active only while this controller leads.
-pub(crate) async fn run(controller: Controller, stop: CancellationToken) {
+pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationToken) {
     let mut resolver = Resolver {
-        controller,
+        bramble,
+        vault,
         attempts: BTreeMap::new(),
         pauses: Pauses::default(),
         asking: JoinSet::new(),
         leads_since: None,
         learned_at: None,
     };
-    let mut state = resolver.controller.raft.watch();
+    let mut state = bramble.raft.watch();
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -125,13 +126,14 @@ pub(crate) async fn run(controller: Controller, stop: CancellationToken) {
         // Release the state: an `Arc` held while a command is applied costs a copy of it.
         drop(seen);
         for action in actions {
-            resolver.controller.sync_server.propose(action).await;
+            bramble.propose_and_log(action).await;
         }
     }
 }
 
-struct Resolver {
-    controller: Controller,
+struct Resolver<'a> {
+    bramble: &'a Bramble,
+    vault: &'a Vault,
     attempts: BTreeMap<Wanted, Attempt>,
     pauses: Pauses,
     asking: JoinSet<LookupResult>,
@@ -140,10 +142,10 @@ struct Resolver {
     learned_at: Option<(u64, u64)>,
 }
 
-impl Resolver {
+impl Resolver<'_> {
     /// One pass over the whole state; returns the actions to propose.
     fn look(&mut self, state: &State) -> Vec<Action> {
-        if !self.controller.raft.leadership().borrow().is_me {
+        if !self.bramble.is_leader() {
             self.leads_since = None;
             self.attempts.clear();
             self.asking.abort_all();
@@ -160,8 +162,8 @@ impl Resolver {
         self.attempts.retain(|wanted, _| lacking.contains_key(wanted));
         let mut actions = self.news(state);
         for (wanted, image) in lacking {
-            let at = self.controller.clock.wall();
-            let found = meaning(state, &self.controller.sync_server.memory().reports, image, at);
+            let at = self.bramble.clock.wall();
+            let found = meaning(state, &self.bramble.memory().reports, image, at);
             match found {
                 Meaning::Found(facts) => actions.extend(pin(state, &wanted, facts)),
                 Meaning::Nothing(problem) => {
@@ -178,7 +180,7 @@ impl Resolver {
 
     /// Facts that nodes found out about images that are already pinned.
     fn news(&mut self, state: &State) -> Vec<Action> {
-        let memory = self.controller.sync_server.memory();
+        let memory = self.bramble.memory();
         let at = (state.revision().0, memory.reports.holdings_heard());
         if self.learned_at.replace(at) == Some(at) {
             return Vec::new();
@@ -207,8 +209,8 @@ impl Resolver {
             info!(image = %reference, "asking its registry");
         }
         let known = from_registries(state);
-        let credentials = credentials::of(&self.controller.vault, state, &wanted.0, &reference);
-        let at = self.controller.clock.wall();
+        let credentials = credentials::of(self.vault, state, &wanted.0, &reference);
+        let at = self.bramble.clock.wall();
         let asked = (reference.registry().to_owned(), credentials.is_some());
         let refusal = self.pauses.refusal(&asked, now);
         self.asking.spawn(async move {
@@ -240,7 +242,7 @@ impl Resolver {
         if let Some(attempt) = self.attempts.get_mut(&wanted) {
             attempt.next = Some(Instant::now() + pause(attempt.times - 1, result.as_ref().err()));
         }
-        let at = self.controller.clock.wall();
+        let at = self.bramble.clock.wall();
         let facts = match (result, otherwise) {
             (Ok(facts), _) if facts.variants.is_empty() => {
                 ImageFacts::nowhere(format!("{reference} names no platform that it runs on"), at)
@@ -252,25 +254,29 @@ impl Resolver {
             }
             (Err(error), None) => ImageFacts::nowhere(problem(&reference, &error), at),
         };
-        let state = self.controller.state();
+        let state = self.bramble.state();
         if let Some(action) = pin(&state, &wanted, facts) {
-            self.controller.sync_server.propose(action).await;
+            self.bramble.propose_and_log(action).await;
         }
     }
 }
 
 /// Pause before the next attempt, given the number of earlier ones and the last `error`.
 fn pause(before: u32, error: Option<&RegistryError>) -> Duration {
-    let wish = match error {
-        Some(RegistryError::TooMany { pause, .. }) => pause.unwrap_or_default().min(LONGEST_WISH),
+    let requested = match error {
+        Some(RegistryError::TooMany { pause, .. }) => pause.unwrap_or_default().min(LONGEST_REQUESTED_PAUSE),
         _ => Duration::ZERO,
     };
-    RETRY.0.saturating_mul(1 << before.min(16)).min(RETRY.1).max(wish)
+    RETRY
+        .0
+        .saturating_mul(1 << before.min(16))
+        .min(RETRY.1)
+        .max(requested)
 }
 
 /// The message for an image that was not found, with a remedy.
 fn problem(reference: &Reference, error: &RegistryError) -> String {
-    let cure = match error {
+    let remedy = match error {
         RegistryError::Unreachable { .. } => {
             format!("send it from your computer with `bramble image push {reference}`")
         }
@@ -287,7 +293,7 @@ fn problem(reference: &Reference, error: &RegistryError) -> String {
         ),
         RegistryError::Strange { .. } => format!("try `bramble image push {reference}`"),
     };
-    format!("no node holds {reference}, and {error}; {cure}")
+    format!("no node holds {reference}, and {error}; {remedy}")
 }
 
 /// The action that stores `facts`, unless the state has them already.

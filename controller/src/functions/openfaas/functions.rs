@@ -13,6 +13,7 @@ use axum::{
 };
 use cluster::{
     Action, FunctionAction,
+    access::permissions::Permission::{ChangeFunctions, ViewFunctions},
     functions::{secrets::SecretName, source},
     state::command::Expect,
     views,
@@ -20,15 +21,40 @@ use cluster::{
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use transport::Client;
 
-use super::{NamespaceQuery, existing_name, from_json, namespace, no_such_function};
-use crate::http::error::ApiError;
-use crate::{Controller, access::auth::SignedIn};
+use super::{NamespaceQuery, existing_name, namespace, no_such_function};
+use crate::{
+    functions::{Functions, images::fresh::refresh_images},
+    http::{Allow, ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
+    leader::Bramble,
+};
 
 type Asked = Query<NamespaceQuery>;
 
 /// The label by which OpenFaaS recognises functions on Kubernetes. Its value is their name; a status always has it.
 const FUNCTION: &str = "faas_function";
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        // Clients use this route to test a password, including an invoker's.
+        get("/system/functions", Allow::OrEmpty(ViewFunctions), list)
+            .doc(Tag::Functions, "List the functions in a namespace"),
+        post("/system/functions", ChangeFunctions, create)
+            .doc(Tag::Functions, "Deploy a function")
+            .describe(|op| op.json_body::<FunctionDeployment>().status(StatusCode::ACCEPTED)),
+        put("/system/functions", ChangeFunctions, update)
+            .doc(Tag::Functions, "Update a function")
+            .describe(|op| op.json_body::<FunctionDeployment>().status(StatusCode::ACCEPTED)),
+        delete("/system/functions", ChangeFunctions, remove)
+            .doc(Tag::Functions, "Remove a function")
+            .describe(|op| {
+                op.json_body::<DeleteFunctionRequest>()
+                    .status(StatusCode::ACCEPTED)
+            }),
+        get("/system/function/{name}", ViewFunctions, status).doc(Tag::Functions, "Get a function's status"),
+    ]
+}
 
 fn labelled(mut status: FunctionStatus) -> FunctionStatus {
     status.labels.insert(FUNCTION.to_owned(), status.name.clone());
@@ -36,36 +62,36 @@ fn labelled(mut status: FunctionStatus) -> FunctionStatus {
 }
 
 /// GET: every function of a namespace.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
     Query(query): Asked,
 ) -> Result<Json<Vec<FunctionStatus>>, ApiError> {
-    let namespace = namespace(&controller, "", &query.namespace)?;
-    let state = controller.seen_state();
-    let memory = controller.sync_server.memory();
+    let namespace = namespace(&bramble, "", &query.namespace)?;
+    let state = bramble.seen_state();
+    let memory = bramble.memory();
     let statuses = views::function_statuses(&state, &memory, namespace);
     Ok(Json(statuses.into_iter().map(labelled).collect()))
 }
 
 /// Whether a client asks for what a function uses.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct UsageQuery {
+struct UsageQuery {
     /// `1` or `true`: the answer has what the function uses at present.
     #[serde(default)]
     usage: String,
 }
 
 /// GET: one function.
-pub(crate) async fn status(
-    State(controller): State<Controller>,
+async fn status(
+    State(bramble): State<Bramble>,
     Path(name): Path<String>,
     Query(query): Asked,
     Query(UsageQuery { usage }): Query<UsageQuery>,
 ) -> Result<Json<FunctionStatus>, ApiError> {
-    let namespace = namespace(&controller, "", &query.namespace)?;
+    let namespace = namespace(&bramble, "", &query.namespace)?;
     let full = existing_name(&name, namespace)?;
-    let state = controller.seen_state();
-    let memory = controller.sync_server.memory();
+    let state = bramble.seen_state();
+    let memory = bramble.memory();
     let mut status =
         views::function_status(&state, &memory, &full).ok_or_else(|| no_such_function(&name, namespace))?;
     if matches!(usage.as_str(), "1" | "true") {
@@ -75,43 +101,46 @@ pub(crate) async fn status(
 }
 
 /// POST: deploy a new function.
-pub(crate) async fn create(
-    State(controller): State<Controller>,
+async fn create(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    put(&controller, &who, &query, &body, Expect::Absent).await
+    save(&bramble, &bulk, &who, &query, &body, Expect::Absent).await
 }
 
 /// PUT: update an existing function.
-pub(crate) async fn update(
-    State(controller): State<Controller>,
+async fn update(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    put(&controller, &who, &query, &body, Expect::Present).await
+    save(&bramble, &bulk, &who, &query, &body, Expect::Present).await
 }
 
-async fn put(
-    controller: &Controller,
+async fn save(
+    bramble: &Bramble,
+    bulk: &Client,
     who: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
     expect: Expect,
 ) -> Result<StatusCode, ApiError> {
-    let mut deployment: FunctionDeployment = from_json(body)?;
+    let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
     if let Some(labels) = &mut deployment.labels {
         // Sent back by clients that have read it in a status, perhaps of another function.
         labels.remove(FUNCTION);
     }
-    let namespace = namespace(controller, &deployment.namespace, &query.namespace)?;
+    let namespace = namespace(bramble, &deployment.namespace, &query.namespace)?;
     let spec = FunctionSpec::check(&deployment, namespace)
         .map_err(|error| ApiError::bad_request(api::text::with_causes(&error)))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
-        controller.state().secret(&name).is_none()
+        bramble.state().secret(&name).is_none()
     };
     // Upstream reports this as an error in the deployment, which it is.
     if let Some(missing) = spec.secrets.iter().find(missing) {
@@ -119,13 +148,13 @@ async fn put(
             "unable to find secret: {missing}; create it first"
         )));
     }
-    controller.refresh_images(&spec.image).await;
+    refresh_images(bramble, bulk, &spec.image).await;
     let action = match deployment.source.take().map(Arc::new) {
         Some(source) => {
             let spec = Arc::new(spec);
             Action::Function(FunctionAction::DeploySource { spec, source, expect })
         }
-        None if source::is_missing(&controller.state(), &spec) => {
+        None if source::is_missing(&bramble.state(), &spec) => {
             return Err(ApiError::bad_request(source::needed_by(&spec.image)));
         }
         None => {
@@ -133,24 +162,24 @@ async fn put(
             Action::Function(FunctionAction::PutFunction { spec, expect })
         }
     };
-    controller.change(&who.user, action).await?;
+    bramble.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 /// DELETE: remove a function and its replicas.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    let request: DeleteFunctionRequest = from_json(&body)?;
-    let namespace = namespace(&controller, &request.namespace, &query.namespace)?;
+    let request: DeleteFunctionRequest = read_openfaas_json(&body)?;
+    let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
     if request.function_name.is_empty() {
         return Err(ApiError::bad_request("functionName is required"));
     }
     let name = existing_name(&request.function_name, namespace)?;
-    controller
+    bramble
         .change(&who.user, FunctionAction::RemoveFunction { name })
         .await?;
     Ok(StatusCode::ACCEPTED)

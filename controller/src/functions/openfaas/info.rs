@@ -2,19 +2,28 @@
 
 use api::openfaas::{GatewayInfo, ProviderInfo, VersionInfo};
 use axum::{Json, extract::State};
+use cluster::access::permissions::Permission::ViewInfo;
 
-use crate::Controller;
+use crate::{
+    functions::Functions,
+    http::{Route, Tag, get},
+    leader::Bramble,
+};
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![get("/system/info", ViewInfo, info).doc(Tag::About, "Get the version and architecture")]
+}
 
 /// GET: versions and provider.
-pub(crate) async fn info(State(controller): State<Controller>) -> Json<GatewayInfo> {
+async fn info(State(bramble): State<Bramble>) -> Json<GatewayInfo> {
     let version = VersionInfo {
         commit_message: String::new(),
         sha: option_env!("BRAMBLE_COMMIT").unwrap_or("unreleased").to_owned(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let engine = controller
+    let engine = bramble
         .state()
-        .node(controller.id)
+        .node(bramble.id)
         .map(|node| node.facts.engine.to_string());
     Json(GatewayInfo {
         provider: ProviderInfo {

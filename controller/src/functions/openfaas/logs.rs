@@ -17,23 +17,29 @@ use axum::{
     extract::{RawQuery, State},
     response::{IntoResponse, Response},
 };
-use cluster::nodes::NodePhase;
+use cluster::{access::permissions::Permission::ViewFunctions, nodes::NodePhase};
 use futures_util::{
     Stream, StreamExt, TryStreamExt,
     stream::{self, BoxStream, SelectAll},
 };
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::BodyExt;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep_until};
 use tokio_util::{
     codec::{FramedRead, LinesCodec},
     io::StreamReader,
 };
-use transport::Peer;
+use transport::{Client, Peer};
 
 use super::log_order::Ordered;
-use crate::{Controller, access::auth::SignedIn, http::ApiError};
+use crate::{
+    access::{Permits, auth::Auth},
+    functions::Functions,
+    http::{ApiError, Route, SignedIn, Tag, get},
+    leader::Bramble,
+};
 
 /// Longest line of JSON: a log line of maximum length with every character escaped, and the other fields.
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
@@ -44,6 +50,14 @@ const LOOK: Duration = Duration::from_secs(2);
 /// Most open log streams, for one user and in total. Each one keeps a stream open to every node.
 const STREAMS_PER_USER: usize = 64;
 pub(crate) const MAX_LOG_STREAMS: usize = 512;
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/system/logs", ViewFunctions, logs)
+            .doc(Tag::Functions, "Read a function's logs as newline-delimited JSON")
+            .describe(|op| op.query::<LogsQuery>().returns_text("application/x-ndjson")),
+    ]
+}
 
 /// Reads the query of `/system/logs`. If a parameter is repeated, the last one counts, as upstream.
 fn read(query: &str) -> Result<LogsRequest, ApiError> {
@@ -98,14 +112,17 @@ fn is_true(value: &str) -> bool {
 
 /// Streams the lines of all replicas, one JSON object per line, in the order in which they were written as far as the
 /// nodes' clocks agree.
-pub(crate) async fn logs(
-    State(controller): State<Controller>,
+async fn logs(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(bulk): State<Client>,
+    State(log_streams): State<Permits>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let wanted = read(&query.unwrap_or_default())?;
-    let state = controller.state();
+    let state = bramble.state();
     if state.function(&wanted.function).is_none() {
         return Err(ApiError::not_found(format!(
             "function {} not found",
@@ -113,27 +130,24 @@ pub(crate) async fn logs(
         )));
     }
     drop(state);
-    let permit = controller.log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
+    let permit = log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
         let message = format!(
             "too many logs are open ({STREAMS_PER_USER} per user, {MAX_LOG_STREAMS} in total): close some and try again"
         );
         ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
     })?;
-    let ended = {
-        let controller = controller.clone();
-        async move {
-            let _permit = permit;
-            let closing = controller.live.closing();
-            tokio::select! {
-                () = closing.cancelled() => {}
-                () = controller.auth.until_signed_out(&headers) => {}
-            }
+    let closing = bramble.closing.clone();
+    let ended = async move {
+        let _permit = permit;
+        tokio::select! {
+            () = closing.cancelled() => {}
+            () = auth.until_signed_out(&headers) => {}
         }
     };
-    let gathering = LogCollector::new(controller, wanted);
-    let lines = stream::unfold(gathering, |mut gathering| async {
-        let line = gathering.next().await?;
-        Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), gathering))
+    let collector = LogCollector::new(bramble, bulk, wanted);
+    let lines = stream::unfold(collector, |mut collector| async {
+        let line = collector.next().await?;
+        Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), collector))
     });
     Ok((
         [(header::CONTENT_TYPE, "application/x-ndjson")],
@@ -144,7 +158,8 @@ pub(crate) async fn logs(
 
 /// Collects the lines of all nodes.
 struct LogCollector {
-    controller: Controller,
+    bramble: Bramble,
+    bulk: Client,
     wanted: LogsRequest,
     open: SelectAll<BoxStream<'static, NodeLines>>,
     /// Nodes with an open stream; unless the client follows, also those whose stream has ended.
@@ -170,11 +185,12 @@ struct Written<'a> {
 }
 
 impl LogCollector {
-    fn new(controller: Controller, wanted: LogsRequest) -> Self {
+    fn new(bramble: Bramble, bulk: Client, wanted: LogsRequest) -> Self {
         let mut look = interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut gathering = Self {
-            controller,
+        let mut collector = Self {
+            bramble,
+            bulk,
             wanted,
             open: SelectAll::new(),
             asked: BTreeSet::new(),
@@ -183,15 +199,15 @@ impl LogCollector {
             look,
             first: true,
         };
-        gathering.ask();
-        gathering
+        collector.ask();
+        collector
     }
 
     /// Opens a stream from every node that is up and has none: not only from those that have a replica now. A
     /// followed function may move, and a failed replica may be gone from the state while its last lines are still
     /// there.
     fn ask(&mut self) {
-        let state = self.controller.state();
+        let state = self.bramble.state();
         let up = state
             .nodes()
             .iter()
@@ -213,9 +229,9 @@ impl LogCollector {
                 id: *id,
                 address: node.facts.address,
             };
-            let (controller, question) = (self.controller.clone(), Bytes::from(encode(&wanted)));
+            let (bulk, question) = (self.bulk.clone(), Bytes::from(encode(&wanted)));
             let id = *id;
-            let lines = stream::once(async move { lines_of(&controller, peer, question).await })
+            let lines = stream::once(async move { lines_of(&bulk, peer, question).await })
                 .flatten()
                 .map(move |line| NodeLines::Line(id, line));
             self.open
@@ -261,14 +277,10 @@ impl LogCollector {
 }
 
 /// The lines of one node; none if it does not answer.
-async fn lines_of(
-    controller: &Controller,
-    peer: Peer,
-    question: Bytes,
-) -> impl Stream<Item = String> + use<> {
+async fn lines_of(bulk: &Client, peer: Peer, question: Bytes) -> impl Stream<Item = String> + use<> {
     let request = Request::post(LOGS_PATH).body(transport::Body::from(question));
     let answer = match request {
-        Ok(request) => controller.bulk.request(peer, request).await.ok(),
+        Ok(request) => bulk.request(peer, request).await.ok(),
         Err(_) => None,
     };
     let answer = answer.filter(|answer| answer.status().is_success());
@@ -284,12 +296,32 @@ async fn lines_of(
     lines.filter_map(|line| std::future::ready(line.ok()))
 }
 
+/// Describes the query for OpenAPI. [`read`] parses it, with the same rules as OpenFaaS.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "only its schema is used")]
+struct LogsQuery {
+    /// The function's name.
+    name: String,
+    /// The function's namespace.
+    namespace: Option<String>,
+    /// Only lines from this replica, such as `r12`.
+    instance: Option<String>,
+    /// The number of lines per replica, or 0 for all.
+    tail: Option<i32>,
+    /// Only lines written since this time, such as `2026-11-21T10:20:30Z`.
+    since: Option<String>,
+    /// Whether to keep streaming new lines.
+    follow: Option<bool>,
+    /// Set to `false` to skip existing lines.
+    history: Option<bool>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn words(query: &str) -> String {
-        read(query).unwrap_err().into_parts().1
+        read(query).unwrap_err().into_parts().1.into()
     }
 
     #[test]

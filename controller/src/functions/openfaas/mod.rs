@@ -6,12 +6,11 @@ mod log_order;
 pub(crate) mod logs;
 pub(crate) mod secrets;
 
-use api::{FunctionName, any_case, ids::DEFAULT_NAMESPACE};
+use api::{FunctionName, ids::DEFAULT_NAMESPACE};
 use schemars::JsonSchema;
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::Deserialize;
 
-use crate::Controller;
-use crate::http::error::ApiError;
+use crate::{http::ApiError, leader::Bramble};
 
 /// The query parameter that names a namespace.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -23,7 +22,7 @@ pub(crate) struct NamespaceQuery {
 
 /// The requested namespace, which has to exist: clients may send it in the body, in the query, in both or in neither.
 pub(crate) fn namespace<'a>(
-    controller: &Controller,
+    bramble: &Bramble,
     in_body: &'a str,
     in_query: &'a str,
 ) -> Result<&'a str, ApiError> {
@@ -38,7 +37,7 @@ pub(crate) fn namespace<'a>(
             )));
         }
     };
-    if controller.state().namespace(namespace).is_none() {
+    if bramble.state().namespace(namespace).is_none() {
         return Err(ApiError::bad_request(format!(
             "there is no namespace {namespace}: an admin can create it"
         )));
@@ -46,17 +45,12 @@ pub(crate) fn namespace<'a>(
     Ok(namespace)
 }
 
-/// Parses a body as JSON whatever its content type, because clients do not agree on one.
-pub(crate) fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    any_case::from_slice(body)
-        .map_err(|error| ApiError::bad_request(format!("failed to unmarshal request: {error}")))
-}
-
 /// Parses the name of an existing function; an invalid name is reported as a function that does not exist.
 pub(crate) fn existing_name(name: &str, namespace: &str) -> Result<FunctionName, ApiError> {
     FunctionName::new(name, namespace).map_err(|_| no_such_function(name, namespace))
 }
 
-fn no_such_function(name: &str, namespace: &str) -> ApiError {
+/// Returns the 404 error for a function that does not exist.
+pub(super) fn no_such_function(name: &str, namespace: &str) -> ApiError {
     ApiError::not_found(format!("function {name}.{namespace} not found"))
 }

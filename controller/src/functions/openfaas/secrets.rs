@@ -15,26 +15,62 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
-    Action, FunctionAction, access::permissions, functions::secrets::SecretName, queue::topics,
+    Action, FunctionAction,
+    access::permissions::{
+        self,
+        Permission::{ChangeFunctions, ViewFunctions},
+    },
+    functions::secrets::SecretName,
+    queue::topics,
     state::command::Expect,
 };
 use http::StatusCode;
 use zeroize::{Zeroize, Zeroizing};
 
-use super::{NamespaceQuery, from_json, namespace};
-use crate::http::error::ApiError;
-use crate::{Controller, access::auth::SignedIn, functions::images::credentials};
+use super::{NamespaceQuery, namespace};
+use crate::{
+    functions::{Functions, images::credentials},
+    http::{ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
+    leader::{Bramble, Vault},
+};
 
 /// Longest body: a value of maximum length, sent twice (as text and in base64), and its name.
-pub(crate) const MAX_BODY_BYTES: usize = 4 * MAX_SECRET_BYTES;
+const MAX_BODY_BYTES: usize = 4 * MAX_SECRET_BYTES;
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/system/secrets", ViewFunctions, list)
+            .max_body(MAX_BODY_BYTES)
+            .doc(Tag::Functions, "List secret names"),
+        post("/system/secrets", ChangeFunctions, create)
+            .max_body(MAX_BODY_BYTES)
+            .doc(Tag::Functions, "Create a secret")
+            .describe(|op| op.json_body::<Secret>().status(StatusCode::ACCEPTED)),
+        put("/system/secrets", ChangeFunctions, update)
+            .max_body(MAX_BODY_BYTES)
+            .doc(Tag::Functions, "Update a secret")
+            .describe(|op| op.json_body::<Secret>().status(StatusCode::ACCEPTED)),
+        delete("/system/secrets", ChangeFunctions, remove)
+            .max_body(MAX_BODY_BYTES)
+            .doc(
+                Tag::Functions,
+                "Remove a secret. The response lists the functions that use it",
+            )
+            .describe(|op| op.json_body::<Secret>().status(StatusCode::ACCEPTED)),
+        get("/api/v1/secrets", ViewFunctions, in_use).doc(
+            Tag::Functions,
+            "List the secrets in all namespaces, with the functions that use them",
+        ),
+    ]
+}
 
 /// GET: names, never values.
-pub(crate) async fn list(
-    State(controller): State<Controller>,
+async fn list(
+    State(bramble): State<Bramble>,
     Query(query): Query<NamespaceQuery>,
 ) -> Result<Json<Vec<SecretListing>>, ApiError> {
-    let namespace = namespace(&controller, "", &query.namespace)?;
-    let state = controller.state();
+    let namespace = namespace(&bramble, "", &query.namespace)?;
+    let state = bramble.state();
     let its = state
         .secrets()
         .keys()
@@ -47,11 +83,11 @@ pub(crate) async fn list(
 }
 
 /// GET `/api/v1/secrets`: the secrets of all namespaces, with the functions that use them.
-pub(crate) async fn in_use(
-    State(controller): State<Controller>,
+async fn in_use(
+    State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
 ) -> Json<Vec<SecretInUse>> {
-    let state = controller.state();
+    let state = bramble.state();
     let mut users = users(&state);
     for name in state.secrets().keys() {
         users.entry(name.clone()).or_default();
@@ -72,34 +108,37 @@ pub(crate) async fn in_use(
 }
 
 /// POST: create a secret; 409 if the name exists.
-pub(crate) async fn create(
-    State(controller): State<Controller>,
+async fn create(
+    State(bramble): State<Bramble>,
+    State(vault): State<Vault>,
     Extension(who): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    put(&controller, &who, &query, &body, Expect::Absent).await
+    save(&bramble, &vault, &who, &query, &body, Expect::Absent).await
 }
 
 /// PUT: change the value of an existing secret.
-pub(crate) async fn update(
-    State(controller): State<Controller>,
+async fn update(
+    State(bramble): State<Bramble>,
+    State(vault): State<Vault>,
     Extension(who): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    put(&controller, &who, &query, &body, Expect::Present).await
+    save(&bramble, &vault, &who, &query, &body, Expect::Present).await
 }
 
-async fn put(
-    controller: &Controller,
+async fn save(
+    bramble: &Bramble,
+    vault: &Vault,
     who: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
     expect: Expect,
 ) -> Result<StatusCode, ApiError> {
-    let mut secret: Secret = from_json(body)?;
-    let namespace = namespace(controller, &secret.namespace, &query.namespace)?;
+    let mut secret: Secret = read_openfaas_json(body)?;
+    let namespace = namespace(bramble, &secret.namespace, &query.namespace)?;
     let name = SecretName::new(namespace, &secret.name);
     if secret.name.is_empty() {
         return Err(ApiError::bad_request("the secret's name is missing"));
@@ -127,29 +166,29 @@ async fn put(
              one yourself: {\"auths\":{\"ghcr.io\":{\"username\":\"…\",\"password\":\"…\"}}}",
         ));
     }
-    let sealed = controller.vault.seal(&controller.state(), &name, &value);
+    let sealed = vault.seal(&bramble.state(), &name, &value);
     let value =
         sealed.map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
     let action = FunctionAction::PutSecret { name, value, expect };
-    controller.change(&who.user, action).await?;
+    bramble.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 /// DELETE: also removes a secret that functions use; the answer names them and the consequences.
-pub(crate) async fn remove(
-    State(controller): State<Controller>,
+async fn remove(
+    State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<(StatusCode, String), ApiError> {
-    let secret: Secret = from_json(&body)?;
-    let namespace = namespace(&controller, &secret.namespace, &query.namespace)?;
+    let secret: Secret = read_openfaas_json(&body)?;
+    let namespace = namespace(&bramble, &secret.namespace, &query.namespace)?;
     if secret.name.is_empty() {
         return Err(ApiError::bad_request("the secret's name is missing"));
     }
     let name = SecretName::new(namespace, &secret.name);
-    let words = missed(&controller.state(), &name);
-    controller
+    let words = missed(&bramble.state(), &name);
+    bramble
         .change(&who.user, FunctionAction::RemoveSecret { name })
         .await?;
     Ok((StatusCode::ACCEPTED, words))

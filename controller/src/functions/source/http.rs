@@ -9,16 +9,46 @@ use axum::{
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{Action, FunctionAction, Refusal, views};
+use cluster::{
+    Action, FunctionAction, Refusal,
+    access::permissions::Permission::{ChangeFunctions, ViewFunctions},
+    views,
+};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{Controller, access::auth::SignedIn};
 use crate::{
-    http::{ApiError, V1Error},
-    nodes::http::read,
+    functions::Functions,
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
+    leader::Bramble,
 };
+
+pub(crate) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        get("/api/v1/functions/{namespace}/{name}/source", ViewFunctions, show)
+            .doc(Tag::Functions, "Get a function's source code"),
+        put(
+            "/api/v1/functions/{namespace}/{name}/source",
+            ChangeFunctions,
+            save,
+        )
+        .doc(Tag::Functions, "Save a new version of the source code")
+        .describe(|op| op.json_body::<v1::NewSource>().returns::<v1::SourceSaved>()),
+        get(
+            "/api/v1/functions/{namespace}/{name}/source/{version}",
+            ViewFunctions,
+            version,
+        )
+        .doc(Tag::Functions, "Get a specific version of the source code"),
+        get(
+            "/api/v1/functions/{namespace}/{name}/source/{version}/changes",
+            ViewFunctions,
+            changes,
+        )
+        .doc(Tag::Functions, "Get the changes made in a version"),
+    ]
+}
 
 fn no_source(namespace: &str, name: &str) -> ApiError {
     ApiError::not_found(format!(
@@ -35,37 +65,37 @@ fn full_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
 }
 
 /// GET `…/source`: the current source code, and which versions there are.
-pub(crate) async fn show(
-    State(controller): State<Controller>,
+async fn show(
+    State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<v1::FunctionSource>, V1Error> {
-    let source = views::source(&controller.state(), &full_name(&namespace, &name)?);
+    let source = views::source(&bramble.state(), &full_name(&namespace, &name)?);
     Ok(source.map(Json).ok_or_else(|| no_source(&namespace, &name))?)
 }
 
 /// GET `…/source/{version}`: one version.
-pub(crate) async fn version(
-    State(controller): State<Controller>,
+async fn version(
+    State(bramble): State<Bramble>,
     Path((namespace, name, version)): Path<(String, String, u64)>,
 ) -> Result<Json<v1::SavedSource>, V1Error> {
-    let source = views::source_version(&controller.state(), &full_name(&namespace, &name)?, version);
+    let source = views::source_version(&bramble.state(), &full_name(&namespace, &name)?, version);
     Ok(source.map(Json).ok_or_else(|| not_kept(version))?)
 }
 
 /// The query of `…/changes`.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct Since {
+struct Since {
     /// The version to compare with; the one before if it is absent.
     since: Option<u64>,
 }
 
 /// GET `…/source/{version}/changes`: what differs from the version before, or from another one.
-pub(crate) async fn changes(
-    State(controller): State<Controller>,
+async fn changes(
+    State(bramble): State<Bramble>,
     Path((namespace, name, version)): Path<(String, String, u64)>,
     Query(Since { since }): Query<Since>,
 ) -> Result<String, V1Error> {
-    let (state, name) = (controller.state(), full_name(&namespace, &name)?);
+    let (state, name) = (bramble.state(), full_name(&namespace, &name)?);
     // Long texts take a Pi a moment.
     let changes = tokio::task::spawn_blocking(move || views::source_changes(&state, &name, version, since));
     let changes = changes.await.unwrap_or_default();
@@ -78,16 +108,16 @@ pub(crate) async fn changes(
 }
 
 /// PUT `…/source`: saves another version; 409 if somebody else did so since the one that was edited.
-pub(crate) async fn save(
-    State(controller): State<Controller>,
+async fn save(
+    State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let v1::NewSource { files, based_on } = read(&body)?;
+    let v1::NewSource { files, based_on } = read_json(&body)?;
     let full = full_name(&namespace, &name)?;
     let runtime = {
-        let state = controller.state();
+        let state = bramble.state();
         let current = state
             .function(&full)
             .and_then(|function| function.source.as_ref());
@@ -105,9 +135,9 @@ pub(crate) async fn save(
         source: Arc::new(source),
         based_on,
     });
-    match controller.try_change(&user, action).await? {
+    match bramble.try_change(&user, action).await? {
         Ok(revision) => {
-            let state = controller.state();
+            let state = bramble.state();
             let function = state
                 .function(&full)
                 .ok_or_else(|| no_source(&namespace, &name))?;

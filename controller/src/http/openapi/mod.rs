@@ -1,67 +1,74 @@
-//! `/openapi.json`: the description of this API for people and programs, in version 3.0 of OpenAPI, which all generators read.
+//! Generates `/openapi.json` from the routes. It uses OpenAPI 3.0, which all client generators support.
 //!
-//! Paths and permissions come from the table of routes; parameters, bodies and answers from the types of the handlers ([`call`]); texts,
-//! and what types do not tell, from [`words`]. A test fails where something is missing.
+//! Each route supplies its path, permission and summary. Parameters, bodies and responses come from the handler's types
+//! ([`operation`]). A test fails if a route is not fully described.
 
-mod call;
-mod words;
+mod operation;
+mod tag;
 
-pub(super) use call::{Describe, Described};
+use std::sync::Arc;
 
-use axum::Json;
+use axum::{Json, extract::State};
 use http::HeaderMap;
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, transform::RecursiveTransform};
 use serde_json::{Map, Value, json};
 
-use super::route::{Access, Route};
-use crate::SESSION_COOKIE;
-use crate::functions::store::origin;
-use call::Call;
-use words::{GROUPS, Words};
+use super::{Allow, Route, SESSION_COOKIE, base_url, bind, get, route::Endpoint};
+use operation::{Operation, error_response};
 
-/// GET `/openapi.json`: made anew for each of the few who ask, with the address at which they reached the bramble.
-pub(crate) async fn document(headers: HeaderMap) -> Json<Value> {
-    let mut described = describe(&super::routes());
-    described["servers"] = json!([{"url": origin(&headers)}]);
-    Json(described)
+pub(super) use operation::{Describe, Described};
+pub(crate) use tag::Tag;
+
+/// Returns the route of the document that describes `others` and itself.
+pub(super) fn route(others: &[Route]) -> Route {
+    let route = get("/openapi.json", Allow::Public, document).doc(Tag::About, "Get this API description");
+    let endpoints = others
+        .iter()
+        .map(|other| &other.endpoint)
+        .chain([&route.endpoint]);
+    let endpoints: Arc<[Endpoint]> = endpoints.cloned().collect();
+    bind(&endpoints, [vec![route]]).remove(0)
 }
 
-fn describe(routes: &[Route]) -> Value {
+/// Generates the document for each request, because it is large and rarely needed.
+async fn document(State(endpoints): State<Arc<[Endpoint]>>, headers: HeaderMap) -> Json<Value> {
+    let mut document = describe(&endpoints);
+    document["servers"] = json!([{"url": base_url(&headers)}]);
+    Json(document)
+}
+
+fn describe(endpoints: &[Endpoint]) -> Value {
     let settings = SchemaSettings::openapi3().with(|settings| settings.meta_schema = None);
     let mut schemas = settings
         .with_transform(RecursiveTransform(list_values))
         .into_generator();
     let mut paths = Map::new();
-    for route in routes {
-        let name = route.name();
-        let mut all = GROUPS
-            .iter()
-            .flat_map(|(group, _, its)| its.iter().map(move |words| (*group, words)));
-        if let Some((group, words)) = all.find(|(_, words)| words.route == name) {
-            // Some parameters take the rest of the path.
-            let path = route.path.replace("{*", "{");
-            let call = describe_one(route, &path, group, words, &mut schemas);
-            let calls = paths.entry(path).or_insert_with(|| json!({}));
-            calls[route.method.as_str().to_lowercase()] = call;
+    for endpoint in endpoints {
+        // OpenAPI has no syntax for a parameter that matches the rest of the path.
+        let path = endpoint.path.replace("{*", "{");
+        if let Some(operation) = describe_endpoint(endpoint, &path, &mut schemas) {
+            let operations = paths.entry(path).or_insert_with(|| json!({}));
+            operations[endpoint.method.as_str().to_lowercase()] = operation;
         }
     }
-    paths.extend(words::invocations());
-    let refused = call::problem(&mut schemas, "Refused: the answer says why, and what helps.");
-    let unable = call::problem(
+    paths.insert("/function/{name}".to_owned(), invocations());
+    let refused = error_response(
         &mut schemas,
-        "Not possible at the moment: the answer says why, and what helps.",
+        "The request was refused. The response explains why and how to fix it.",
     );
-    let groups = GROUPS
-        .iter()
-        .map(|(name, description, _)| json!({"name": name, "description": description}));
+    let unable = error_response(
+        &mut schemas,
+        "The request cannot be completed right now. The response explains why and what to do.",
+    );
+    let tags = Tag::ALL.map(|tag| json!({"name": tag.name(), "description": tag.description()}));
     json!({
         "openapi": "3.0.3",
         "info": {
             "title": "Bramble",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Functions on Raspberry Pis. Every Pi of a bramble answers these calls.",
+            "description": "Serverless functions on Raspberry Pis. Every node in a bramble serves this API.",
         },
-        "tags": groups.collect::<Vec<_>>(),
+        "tags": tags,
         "paths": paths,
         "security": [{"password": []}, {"token": []}, {"session": []}],
         "components": {
@@ -76,32 +83,50 @@ fn describe(routes: &[Route]) -> Value {
     })
 }
 
-fn describe_one(
-    route: &Route,
-    path: &str,
-    group: &str,
-    words: &Words,
-    schemas: &mut SchemaGenerator,
-) -> Value {
-    let call = (words.more)(Call::of(route.describe, schemas));
-    let mut call = call.finish(path, words.summary);
-    let id = words.route.to_lowercase();
-    let id = id
-        .split(|letter: char| !letter.is_ascii_alphanumeric())
-        .filter(|part| !part.is_empty());
-    call.insert("operationId".to_owned(), id.collect::<Vec<_>>().join("_").into());
-    call.insert("tags".to_owned(), json!([group]));
-    match route.access {
-        Access::Public => _ = call.insert("security".to_owned(), json!([])),
-        Access::SignedIn => {}
-        Access::Needs(permission) | Access::OrEmpty(permission) | Access::OrSigned(permission) => {
-            let roles: Vec<_> = permission.roles().iter().map(ToString::to_string).collect();
-            let words = format!("For the roles {}.", roles.join(", "));
-            call.insert("description".to_owned(), words.into());
-            call.insert("x-permission".to_owned(), permission.to_string().into());
-        }
+/// Returns the endpoint's OpenAPI operation, or `None` if it is undocumented.
+fn describe_endpoint(endpoint: &Endpoint, path: &str, schemas: &mut SchemaGenerator) -> Option<Value> {
+    let (tag, summary) = endpoint.doc?;
+    let operation = (endpoint.details)(Operation::of(endpoint.from_types, schemas));
+    let mut operation = Value::from(operation.finish(path, summary));
+    let name = format!("{} {path}", endpoint.method).to_lowercase();
+    let parts = name.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+    operation["operationId"] = parts.join("_").into();
+    operation["tags"] = json!([tag.name()]);
+    if endpoint.allow == Allow::Public {
+        operation["security"] = json!([]);
     }
-    call.into()
+    if let Some(permission) = endpoint.allow.permission() {
+        let roles: Vec<_> = permission.roles().iter().map(ToString::to_string).collect();
+        operation["description"] = format!("Allowed roles: {}.", roles.join(", ")).into();
+        operation["x-permission"] = permission.to_string().into();
+    }
+    Some(operation)
+}
+
+/// Describes invocations. They have no route here, because each node's gateway serves them.
+fn invocations() -> Value {
+    let name = json!({
+        "name": "name", "in": "path", "required": true, "schema": {"type": "string"},
+        "description": "The function's name. Outside openfaas-fn, add a dot and the namespace. Any further path and query are passed to the function.",
+    });
+    let anything = json!({"*/*": {"schema": {"type": "string", "format": "binary"}}});
+    let operation = |method: &str, summary: &str| {
+        json!({
+            "operationId": format!("{method}_function_name"),
+            "tags": [Tag::Invocations.name()],
+            "summary": summary,
+            "parameters": [name],
+            "security": [],
+            "responses": {"default": {"description": "The function's response.", "content": anything}},
+        })
+    };
+    let mut post = operation(
+        "post",
+        "Invoke a function with a body. PUT, PATCH and DELETE also work",
+    );
+    post["requestBody"] = json!({"content": anything});
+    json!({"get": operation("get", "Invoke a function"), "post": post})
 }
 
 /// Writes a choice of values that each have a description as one list of values, which generators understand.
@@ -131,72 +156,4 @@ fn list_values(schema: &mut Schema) {
     schema.insert("type".to_owned(), "string".into());
     schema.insert("enum".to_owned(), values.into());
     schema.insert("description".to_owned(), description.into());
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    /// For people: they lead to the portal.
-    const PAGES: [&str; 3] = ["GET /", "GET /ui", "GET /join"];
-
-    #[test]
-    fn every_route_is_described_and_nothing_else() {
-        let routes: BTreeSet<_> = super::super::routes().iter().map(Route::name).collect();
-        let described = GROUPS.iter().flat_map(|(_, _, all)| all.iter());
-        let described = described.map(|words| words.route).chain(PAGES);
-        let described: BTreeSet<_> = described.map(str::to_owned).collect();
-        let differing: Vec<_> = routes.symmetric_difference(&described).collect();
-        assert!(
-            differing.is_empty(),
-            "these are only in the table of routes, or only in openapi/words.rs: {differing:#?}"
-        );
-    }
-
-    #[test]
-    fn what_a_call_takes_and_answers_is_known() {
-        let described = describe(&super::super::routes());
-        let mut ids = BTreeSet::new();
-        for (path, calls) in described["paths"].as_object().unwrap() {
-            for (method, call) in calls.as_object().unwrap() {
-                let unknown = Some(&Value::Null);
-                let mut answers = call["responses"].as_object().unwrap().values();
-                assert!(
-                    call.get("requestBody") != unknown
-                        && answers.all(|answer| answer.get("content") != unknown),
-                    "{method} {path} takes or answers what its handler's types do not tell: openapi/words.rs has to"
-                );
-                assert!(
-                    ids.insert(call["operationId"].to_string()),
-                    "{method} {path} has a name of its own"
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn all_that_is_referred_to_is_there() {
-        let described = describe(&super::super::routes());
-        let text = described.to_string();
-        let references = text
-            .split("\"$ref\":\"#")
-            .skip(1)
-            .filter_map(|rest| rest.split('"').next());
-        let references: BTreeSet<_> = references.collect();
-        assert!(references.len() > 30, "{references:?}");
-        for reference in references {
-            assert!(described.pointer(reference).is_some(), "{reference}");
-        }
-    }
-
-    #[test]
-    fn values_with_a_meaning_are_one_list() {
-        let described = describe(&super::super::routes());
-        let phase = &described["components"]["schemas"]["NodePhase"];
-        assert_eq!(phase["enum"], json!(["up", "down", "joining", "cordoned"]));
-        let meaning = phase["description"].as_str().unwrap();
-        assert!(meaning.contains("`up`: The node is reporting"), "{meaning}");
-    }
 }

@@ -1,6 +1,8 @@
 //! What is answered during a standstill: who reads gets what this controller knows, and how old that is; who wants to change something
 //! is told why that cannot be.
 
+use std::sync::Arc;
+
 use api::v1::STALE;
 use axum::{
     extract::{Request, State},
@@ -9,31 +11,46 @@ use axum::{
 };
 use http::{HeaderName, Method};
 
-use crate::http::{ApiError, V1Error};
-use crate::leader::sync_server::SyncServer;
+use crate::{
+    http::{ApiError, Route, V1Error},
+    leader::Bramble,
+};
 
-/// What changes nothing in the state, or works without a leader, though its method does not say so.
-const WORKS: [&str; 6] = [
-    "/api/v1/backup",
-    "/api/v1/plugs",
-    "/api/v1/recover",
-    "/templates/bramble.git/git-upload-pack",
-    "/ui/sign-in",
-    "/ui/sign-out",
-];
+/// The portal's forms that work without a leader.
+const PORTAL_PATHS: [&str; 2] = ["/ui/sign-in", "/ui/sign-out"];
 
-/// Whether a request needs a leader.
-fn needs_leader(method: &Method, path: &str) -> bool {
-    !method.is_safe() && !WORKS.contains(&path)
+/// The paths that accept every method during a standstill.
+#[derive(Clone, Debug)]
+pub(crate) struct LeaderlessPaths(Arc<[&'static str]>);
+
+impl LeaderlessPaths {
+    pub(crate) fn of(routes: &[Route]) -> Self {
+        let marked = routes.iter().filter(|route| route.endpoint.works_without_leader);
+        Self(
+            marked
+                .map(|route| route.endpoint.path)
+                .chain(PORTAL_PATHS)
+                .collect(),
+        )
+    }
+
+    /// Returns whether a request has to be refused during a standstill.
+    pub(crate) fn needs_leader(&self, method: &Method, path: &str) -> bool {
+        !method.is_safe() && !self.0.contains(&path)
+    }
 }
 
 /// Passes requests on; during a standstill, only those that work then.
-pub(crate) async fn tell(State(server): State<SyncServer>, request: Request, next: Next) -> Response {
-    let Some(noticed) = server.standstill.noticed() else {
+pub(crate) async fn refuse_changes(
+    State((bramble, paths)): State<(Bramble, LeaderlessPaths)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Some(noticed) = bramble.standstill.noticed() else {
         return next.run(request).await;
     };
     let path = request.uri().path();
-    let mut response = match needs_leader(request.method(), path) {
+    let mut response = match paths.needs_leader(request.method(), path) {
         true => {
             let error = ApiError::unavailable(noticed.standstill.to_string());
             match path.starts_with("/api/v1/") {
@@ -43,30 +60,9 @@ pub(crate) async fn tell(State(server): State<SyncServer>, request: Request, nex
         }
         false => next.run(request).await,
     };
-    let age = noticed.age(server.clock.now()).as_secs();
+    let age = noticed.age(bramble.clock.now()).as_secs();
     response
         .headers_mut()
         .insert(HeaderName::from_static(STALE), age.into());
     response
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn without_a_leader_people_read_sign_in_and_recover_and_change_nothing_else() {
-        for (method, path, needs) in [
-            (Method::GET, "/api/v1/nodes", false),
-            (Method::HEAD, "/ui/", false),
-            (Method::POST, "/ui/sign-in", false),
-            (Method::POST, "/api/v1/recover", false),
-            (Method::POST, "/system/functions", true),
-            (Method::PUT, "/api/v1/lights", true),
-            (Method::DELETE, "/api/v1/backup/settings", true),
-            (Method::POST, "/async-function/env", true),
-        ] {
-            assert_eq!(needs_leader(&method, path), needs, "{method} {path}");
-        }
-    }
 }

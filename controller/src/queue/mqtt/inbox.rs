@@ -13,10 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{message::Message, packets::AT_ONCE, with_session};
-use crate::{
-    Controller,
-    queue::{intake::QueueError, schedules::queue_event},
-};
+use crate::queue::{Queue, intake::QueueError, schedules::queue_event};
 
 /// How many calls of one message are queued at the same time.
 const FUNCTIONS_AT_ONCE: usize = 4;
@@ -33,7 +30,7 @@ pub(super) type Receipt = (u16, u64);
 
 /// The messages of one connection.
 pub(super) struct Inbox<'a> {
-    controller: &'a Controller,
+    queue: &'a Queue,
     /// Brokers expect acknowledgements in the order of the messages.
     pending: FuturesOrdered<BoxFuture<'a, Receipt>>,
     /// Messages that were queued after the last connection had broken. The broker sends them again.
@@ -41,9 +38,9 @@ pub(super) struct Inbox<'a> {
 }
 
 impl<'a> Inbox<'a> {
-    pub(super) fn new(controller: &'a Controller, unacknowledged: BTreeSet<Receipt>) -> Self {
+    pub(super) fn new(queue: &'a Queue, unacknowledged: BTreeSet<Receipt>) -> Self {
         Self {
-            controller,
+            queue,
             pending: FuturesOrdered::new(),
             unacknowledged,
         }
@@ -60,7 +57,7 @@ impl<'a> Inbox<'a> {
 
     /// Starts to queue a call of each function that `message` runs.
     pub(super) fn add(&mut self, message: Message) {
-        let controller = self.controller;
+        let queue = self.queue;
         let copy = topics::Message {
             topic: &message.topic,
             payload: &message.payload,
@@ -68,14 +65,14 @@ impl<'a> Inbox<'a> {
             retained: message.is_retained,
         };
         let receipt = (message.number, copy.digest());
-        let mut functions = with_session(controller, |session, state| session.receive(state, &copy));
+        let mut functions = with_session(queue, |session, state| session.receive(state, &copy));
         if message.is_repeated && self.unacknowledged.remove(&receipt) {
             functions.clear();
         }
         let queued = async move {
             let calls = stream::iter(functions);
-            let queue = |function| queue(controller, function, &message);
-            calls.for_each_concurrent(FUNCTIONS_AT_ONCE, queue).await;
+            let enqueue = |function| enqueue(queue, function, &message);
+            calls.for_each_concurrent(FUNCTIONS_AT_ONCE, enqueue).await;
             receipt
         };
         self.pending.push_back(queued.boxed());
@@ -88,11 +85,11 @@ impl<'a> Inbox<'a> {
 }
 
 /// Queues one call. A refusal that concerns only this function drops the call: waiting would hold up every other function.
-async fn queue(controller: &Controller, function: FunctionName, message: &Message) {
-    let (started, clock) = (Instant::now(), controller.clock);
+async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
+    let (started, clock) = (Instant::now(), queue.bramble.clock);
     let drop_call = |reason| {
-        let mut memory = controller.queue.triggers();
-        memory.note_dropped(&controller.state(), &function, clock.wall(), reason);
+        let mut memory = queue.triggers();
+        memory.note_dropped(&queue.bramble.state(), &function, clock.wall(), reason);
     };
     if message.is_too_long() {
         return drop_call("the message is longer than 1 MiB".to_owned());
@@ -101,14 +98,14 @@ async fn queue(controller: &Controller, function: FunctionName, message: &Messag
         // A schedule counts from the recorded time, so a message must not move it.
         let has_schedule =
             |function: &cluster::functions::Function| function.spec.written_schedule().is_some();
-        let fired = match controller.state().function(&function).map(has_schedule) {
+        let fired = match queue.bramble.state().function(&function).map(has_schedule) {
             Some(has_schedule) => (!has_schedule).then(|| clock.wall()),
             None => return,
         };
-        match queue_event(controller, &function, message.headers(), &message.payload, fired).await {
+        match queue_event(queue, &function, message.headers(), &message.payload, fired).await {
             Ok(()) => {
-                let mut memory = controller.queue.triggers();
-                return memory.note_message(&controller.state(), &function, clock.wall());
+                let mut memory = queue.triggers();
+                return memory.note_message(&queue.bramble.state(), &function, clock.wall());
             }
             Err(QueueError::Busy) if started.elapsed() < BUSY_LIMIT => sleep(RETRY_BUSY).await,
             Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.to_string()),

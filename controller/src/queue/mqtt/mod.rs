@@ -22,6 +22,7 @@ use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
 use cluster::{
     Action, QueueAction,
+    access::permissions::Permission::ChangeNodes,
     functions::secrets::SecretName,
     queue::{
         topics::{self, Session, Step},
@@ -35,7 +36,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::Controller;
+use super::Queue;
+use crate::http::{Route, Tag, get};
 use broker::{Broker, Connection};
 use inbox::{Inbox, Receipt};
 use packets::Received;
@@ -50,9 +52,9 @@ const RETRY: Duration = Duration::from_secs(3);
 const DRAIN: Duration = Duration::from_secs(2);
 
 /// Stays subscribed while this controller leads. Returns after `stop`, once the received messages are acknowledged.
-pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
+pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     let mut client = Client {
-        controller,
+        queue,
         stop,
         broker: None,
         unacknowledged: BTreeSet::new(),
@@ -61,14 +63,14 @@ pub(super) async fn run(controller: &Controller, stop: &CancellationToken) {
 }
 
 /// Calls `with` with the leader's session and the current state.
-fn with_session<T>(controller: &Controller, with: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
-    let (state, mut memory) = (controller.state(), controller.queue.triggers());
+fn with_session<T>(queue: &Queue, with: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
+    let (state, mut memory) = (queue.bramble.state(), queue.triggers());
     with(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
 }
 
 /// What outlasts a connection.
 struct Client<'a> {
-    controller: &'a Controller,
+    queue: &'a Queue,
     stop: &'a CancellationToken,
     /// The broker of the last connection.
     broker: Option<Broker>,
@@ -77,22 +79,22 @@ struct Client<'a> {
 
 impl Client<'_> {
     async fn run(&mut self) {
-        let controller = self.controller;
+        let queue = self.queue;
         let (mut pause, mut was_leader) = (Duration::ZERO, false);
         while self.stop.run_until_cancelled(sleep(pause)).await.is_some() {
             pause = TICK;
-            let is_leader = controller.is_followed();
+            let is_leader = queue.bramble.is_followed();
             // A new leader waits for a tick, so that its predecessor can acknowledge what it has queued.
             if !replace(&mut was_leader, is_leader) {
                 continue;
             }
             if !is_leader {
-                *controller.queue.triggers() = triggers::Memory::default();
+                *queue.triggers() = triggers::Memory::default();
                 self.unacknowledged.clear();
                 continue;
             }
-            let is_needed = with_session(controller, |session, state| session.is_needed(state));
-            let ended = match is_needed.then(|| broker(controller)) {
+            let is_needed = with_session(queue, |session, state| session.is_needed(state));
+            let ended = match is_needed.then(|| broker(queue)) {
                 None | Some(Ok(None)) => Ok(()),
                 Some(Ok(Some(broker))) => {
                     pause = Duration::ZERO;
@@ -100,8 +102,8 @@ impl Client<'_> {
                 }
                 Some(Err(problem)) => Err(problem),
             };
-            with_session(controller, |session, _| session.disconnected(ended.is_err()));
-            let mut memory = controller.queue.triggers();
+            with_session(queue, |session, _| session.disconnected(ended.is_err()));
+            let mut memory = queue.triggers();
             if let Err(reason) = &ended {
                 if memory.connection_error.as_ref() != Some(reason) {
                     warn!(reason, "no messages from the MQTT broker");
@@ -114,27 +116,27 @@ impl Client<'_> {
 
     /// Connects, and receives messages until there is a reason to disconnect, or the connection fails.
     async fn serve(&mut self, broker: Broker) -> Result<(), String> {
-        let controller = self.controller;
+        let queue = self.queue;
         let is_other = self.broker.replace(broker.clone()).as_ref() != Some(&broker);
-        let is_clean = with_session(controller, |session, _| {
+        let is_clean = with_session(queue, |session, _| {
             if is_other {
                 session.forget_refusals();
             }
             session.needs_clean_start()
         });
-        let id = client_id(&controller.state());
+        let id = client_id(&queue.bramble.state());
         let Some(connected) = self.stop.run_until_cancelled(broker.connect(&id, is_clean)).await else {
             return Ok(());
         };
         let (mut connection, welcome) = connected?;
         info!(?welcome, "connected to the MQTT broker");
-        with_session(controller, |session, _| {
+        with_session(queue, |session, _| {
             session.connected(&broker.place(), welcome.has_identifiers, welcome.is_resumed);
         });
-        controller.queue.triggers().is_connected = true;
-        let mut inbox = Inbox::new(controller, take(&mut self.unacknowledged));
+        queue.triggers().is_connected = true;
+        let mut inbox = Inbox::new(queue, take(&mut self.unacknowledged));
         let ended = self.exchange(&broker, &mut connection, &mut inbox).await;
-        controller.queue.triggers().is_connected = false;
+        queue.triggers().is_connected = false;
         // What is not acknowledged comes again, and would run its functions twice.
         while let Ok(Some(receipt)) = timeout(DRAIN, inbox.next()).await {
             if ended.is_err() || connection.acknowledge(receipt.0).await.is_err() {
@@ -151,12 +153,12 @@ impl Client<'_> {
         connection: &mut Connection,
         inbox: &mut Inbox<'_>,
     ) -> Result<(), String> {
-        let controller = self.controller;
-        let (mut state, mut leadership) = (controller.raft.watch(), controller.raft.leadership());
+        let queue = self.queue;
+        let (mut state, mut leadership) = (queue.bramble.raft.watch(), queue.bramble.raft.leadership());
         let mut ticks = interval_at(Instant::now() + TICK, TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut may_have_work = true;
-        while controller.is_followed() {
+        while queue.bramble.is_followed() {
             if take(&mut may_have_work) && !self.advance(connection).await? {
                 break;
             }
@@ -167,7 +169,7 @@ impl Client<'_> {
                 received = connection.receive(), if !inbox.is_full() => match received? {
                     Received::Message(message) => inbox.add(message),
                     Received::Answer { is_granted } => {
-                        with_session(controller, |session, _| session.answered(is_granted));
+                        with_session(queue, |session, _| session.answered(is_granted));
                         may_have_work = true;
                     }
                     Received::Refused(reason) => return Err(reason),
@@ -175,13 +177,13 @@ impl Client<'_> {
                 },
                 Some((number, _)) = inbox.next() => connection.acknowledge(number).await?,
                 _ = ticks.tick() => {
-                    if broker(controller).ok().flatten().as_ref() != Some(used) {
+                    if broker(queue).ok().flatten().as_ref() != Some(used) {
                         break;
                     }
                     // While the inbox is full, the broker's answers are not read.
                     let is_reading = !inbox.is_full();
                     connection.keep_alive(is_reading).await?;
-                    if is_reading && !with_session(controller, |session, _| session.tick(!inbox.is_empty())) {
+                    if is_reading && !with_session(queue, |session, _| session.tick(!inbox.is_empty())) {
                         return Err(broker::NO_ANSWER.to_owned());
                     }
                     may_have_work = true;
@@ -194,7 +196,7 @@ impl Client<'_> {
     /// Carries out the session's next steps. Returns whether the connection is to stay open.
     async fn advance(&self, connection: &mut Connection) -> Result<bool, String> {
         loop {
-            match with_session(self.controller, Session::step) {
+            match with_session(self.queue, Session::step) {
                 Some(Step::Save) => self.save().await,
                 Some(Step::Subscribe { filter, id, retained }) => {
                     connection.subscribe(&filter, id, retained).await?
@@ -204,36 +206,36 @@ impl Client<'_> {
                 None => break,
             }
         }
-        if with_session(self.controller, |session, _| session.is_idle()) {
+        if with_session(self.queue, |session, _| session.is_idle()) {
             self.save().await;
         }
-        Ok(with_session(self.controller, |session, state| {
+        Ok(with_session(self.queue, |session, state| {
             session.is_needed(state)
         }))
     }
 
     /// Replicates the session's record if it has changed. Messages continue without that: the next leader then trusts less of it.
     async fn save(&self) {
-        let controller = self.controller;
-        let changed = with_session(controller, |session, state| {
+        let queue = self.queue;
+        let changed = with_session(queue, |session, state| {
             (state.mqtt() != Some(session.record())).then(|| Arc::new(session.record().clone()))
         });
         let Some(record) = changed else {
             return;
         };
         let (state, action) = (
-            controller.state(),
+            queue.bramble.state(),
             Action::Queue(QueueAction::RecordMqtt { record }),
         );
         // A controller on trial may go back to a version that cannot read the first record.
         let is_too_early = state.mqtt().is_none() && {
-            let (members, now) = (controller.raft.members(), controller.clock.now());
-            let update = updates::view(&state, &controller.sync_server.memory().reports, &members, now);
+            let (members, now) = (queue.bramble.raft.members(), queue.bramble.clock.now());
+            let update = updates::view(&state, &queue.bramble.memory().reports, &members, now);
             update.phase == UpdatePhase::Running || !controllers_without(&state, &action).is_empty()
         };
         if !is_too_early
-            && controller.is_followed()
-            && let Err(error) = controller.raft.propose(controller.command(action)).await
+            && queue.bramble.is_followed()
+            && let Err(error) = queue.bramble.propose(action).await
         {
             warn!(%error, "failed to record the MQTT subscriptions");
         }
@@ -250,10 +252,10 @@ fn client_id(state: &cluster::State) -> String {
 }
 
 /// The broker that the secrets name, if they name one.
-fn broker(controller: &Controller) -> Result<Option<Broker>, String> {
-    let state = controller.state();
+fn broker(queue: &Queue) -> Result<Option<Broker>, String> {
+    let state = queue.bramble.state();
     let secret = |name| {
-        let value = controller
+        let value = queue
             .vault
             .open(&state, &SecretName::new(DEFAULT_NAMESPACE, name));
         value.map_err(|error| error.to_string())
@@ -265,13 +267,19 @@ fn broker(controller: &Controller) -> Result<Option<Broker>, String> {
     Broker::read(&String::from_utf8_lossy(&address), certificate).map(Some)
 }
 
+pub(super) fn routes() -> Vec<Route<Queue>> {
+    vec![
+get("/api/v1/mqtt", ChangeNodes, show).doc(Tag::Settings, "Get the connection status and address, without the password, of the broker in the mqtt-broker secret"),
+]
+}
+
 /// GET `/api/v1/mqtt`: the broker, and whether its messages arrive.
-pub(crate) async fn show(State(controller): State<Controller>) -> Json<Mqtt> {
-    Json(match broker(&controller) {
+async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
+    Json(match broker(&queue) {
         Ok(None) => Mqtt::default(),
         Ok(Some(broker)) => {
-            let is_wanted = controller.is_followed() && topics::are_wanted(&controller.state());
-            let problem = controller.queue.triggers().broker_problem().filter(|_| is_wanted);
+            let is_wanted = queue.bramble.is_followed() && topics::are_wanted(&queue.bramble.state());
+            let problem = queue.triggers().broker_problem().filter(|_| is_wanted);
             Mqtt {
                 is_set: true,
                 broker: Some(broker.place()),

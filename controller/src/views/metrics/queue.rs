@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use api::{FunctionName, text::metrics::Metrics};
 use cluster::State;
 
-use crate::Controller;
+use crate::queue::Queue;
 
 /// The name of the queue, which is OpenFaaS's usual one: there is no other.
 const QUEUE: (&str, &str) = ("queue_name", "faas-request");
 
 /// Adds the numbers of calls.
-pub(super) fn write(controller: &Controller, out: &mut Metrics, state: &State) {
+pub(super) fn write(queue: &Queue, out: &mut Metrics, state: &State) {
     let mut pending: BTreeMap<&FunctionName, u64> = BTreeMap::new();
     for (_, call, _) in state.queue().calls().filter(|(_, call, _)| call.failed.is_none()) {
         *pending.entry(&call.function).or_default() += 1;
     }
-    let dispatcher = controller.queue.dispatcher();
+    let dispatcher = queue.dispatcher();
     let mut each = |name: &str, kind: &str, help: &str, value: &dyn Fn(&FunctionName) -> u64| {
         out.begin(name, kind, help);
         for function in state.functions().keys() {

@@ -6,10 +6,10 @@ use cluster::{
     placement::autoscale::{Measure, Policy},
 };
 
-use crate::Controller;
+use crate::leader::Bramble;
 
 /// Adds the limits of functions, and what the leader decided.
-pub(super) fn write(controller: &Controller, out: &mut Metrics, state: &State) {
+pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
     let name = "gateway_service_min";
     out.begin(name, "gauge", "The smallest number of replicas, but for sleep.");
     for (function, its) in state.functions() {
@@ -35,7 +35,7 @@ pub(super) fn write(controller: &Controller, out: &mut Metrics, state: &State) {
     let name = "bramble_scaling_decisions_total";
     let help = "The number of times that load, or its absence, changed the number of replicas.";
     out.begin(name, "counter", help);
-    for ((function, decision), times) in &controller.sync_server.memory().decisions {
+    for ((function, decision), times) in &bramble.memory().decisions {
         let function = function.to_string();
         let labels = [("function_name", function.as_str()), ("decision", *decision)];
         out.sample(name, &labels, times);

@@ -3,13 +3,15 @@
 use std::{fmt::Debug, io, sync::Arc};
 
 use axum::{Extension, body::Bytes, extract::State};
+use cluster::access::permissions::Permission::ChangeNodes;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::{
-    Controller,
-    http::{ApiError, V1Error, read},
+    http::{ApiError, Route, Tag, V1Error, put, read_json},
+    leader::Bramble,
+    views::Views,
 };
 
 /// The power plugs of all nodes, by their names. Requests have them as an extension, if there are any.
@@ -27,16 +29,25 @@ pub trait Plugs: Debug + Send + Sync {
 /// Body of PUT `/api/v1/plugs`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Plug {
+struct Plug {
     /// Name of the node.
     node: String,
     /// Whether its plug is to be out.
     pulled: bool,
 }
 
+pub(crate) fn routes() -> Vec<Route<Views>> {
+    vec![
+        put("/api/v1/plugs", ChangeNodes, set)
+            .works_without_leader()
+            .doc(Tag::Nodes, "Unplug a demo node, or plug it back in")
+            .describe(|op| op.json_body::<Plug>()),
+    ]
+}
+
 /// PUT `/api/v1/plugs`. Works without a leader, too: that is when plugs have to go back in.
-pub(crate) async fn set(
-    State(controller): State<Controller>,
+async fn set(
+    State(bramble): State<Bramble>,
     plugs: Option<Extension<Arc<dyn Plugs>>>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
@@ -46,8 +57,8 @@ pub(crate) async fn set(
         )
         .into());
     };
-    let Plug { node, pulled } = read(&body)?;
-    let state = controller.state();
+    let Plug { node, pulled } = read_json(&body)?;
+    let state = bramble.state();
     let controllers = state.nodes().values().filter(|one| one.controller);
     let mut others = controllers
         .map(|one| &one.facts.name)

@@ -11,11 +11,11 @@ use http::{HeaderMap, StatusCode, request::Parts};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::super::{ApiError, V1Error};
+use crate::http::{ApiError, V1Error};
 
 /// The description of a call in the making.
 #[derive(Debug)]
-pub(crate) struct Call<'a> {
+pub(crate) struct Operation<'a> {
     schemas: &'a mut SchemaGenerator,
     /// Types of the parameters in the path, in their order.
     in_path: Vec<Value>,
@@ -28,7 +28,7 @@ pub(crate) struct Call<'a> {
     content: Value,
 }
 
-impl<'a> Call<'a> {
+impl<'a> Operation<'a> {
     /// The call that this handler answers, as far as its types tell.
     pub(super) fn of(describe: Describe, schemas: &'a mut SchemaGenerator) -> Self {
         describe(Self {
@@ -43,11 +43,11 @@ impl<'a> Call<'a> {
 
     fn schema<T: JsonSchema>(&mut self) -> Value {
         let schema = self.schemas.subschema_for::<T>();
-        self.finished(schema)
+        self.transformed(schema)
     }
 
     /// A schema as this version of OpenAPI writes it; those that it refers to come later.
-    fn finished(&mut self, mut schema: Schema) -> Value {
+    fn transformed(&mut self, mut schema: Schema) -> Value {
         for transform in self.schemas.transforms_mut() {
             transform.transform(&mut schema);
         }
@@ -55,9 +55,9 @@ impl<'a> Call<'a> {
     }
 
     /// It takes parameters in its query.
-    pub(super) fn asks<T: JsonSchema>(mut self) -> Self {
+    pub(crate) fn query<T: JsonSchema>(mut self) -> Self {
         let schema = T::json_schema(self.schemas);
-        let schema = self.finished(schema);
+        let schema = self.transformed(schema);
         let required = schema["required"].as_array().cloned().unwrap_or_default();
         for (name, schema) in schema["properties"].as_object().into_iter().flatten() {
             let mut schema = schema.clone();
@@ -78,20 +78,20 @@ impl<'a> Call<'a> {
     }
 
     /// It takes JSON.
-    pub(super) fn takes<T: JsonSchema>(mut self) -> Self {
+    pub(crate) fn json_body<T: JsonSchema>(mut self) -> Self {
         let schema = self.schema::<T>();
         self.body = Some(json!({"required": true, "content": {"application/json": {"schema": schema}}}));
         self
     }
 
     /// It takes bytes of this media type.
-    pub(super) fn takes_file(mut self, kind: &str) -> Self {
+    pub(crate) fn file_body(mut self, kind: &str) -> Self {
         self.body = Some(json!({"required": true, "content": {kind: {"schema": bytes()}}}));
         self
     }
 
     /// It also works without a body.
-    pub(super) fn or_nothing(mut self) -> Self {
+    pub(crate) fn optional_body(mut self) -> Self {
         if let Some(body) = &mut self.body {
             body["required"] = json!(false);
         }
@@ -99,32 +99,32 @@ impl<'a> Call<'a> {
     }
 
     /// It answers with JSON.
-    pub(super) fn gives<T: JsonSchema>(mut self) -> Self {
+    pub(crate) fn returns<T: JsonSchema>(mut self) -> Self {
         let schema = self.schema::<T>();
         self.content = json!({"application/json": {"schema": schema}});
         self
     }
 
     /// It answers with bytes of this media type.
-    pub(super) fn gives_file(mut self, kind: &str) -> Self {
+    pub(crate) fn returns_file(mut self, kind: &str) -> Self {
         self.content = json!({kind: {"schema": bytes()}});
         self
     }
 
     /// It answers with text of this media type.
-    pub(super) fn gives_text(mut self, kind: &str) -> Self {
+    pub(crate) fn returns_text(mut self, kind: &str) -> Self {
         self.content = json!({kind: {"schema": {"type": "string"}}});
         self
     }
 
     /// It answers with this status, if all is well.
-    pub(super) fn with(mut self, status: StatusCode) -> Self {
+    pub(crate) fn status(mut self, status: StatusCode) -> Self {
         self.status = status;
         self
     }
 
     /// It answers with its status alone.
-    pub(super) fn gives_nothing(mut self) -> Self {
+    pub(crate) fn returns_nothing(mut self) -> Self {
         self.content = json!({});
         self
     }
@@ -138,23 +138,23 @@ impl<'a> Call<'a> {
             json!({"name": name, "in": "path", "required": true, "schema": schema})
         });
         let parameters: Vec<_> = in_path.chain(self.in_query).collect();
-        let mut answer = json!({"description": "Done."});
+        let mut response = json!({"description": "Success."});
         if self.content != json!({}) {
-            answer["content"] = self.content;
+            response["content"] = self.content;
         }
-        let mut call = Map::new();
-        call.insert("summary".to_owned(), summary.into());
-        call.insert("parameters".to_owned(), parameters.into());
+        let mut operation = Map::new();
+        operation.insert("summary".to_owned(), summary.into());
+        operation.insert("parameters".to_owned(), parameters.into());
         if let Some(body) = self.body {
-            call.insert("requestBody".to_owned(), body);
+            operation.insert("requestBody".to_owned(), body);
         }
-        let answers = json!({
-            self.status.as_str(): answer,
+        let responses = json!({
+            self.status.as_str(): response,
             "4XX": {"$ref": "#/components/responses/Refused"},
             "5XX": {"$ref": "#/components/responses/Unable"},
         });
-        call.insert("responses".to_owned(), answers);
-        call
+        operation.insert("responses".to_owned(), responses);
+        operation
     }
 }
 
@@ -163,149 +163,149 @@ fn bytes() -> Value {
 }
 
 /// Answers that say no: text, and JSON for most calls below `/api/v1/`.
-pub(super) fn problem(schemas: &mut SchemaGenerator, words: &str) -> Value {
+pub(super) fn error_response(schemas: &mut SchemaGenerator, description: &str) -> Value {
     let error = schemas.subschema_for::<v1::Error>();
-    json!({"description": words, "content": {
+    json!({"description": description, "content": {
         "text/plain": {"schema": {"type": "string"}},
         "application/json": {"schema": error},
     }})
 }
 
 /// Adds what is known to a description.
-pub(crate) type Describe = for<'a> fn(Call<'a>) -> Call<'a>;
+pub(crate) type Describe = for<'a> fn(Operation<'a>) -> Operation<'a>;
 
 /// A handler whose types describe its call. `T` are its parameters, as for [`axum::handler::Handler`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not described by its types",
-    note = "derive `schemars::JsonSchema` for what it takes and answers as JSON, or see `controller/src/http/openapi/call.rs`"
+    note = "derive `schemars::JsonSchema` for its JSON request and response types, or see `controller/src/http/openapi/operation.rs`"
 )]
 pub(crate) trait Described<T> {
     /// Adds what the types tell.
-    fn describe(call: Call<'_>) -> Call<'_>;
+    fn describe(operation: Operation<'_>) -> Operation<'_>;
 }
 
 /// A parameter of a handler.
-pub(crate) trait Part {
+pub(crate) trait HandlerParameter {
     /// Adds what it tells; most concern the server alone.
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation
     }
 }
 
-impl<T> Part for State<T> {}
-impl<T> Part for Extension<T> {}
-impl<T> Part for Option<Extension<T>> {}
-impl Part for HeaderMap {}
-impl Part for Parts {}
-impl Part for RawQuery {}
+impl<T> HandlerParameter for State<T> {}
+impl<T> HandlerParameter for Extension<T> {}
+impl<T> HandlerParameter for Option<Extension<T>> {}
+impl HandlerParameter for HeaderMap {}
+impl HandlerParameter for Parts {}
+impl HandlerParameter for RawQuery {}
 
-impl<T: JsonSchema> Part for Path<T> {
-    fn describe(mut call: Call<'_>) -> Call<'_> {
-        let schema = call.schema::<T>();
-        call.in_path = match schema["items"].as_array() {
+impl<T: JsonSchema> HandlerParameter for Path<T> {
+    fn describe(mut operation: Operation<'_>) -> Operation<'_> {
+        let schema = operation.schema::<T>();
+        operation.in_path = match schema["items"].as_array() {
             Some(types) => types.clone(),
             None => vec![schema],
         };
-        call
+        operation
     }
 }
 
-impl<T: JsonSchema> Part for Query<T> {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.asks::<T>()
+impl<T: JsonSchema> HandlerParameter for Query<T> {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.query::<T>()
     }
 }
 
-impl Part for Bytes {
-    fn describe(mut call: Call<'_>) -> Call<'_> {
-        call.body = Some(Value::Null);
-        call
+impl HandlerParameter for Bytes {
+    fn describe(mut operation: Operation<'_>) -> Operation<'_> {
+        operation.body = Some(Value::Null);
+        operation
     }
 }
 
-impl Part for Result<Bytes, BytesRejection> {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        Bytes::describe(call)
+impl HandlerParameter for Result<Bytes, BytesRejection> {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        Bytes::describe(operation)
     }
 }
 
-impl Part for Body {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        Bytes::describe(call)
+impl HandlerParameter for Body {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        Bytes::describe(operation)
     }
 }
 
 /// What a handler returns.
-pub(crate) trait Answer {
+pub(crate) trait HandlerOutput {
     /// Adds what it tells.
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation
     }
 }
 
-impl Answer for Response {}
+impl HandlerOutput for Response {}
 
-impl<T: JsonSchema> Answer for Json<T> {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.gives::<T>()
+impl<T: JsonSchema> HandlerOutput for Json<T> {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.returns::<T>()
     }
 }
 
-impl Answer for String {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.gives_text("text/plain")
+impl HandlerOutput for String {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.returns_text("text/plain")
     }
 }
 
-impl Answer for &'static str {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        String::describe(call)
+impl HandlerOutput for &'static str {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        String::describe(operation)
     }
 }
 
-impl Answer for StatusCode {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.gives_nothing().with(Self::NO_CONTENT)
+impl HandlerOutput for StatusCode {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.returns_nothing().status(Self::NO_CONTENT)
     }
 }
 
-impl<T: Answer> Answer for (StatusCode, T) {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        T::describe(call)
+impl<T: HandlerOutput> HandlerOutput for (StatusCode, T) {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        T::describe(operation)
     }
 }
 
-impl Answer for Redirect {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.gives_nothing().with(StatusCode::TEMPORARY_REDIRECT)
+impl HandlerOutput for Redirect {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.returns_nothing().status(StatusCode::TEMPORARY_REDIRECT)
     }
 }
 
-impl Answer for ApiError {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        call.gives_nothing()
+impl HandlerOutput for ApiError {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        operation.returns_nothing()
     }
 }
 
-impl<T: Answer> Answer for Result<T, ApiError> {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        T::describe(call)
+impl<T: HandlerOutput> HandlerOutput for Result<T, ApiError> {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        T::describe(operation)
     }
 }
 
-impl<T: Answer> Answer for Result<T, V1Error> {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        T::describe(call)
+impl<T: HandlerOutput> HandlerOutput for Result<T, V1Error> {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        T::describe(operation)
     }
 }
 
 impl<F, O> Described<((),)> for F
 where
     F: FnOnce() -> O,
-    O: Future<Output: Answer>,
+    O: Future<Output: HandlerOutput>,
 {
-    fn describe(call: Call<'_>) -> Call<'_> {
-        O::Output::describe(call)
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        O::Output::describe(operation)
     }
 }
 
@@ -314,12 +314,12 @@ macro_rules! described {
         impl<F, O, M, $($part,)+> Described<(M, $($part,)+)> for F
         where
             F: FnOnce($($part,)+) -> O,
-            O: Future<Output: Answer>,
-            $($part: Part,)+
+            O: Future<Output: HandlerOutput>,
+            $($part: HandlerParameter,)+
         {
-            fn describe(call: Call<'_>) -> Call<'_> {
-                $(let call = $part::describe(call);)+
-                O::Output::describe(call)
+            fn describe(operation: Operation<'_>) -> Operation<'_> {
+                $(let operation = $part::describe(operation);)+
+                O::Output::describe(operation)
             }
         }
     };
@@ -331,3 +331,5 @@ described!(A B C);
 described!(A B C D);
 described!(A B C D E);
 described!(A B C D E G);
+described!(A B C D E G H);
+described!(A B C D E G H I);

@@ -1,7 +1,5 @@
 //! Enforces the shares of common resources on the leader. `cluster::access::shares` makes the decisions.
 
-mod permits;
-
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -12,8 +10,6 @@ use cluster::{
     access::shares::Exhausted,
     leader::admission::{Admission, Claim, admit},
 };
-
-pub(crate) use permits::{Permit, Permits};
 
 /// The claims of changes that were admitted but are not applied yet. Without them, concurrent changes could exceed a share together.
 /// Clones share the claims.

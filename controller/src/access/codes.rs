@@ -1,0 +1,44 @@
+//! Generates and compares the random codes for the first visit and the projector's read-only link.
+
+use subtle::ConstantTimeEq as _;
+
+use crate::leader::VaultError;
+
+/// Characters of a code, without those that look alike.
+const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
+
+/// Eight characters in two groups: `k7q2-m9fd`.
+pub(crate) fn random_code() -> Result<String, VaultError> {
+    let mut bytes = [0; 8];
+    getrandom::fill(&mut bytes).map_err(|_| VaultError::Random)?;
+    let mut code: String = bytes
+        .iter()
+        .map(|byte| char::from(DIGITS[usize::from(byte & 31)]))
+        .collect();
+    code.insert(4, '-');
+    Ok(code)
+}
+
+/// Normalises a code: without the characters that people add or leave out when they copy it.
+fn plain(code: &str) -> String {
+    let kept = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
+    kept.flat_map(char::to_lowercase).collect()
+}
+
+/// Compares a typed code with the correct one in constant time.
+pub(crate) fn is_same_code(typed: &str, correct: &str) -> bool {
+    plain(typed).as_bytes().ct_eq(plain(correct).as_bytes()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_can_be_read_out_and_typed_with_or_without_hyphen() {
+        let code = random_code().unwrap();
+        assert_eq!(code.len(), 9);
+        assert_ne!(code, random_code().unwrap());
+        assert_eq!(plain(" K7Q2 m9fd "), plain("k7q2-m9fd"));
+    }
+}

@@ -1,0 +1,43 @@
+//! The configuration of a controller.
+
+use std::path::PathBuf;
+
+use api::{NodeId, store::Catalogue};
+use gateway::Gateway;
+use transport::Client;
+use zeroize::Zeroizing;
+
+use crate::nodes::founding::Founding;
+
+/// The configuration of a controller.
+#[derive(Clone)]
+pub struct ControllerConfig {
+    /// The node that it runs on.
+    pub id: NodeId,
+    /// Directory of the log and its snapshots.
+    pub dir: PathBuf,
+    /// The settings for founding the bramble; `None` if another node founded it.
+    pub founding: Option<Founding>,
+    /// The admin's password: set whenever it is given and this controller leads.
+    pub admin_password: Option<String>,
+    /// Client for long transfers from other nodes: images and logs.
+    pub bulk: Client,
+    /// Directory of the queued calls' requests.
+    pub queue_dir: PathBuf,
+    /// This node's gateway, which makes queued calls.
+    pub gateway: Gateway,
+    /// A key that only this node can derive; it encrypts the key that secrets are sealed with.
+    pub vault_key: Zeroizing<[u8; 32]>,
+    /// The built-in functions offered in the store.
+    pub catalogue: Catalogue,
+}
+
+impl std::fmt::Debug for ControllerConfig {
+    /// Omits the password.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ControllerConfig")
+            .field("id", &self.id)
+            .field("dir", &self.dir)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,276 @@
+//! [`Controller`], the facade that the node and the portal use. Code inside this crate takes narrower handles instead.
+//!
+//! Large futures are boxed, so that they are compiled once, in this crate, and do not fill the caller's stack.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use api::{Generation, NodeId, join::BrambleId, sync::RejectedPeer, text::metrics::Metrics, v1};
+use axum::{Router, body::Body, response::Response};
+use cluster::{Recovery, State};
+use http::{Request, StatusCode};
+use raft::{BoxFuture, Leadership, Peers, Raft, RaftConfig, Timings};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use transport::join::{Decision, JoinRequest};
+
+use crate::{
+    access::{Visitor, auth::Auth, first_visit::set_admin_password},
+    config::ControllerConfig,
+    error::ControllerError,
+    features::Features,
+    http::{ApiError, NodeRoute, dispatch},
+    leader::{Bramble, Clock},
+    nodes::{joining, meetings::dissolve_if_unmodified},
+    views::{metrics::write_metrics, show::link::check_show_code},
+};
+
+/// One controller. Clones share everything.
+#[derive(Clone, Debug)]
+pub struct Controller {
+    features: Arc<Features>,
+    node_routes: Arc<[NodeRoute]>,
+}
+
+/// Starting, running and serving.
+impl Controller {
+    /// Opens the controller's storage and joins Raft. The controller does not stand for election until [`Controller::stand`] is called.
+    ///
+    /// # Errors
+    /// [`ControllerError`] if the storage cannot be opened.
+    pub fn open(
+        config: ControllerConfig,
+        peers: Arc<dyn Peers>,
+    ) -> BoxFuture<'static, Result<Self, ControllerError>> {
+        Box::pin(async move {
+            let clock = Clock::new();
+            let storage = RaftConfig {
+                id: config.id,
+                dir: config.dir.clone(),
+                timings: Timings::default(),
+            };
+            let raft = Raft::open_waiting(storage, peers).await?;
+            if config.founding.is_some() {
+                raft.initialize([config.id]).await?;
+            }
+            let features = Arc::new(Features::new(Bramble::new(raft, clock), config));
+            let node_routes = features.node_routes().into();
+            Ok(Self {
+                features,
+                node_routes,
+            })
+        })
+    }
+
+    /// Runs until `stop` is cancelled, then checkpoints the invocation counts and closes the storage.
+    ///
+    /// # Errors
+    /// [`ControllerError`] if the bramble cannot be founded, or the controller can no longer run.
+    pub fn run(&self, stop: CancellationToken) -> BoxFuture<'_, Result<(), ControllerError>> {
+        Box::pin(async move {
+            let Bramble { raft, closing, .. } = self.bramble();
+            let result = tokio::select! {
+                result = self.features.run(&stop) => result,
+                reason = raft.outdated() => Err(ControllerError::Outdated(reason)),
+                reason = raft.stopped() => Err(ControllerError::Stopped(reason)),
+            };
+            closing.cancel();
+            raft.shutdown().await;
+            result
+        })
+    }
+
+    /// Returns the management API, with `portal` serving the paths below `/ui/`.
+    pub fn router(&self, portal: Router) -> Router {
+        self.features.router(portal)
+    }
+
+    /// Handles a request from the node `from` on the node-to-node port.
+    pub fn node_request(&self, from: NodeId, request: Request<Body>) -> BoxFuture<'_, Response> {
+        dispatch(&self.node_routes, from, request)
+    }
+
+    /// Writes the bramble-wide metrics. Only the leader does so, to avoid counting anything twice.
+    pub fn write_metrics(&self, out: &mut Metrics) {
+        write_metrics(self.bramble(), &self.features.queue, out);
+    }
+
+    fn bramble(&self) -> &Bramble {
+        &self.features.bramble
+    }
+}
+
+/// The replicated state and the leadership.
+impl Controller {
+    /// Returns the state that this controller has applied.
+    pub fn state(&self) -> Arc<State> {
+        self.bramble().state()
+    }
+
+    /// Returns the name that the portal shows.
+    pub fn name(&self) -> String {
+        self.state().shown_name().to_owned()
+    }
+
+    /// Returns whether a user has ever changed anything. An unmodified bramble can dissolve into another one without losing data.
+    pub fn is_modified_by_user(&self) -> bool {
+        self.state().is_modified_by_user()
+    }
+
+    /// Waits until the certificate authority is stored in the replicated state.
+    pub async fn keeps_authority(&self) {
+        let mut state = self.bramble().raft.watch();
+        // This fails only when the controller stops.
+        _ = state.wait_for(|state| state.authority().is_some()).await;
+    }
+
+    /// Returns a receiver for the current leader and term.
+    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.bramble().raft.leadership()
+    }
+
+    /// Returns whether this controller is the leader and has recently heard from a majority.
+    pub fn is_followed(&self) -> bool {
+        self.bramble().is_followed()
+    }
+
+    /// Returns whether this controller is temporarily a learner, because its previous log was damaged or discarded.
+    pub fn is_behind(&self) -> bool {
+        self.bramble().raft.is_behind()
+    }
+
+    /// Returns whether this node's card has not responded for several seconds.
+    pub fn card_stalls(&self) -> bool {
+        self.bramble().raft.card_stalls()
+    }
+
+    /// Explains why changes are impossible, if the bramble has lost its quorum.
+    pub fn standstill(&self) -> Option<String> {
+        let noticed = self.bramble().standstill.noticed();
+        noticed.map(|noticed| noticed.standstill.to_string())
+    }
+}
+
+/// Membership and recovery.
+impl Controller {
+    /// Returns the revision of the routes, and whether `node` is part of the bramble at that revision. Returns `None` if this
+    /// controller does not know yet.
+    pub fn admits(&self, node: NodeId) -> Option<(Generation, bool)> {
+        let state = self.state();
+        // The founder is a member even before the state lists it.
+        let is_member = node == self.bramble().id || state.node(node).is_some();
+        state.is_founded().then(|| (state.routes_revision(), is_member))
+    }
+
+    /// Returns whether `node` is a Raft member according to this controller's log, including entries that are not applied yet.
+    /// Otherwise a controller that is behind would reject the members that send it the missing entries.
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.bramble().raft.members().has(&node)
+    }
+
+    /// Returns whether `node` was removed. This is only ever true on the leader, because other controllers may have missed that the
+    /// node was admitted again.
+    pub fn has_removed(&self, node: NodeId) -> bool {
+        self.bramble().is_leader() && self.state().is_removed(node)
+    }
+
+    /// Returns the address of a node.
+    pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.bramble().address(node)
+    }
+
+    /// Decides on a node's join request.
+    pub async fn decide(&self, request: &JoinRequest) -> Decision {
+        let Features {
+            bramble,
+            vault,
+            nodes,
+            ..
+        } = &*self.features;
+        joining::decide(bramble, vault, &nodes.waiting, request).await
+    }
+
+    /// Removes a node that has disconnected from the waiting list.
+    pub fn waits_no_longer(&self, node: NodeId) {
+        self.features.nodes.waiting.forget(node);
+    }
+
+    /// Records a rejected peer in the activity list. Only the leader does so, and at a limited rate.
+    pub fn record_rejected_peer(&self, rejected_peer: &RejectedPeer) {
+        self.features.nodes.rejected.record(self.bramble(), rejected_peer);
+    }
+
+    /// Replaces the list of nearby brambles that need a user's decision. These have the same join key, and users have modified both
+    /// them and this bramble.
+    pub fn meets(&self, others: Vec<v1::Meeting>) {
+        self.features.nodes.meetings.replace(others);
+    }
+
+    /// Dissolves this bramble into `into`, unless a user has modified it.
+    ///
+    /// # Errors
+    /// A message if a user has modified the bramble, or if no majority of the controllers confirms the change.
+    pub async fn dissolve(&self, into: BrambleId) -> Result<(), String> {
+        dissolve_if_unmodified(self.bramble(), into).await
+    }
+
+    /// Lets this controller stand for election, unless the bramble was recovered without it. Returns only if the controller learns of
+    /// such a recovery while it is the leader, in which case it must stop.
+    pub async fn stand(&self) {
+        self.features.nodes.recoverer.stand().await;
+    }
+
+    /// Waits until a user asks this node to recover the bramble.
+    pub async fn asked_to_recover(&self) -> Recovery {
+        self.features.nodes.recoverer.asked_to_recover().await
+    }
+
+    /// Returns whether the bramble was recovered without this controller, which makes its log useless.
+    pub fn is_left_behind(&self) -> bool {
+        self.features.nodes.recoverer.is_left_behind()
+    }
+}
+
+/// Signing in.
+impl Controller {
+    /// Returns the handle that authenticates users.
+    pub fn auth(&self) -> &Auth {
+        &self.features.access.auth
+    }
+
+    /// Returns whether there are no users yet, so that the first visitor must choose the admin password.
+    pub fn awaits_first_visit(&self) -> bool {
+        let state = self.state();
+        state.is_founded() && state.users().is_empty()
+    }
+
+    /// Sets the admin password that the first visitor has chosen.
+    ///
+    /// # Errors
+    /// A status and a message if the password is already set, the code is wrong, or the password is too short.
+    pub async fn first_visit(
+        &self,
+        from: Visitor,
+        code: &str,
+        password: &str,
+    ) -> Result<(), (StatusCode, String)> {
+        let result = set_admin_password(
+            self.bramble(),
+            &self.features.access.limiter,
+            from,
+            code,
+            password,
+        )
+        .await;
+        result
+            .map_err(ApiError::into_parts)
+            .map_err(|(status, message)| (status, message.into()))
+    }
+
+    /// Checks the code of the projector's read-only link.
+    ///
+    /// # Errors
+    /// 403 if the code is wrong, or 429 after too many wrong codes from this visitor.
+    pub fn check_show_code(&self, from: Visitor, code: &str) -> Result<(), StatusCode> {
+        check_show_code(self.bramble(), &self.features.views.live, from, code)
+    }
+}

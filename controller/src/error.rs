@@ -1,0 +1,47 @@
+//! The errors that stop a controller.
+
+use raft::{InitializeError, OpenError, ProposeError};
+
+use crate::{access::auth::PasswordError, leader::VaultError};
+
+/// Why a controller cannot start or run.
+#[derive(Debug, thiserror::Error)]
+pub enum ControllerError {
+    /// The log or a snapshot cannot be opened.
+    #[error("failed to open the stored state of the bramble")]
+    Open(#[from] OpenError),
+    /// It cannot initialise the log as the first member.
+    #[error("failed to begin the bramble's log")]
+    Initialize(#[from] InitializeError),
+    /// The key for secrets cannot be created.
+    #[error("failed to make the bramble's key")]
+    Vault(#[from] VaultError),
+    /// The first commands were not accepted.
+    #[error("failed to found the bramble")]
+    Found(#[from] ProposeError),
+    /// The admin's password cannot be hashed.
+    #[error("failed to set the admin's password")]
+    Password(#[from] PasswordError),
+    /// The leader sent what only a newer version of this program understands.
+    #[error("{0}")]
+    Outdated(String),
+    /// For instance, its disk failed. Opening it again finds what is really there.
+    #[error("{0}")]
+    Stopped(String),
+}
+
+impl ControllerError {
+    /// Whether the disk has lost data that the controller had stored.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Open(OpenError::Store { source, .. }) if source.is_damage())
+    }
+
+    /// Whether a newer version of this program would go on.
+    pub fn is_outdated(&self) -> bool {
+        match self {
+            Self::Outdated(_) => true,
+            Self::Open(OpenError::Store { source, .. }) => source.is_newer(),
+            _ => false,
+        }
+    }
+}

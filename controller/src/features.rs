@@ -1,0 +1,151 @@
+//! Assembles the features: gives each the handles it needs, and collects their routes and loops.
+//!
+//! This file changes only when a feature is added, or gains its first node route or loop.
+
+use axum::{Router, middleware::from_fn_with_state};
+use futures_util::FutureExt as _;
+use raft::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    access::Access,
+    backup::Backups,
+    config::ControllerConfig,
+    error::ControllerError,
+    functions::Functions,
+    http::{self, NodeRoute, Route},
+    kv::KeyValueStore,
+    leader::{Bramble, Leader, Vault},
+    lessons::Lessons,
+    nodes::{
+        Nodes,
+        founding::{self, Setup},
+        standstill::http::{LeaderlessPaths, refuse_changes},
+    },
+    placement,
+    queue::Queue,
+    settings::Settings,
+    updates::Updates,
+    views::Views,
+};
+
+/// All features of one controller, and the core handles that they share.
+#[derive(Debug)]
+pub(crate) struct Features {
+    pub(crate) bramble: Bramble,
+    pub(crate) vault: Vault,
+    pub(crate) access: Access,
+    pub(crate) nodes: Nodes,
+    pub(crate) queue: Queue,
+    pub(crate) views: Views,
+    backups: Backups,
+    functions: Functions,
+    kv: KeyValueStore,
+    leader: Leader,
+    lessons: Lessons,
+    settings: Settings,
+    updates: Updates,
+    config: ControllerConfig,
+}
+
+impl Features {
+    pub(crate) fn new(bramble: Bramble, config: ControllerConfig) -> Self {
+        let (bulk, gateway) = (&config.bulk, &config.gateway);
+        let vault = Vault::new(config.id, &config.vault_key);
+        let access = Access::new(&bramble);
+        let auth = &access.auth;
+        let nodes = Nodes::new(&bramble, bulk, gateway);
+        let queue = Queue::new(&bramble, &vault, bulk, gateway, config.queue_dir.clone());
+        Self {
+            backups: Backups::new(&bramble, auth, &vault, &queue, &config.queue_dir),
+            functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &config.catalogue),
+            kv: KeyValueStore::new(&bramble),
+            leader: Leader::new(&bramble, &vault, bulk),
+            lessons: Lessons::new(&bramble, auth, &access.limiter),
+            settings: Settings::new(&bramble, &vault),
+            updates: Updates::new(&bramble, bulk),
+            views: Views::new(&bramble, auth, &nodes.waiting),
+            bramble,
+            vault,
+            access,
+            nodes,
+            queue,
+            config,
+        }
+    }
+
+    /// Returns every route of the management API.
+    fn routes(&self) -> Vec<Route> {
+        let routes = [
+            self.functions.routes(),
+            placement::routes(&self.bramble),
+            self.access.routes(),
+            self.nodes.routes(),
+            self.settings.routes(),
+            self.updates.routes(),
+            self.leader.routes(),
+            self.backups.routes(),
+            self.kv.routes(),
+            self.views.routes(),
+            self.queue.routes(),
+            self.lessons.routes(),
+        ];
+        http::with_common_routes(routes.into_iter().flatten().collect())
+    }
+
+    /// Returns the management API, with `portal` serving the paths below `/ui/`.
+    pub(crate) fn router(&self, portal: Router) -> Router {
+        let routes = self.routes();
+        let standstill = from_fn_with_state(
+            (self.bramble.clone(), LeaderlessPaths::of(&routes)),
+            refuse_changes,
+        );
+        let router = http::router(routes, &self.access.auth, portal);
+        http::with_common_headers(router.layer(standstill))
+    }
+
+    /// Returns every route of the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        let routes = [
+            self.leader.node_routes(),
+            self.nodes.node_routes(),
+            placement::node_routes(&self.bramble),
+            self.functions.node_routes(),
+            self.access.node_routes(),
+            self.settings.node_routes(),
+            self.backups.node_routes(),
+            self.kv.node_routes(),
+            self.views.node_routes(),
+            self.queue.node_routes(),
+        ];
+        routes.into_iter().flatten().collect()
+    }
+
+    /// Runs all background loops until `stop` is cancelled or founding fails.
+    pub(crate) async fn run(&self, stop: &CancellationToken) -> Result<(), ControllerError> {
+        let setup = Setup {
+            founding: self.config.founding.as_ref(),
+            admin_password: self.config.admin_password.as_deref(),
+        };
+        // Queued calls finish after `stop`, and may still write to the key-value store.
+        let queue_stopped = CancellationToken::new();
+        tokio::try_join!(
+            Box::pin(founding::run(&self.bramble, &self.vault, &setup, stop)),
+            infallible(self.leader.run(stop)),
+            infallible(self.functions.run(stop)),
+            infallible(self.nodes.run(stop)),
+            infallible(self.queue.run(stop).map(|()| queue_stopped.cancel())),
+            infallible(self.kv.run(&queue_stopped)),
+            infallible(self.updates.run(stop)),
+        )?;
+        Ok(())
+    }
+}
+
+/// Boxes a loop that cannot fail. Unboxed, the loops together would overflow a thread's stack.
+fn infallible<'a>(task: impl Future<Output = ()> + Send + 'a) -> BoxFuture<'a, Result<(), ControllerError>> {
+    Box::pin(task.map(Ok))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,39 @@
+//! Reads the JSON body and the base URL of a request.
+
+use api::any_case;
+use http::HeaderMap;
+use serde::de::DeserializeOwned;
+
+use super::ApiError;
+
+/// Reads the body of a request.
+pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    any_case::from_slice(body)
+        .map_err(|error| ApiError::bad_request(format!("the body cannot be read: {error}")))
+}
+
+/// Parses a body as JSON whatever its content type, because clients do not agree on one.
+pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    any_case::from_slice(body)
+        .map_err(|error| ApiError::bad_request(format!("failed to unmarshal request: {error}")))
+}
+
+/// The store's own address in its content, if the request does not tell how the client reached it.
+const DEFAULT_BASE_URL: &str = "http://bramble.local";
+
+/// The address at which the sender of a request with these headers reached this bramble. The node that took the request has
+/// checked them.
+pub(crate) fn base_url(headers: &HeaderMap) -> String {
+    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let Some(host) = text("host") else {
+        return DEFAULT_BASE_URL.to_owned();
+    };
+    let scheme = match text("x-forwarded-proto") {
+        Some("https") => "https",
+        _ => "http",
+    };
+    format!(
+        "{scheme}://{host}{}",
+        text("x-forwarded-prefix").unwrap_or_default()
+    )
+}

@@ -1,0 +1,215 @@
+//! Serves the key-value requests of functions, which their nodes forward to the leader.
+
+use api::{FunctionName, NodeId};
+use axum::{
+    Json,
+    body::{Body, to_bytes},
+    response::{IntoResponse, Response},
+};
+use cluster::kv::{Change, Condition, Keys, MAX_KEY, MAX_VALUE, Refused, Write};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
+use percent_encoding::percent_decode_str;
+
+use super::{KV_ANSWER, KV_PREFIX, KeyValueStore, KvError};
+use crate::http::NodeRequest;
+
+/// Answers a request of a function that the node `from` recognised.
+pub(super) async fn serve(store: KeyValueStore, request: NodeRequest) -> Response {
+    let response = respond(&store, request.from, request.http).await;
+    let mut response = response.unwrap_or_else(KvError::into_response);
+    response
+        .headers_mut()
+        .insert(KV_ANSWER, HeaderValue::from_static("1"));
+    response
+}
+
+async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) -> Result<Response, KvError> {
+    // Whoever reads finds what was written before, whichever controller took it.
+    if !store.bramble.raft.is_latest().await {
+        return Err(KvError::NotLeading);
+    }
+    let (parts, body) = request.into_parts();
+    let path = parts.uri.path().strip_prefix(KV_PREFIX).unwrap_or_default();
+    let (function, key) = path.split_once('/').unwrap_or((path, ""));
+    let function = function.parse::<FunctionName>();
+    let function = function.map_err(|_| KvError::Refused(Refused::Removed))?;
+    may_ask(&store.bramble.state(), from, &function)?;
+    let key = percent_decode_str(key).decode_utf8();
+    let key =
+        key.map_err(|_| bad_request("a key is text in UTF-8, with % and two digits for each other byte"))?;
+    if parts.method == Method::GET {
+        return read(store.bramble.state().keys(&function), &key, &parts.uri);
+    }
+    if key.is_empty() || key.chars().count() > MAX_KEY {
+        let words = format!("name a key of up to {MAX_KEY} characters behind /kv/");
+        return Err(bad_request(&words));
+    }
+    let change = match parts.method {
+        Method::PUT => {
+            let value = to_bytes(body, MAX_VALUE).await;
+            let value = value.map_err(|_| bad_request("the value did not arrive whole: send it again"))?;
+            Change::Put(value.as_ref().into())
+        }
+        Method::DELETE => Change::Delete,
+        Method::POST => Change::Add(option(&parts.uri, "add").trim().parse().map_err(|_| {
+            bad_request("POST adds a whole number: name it in the address, as in /kv/visits?add=1; PUT replaces a value")
+        })?),
+        _ => {
+            let words = "use GET, PUT, POST with ?add=1, or DELETE".to_owned();
+            return Err(KvError::Request(StatusCode::METHOD_NOT_ALLOWED, words));
+        }
+    };
+    let write = Write {
+        function,
+        key: key.into_owned(),
+        condition: condition(&parts.headers)?,
+        change,
+    };
+    let sum = store.write_key(write).await?;
+    Ok(sum.map_or_else(
+        || StatusCode::NO_CONTENT.into_response(),
+        |sum| sum.to_string().into_response(),
+    ))
+}
+
+/// Refuses a node that has no replica of the function to run.
+fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
+    let mut replicas = state.replicas_on(from);
+    if replicas.any(|(_, replica)| replica.function == *function) {
+        return Ok(());
+    }
+    Err(match state.function(function) {
+        Some(_) => {
+            let words = "other replicas have taken over from this one while its node was away, and it is about to stop: call the \
+                         function again";
+            KvError::Request(StatusCode::SERVICE_UNAVAILABLE, words.to_owned())
+        }
+        None => KvError::Refused(Refused::Removed),
+    })
+}
+
+fn read(keys: Option<&Keys>, key: &str, uri: &Uri) -> Result<Response, KvError> {
+    let values = keys.map(Keys::values);
+    if key.is_empty() {
+        let prefix = option(uri, "prefix");
+        let keys = values.into_iter().flatten().map(|(key, _)| key);
+        let keys: Vec<_> = keys.filter(|key| key.starts_with(&prefix)).collect();
+        return Ok(Json(keys).into_response());
+    }
+    let Some(value) = values.and_then(|values| values.get(key)) else {
+        let words = format!("this function keeps nothing under `{key}`");
+        return Err(KvError::Request(StatusCode::NOT_FOUND, words));
+    };
+    Ok(([(header::ETAG, value.tag())], value.bytes().to_vec()).into_response())
+}
+
+fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
+    let text = |name| {
+        headers
+            .get(name)
+            .map(|value: &HeaderValue| value.to_str().unwrap_or_default())
+    };
+    match (text(header::IF_MATCH), text(header::IF_NONE_MATCH)) {
+        (None, None) => Ok(None),
+        (Some(tags), None) => Ok(Some(Condition::Is(tags.to_owned()))),
+        (None, Some("*")) => Ok(Some(Condition::Absent)),
+        _ => Err(bad_request(
+            "use either If-Match with the ETag of the value that was read, or If-None-Match: * for a new key",
+        )),
+    }
+}
+
+/// An option in the address; empty without it.
+fn option(uri: &Uri, name: &str) -> String {
+    let query = uri.query().unwrap_or_default();
+    let found = form_urlencoded::parse(query.as_bytes()).find(|(known, _)| known == name);
+    found.map(|(_, value)| value.into_owned()).unwrap_or_default()
+}
+
+fn bad_request(words: &str) -> KvError {
+    KvError::Request(StatusCode::BAD_REQUEST, words.to_owned())
+}
+
+impl IntoResponse for KvError {
+    fn into_response(self) -> Response {
+        let (status, wait) = match &self {
+            Self::Request(status, _) => (*status, None),
+            Self::Refused(Refused::Changed) => (StatusCode::PRECONDITION_FAILED, None),
+            Self::Refused(Refused::NoNumber | Refused::TooLarge) => (StatusCode::CONFLICT, None),
+            Self::Refused(Refused::Full | Refused::Share(_)) => (StatusCode::INSUFFICIENT_STORAGE, None),
+            Self::Refused(Refused::TooOften(wait)) => {
+                (StatusCode::TOO_MANY_REQUESTS, Some(wait.as_secs() + 1))
+            }
+            Self::Refused(Refused::Removed) => (StatusCode::FORBIDDEN, None),
+            Self::NotLeading => (StatusCode::MISDIRECTED_REQUEST, None),
+            Self::Outdated(_) => (StatusCode::NOT_IMPLEMENTED, None),
+            Self::Unconfirmed(_) => (StatusCode::SERVICE_UNAVAILABLE, None),
+        };
+        let mut response = (status, format!("{self}\n")).into_response();
+        if let Some(wait) = wait {
+            response.headers_mut().insert(header::RETRY_AFTER, wait.into());
+        }
+        if status == StatusCode::METHOD_NOT_ALLOWED {
+            let allowed = HeaderValue::from_static("GET, PUT, POST, DELETE");
+            response.headers_mut().insert(header::ALLOW, allowed);
+        }
+        response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use api::{FunctionSpec, Timestamp};
+    use cluster::{Command, FunctionAction, state::command::Expect};
+
+    use super::*;
+
+    #[test]
+    fn a_replica_that_was_replaced_is_not_told_that_its_function_was_removed() {
+        let mut state = cluster::State::default();
+        let function = "env.openfaas-fn".parse().unwrap();
+        let refused = |state: &cluster::State| {
+            let refused = may_ask(state, NodeId::from_number(1), &function);
+            refused.unwrap_err().into_response().status()
+        };
+        assert_eq!(refused(&state), StatusCode::FORBIDDEN);
+        let deployment = serde_json::from_str(r#"{"service":"env","image":"bramble/env"}"#).unwrap();
+        let deploy = FunctionAction::PutFunction {
+            spec: Arc::new(FunctionSpec::check(&deployment, "").unwrap()),
+            expect: Expect::Any,
+        };
+        state.apply(Command::by_bramble(Timestamp::default(), deploy));
+        assert_eq!(refused(&state), StatusCode::SERVICE_UNAVAILABLE);
+    }
+
+    #[test]
+    fn a_condition_is_one_that_the_store_knows() {
+        let read = |headers: &[(&'static str, &'static str)]| {
+            let headers = headers.iter().map(|(name, value)| {
+                let name = http::HeaderName::from_static(name);
+                (name, HeaderValue::from_static(value))
+            });
+            condition(&headers.collect())
+        };
+        assert_eq!(read(&[]).unwrap(), None);
+        assert_eq!(read(&[("if-none-match", "*")]).unwrap(), Some(Condition::Absent));
+        let tag = Condition::Is("\"1\"".to_owned());
+        assert_eq!(read(&[("if-match", "\"1\"")]).unwrap(), Some(tag));
+        for unknown in [
+            &[("if-none-match", "\"1\"")][..],
+            &[("if-match", "*"), ("if-none-match", "*")],
+        ] {
+            assert!(read(unknown).is_err(), "{unknown:?}");
+        }
+    }
+
+    #[test]
+    fn who_has_to_wait_is_told_how_long() {
+        let wait = std::time::Duration::from_millis(1500);
+        let response = KvError::Refused(Refused::TooOften(wait)).into_response();
+        assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(response.headers()[header::RETRY_AFTER], "2");
+    }
+}

@@ -1,0 +1,175 @@
+//! [`Bramble`], the handle through which features read and change the replicated state.
+
+use std::{
+    collections::BTreeSet,
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::NodeId;
+use cluster::{
+    Action, Command, LeaderMemory, Moment, Outcome, State,
+    nodes::{Node, standstill::unheard},
+    placement::autoscale,
+};
+use raft::{Leadership, ProposeError, Raft};
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+use transport::Peer;
+
+use super::{Clock, claims::PendingClaims, standstill::StandstillMonitor};
+
+/// This controller's view of the bramble: the replicated state, the leadership and the leader's memory. Clones share everything.
+///
+/// The methods for changes that users request are in [`super::change`].
+#[derive(Clone, Debug)]
+pub(crate) struct Bramble {
+    /// The node that this controller runs on.
+    pub(crate) id: NodeId,
+    pub(crate) raft: Raft,
+    pub(crate) clock: Clock,
+    /// Tracks loss of quorum.
+    pub(crate) standstill: StandstillMonitor,
+    /// Cancelled when this controller stops, which ends all streaming responses.
+    pub(crate) closing: CancellationToken,
+    /// Wakes the reconciler when an invocation is waiting for a replica.
+    pub(super) wake: Arc<Notify>,
+    pub(super) claims: PendingClaims,
+    state: watch::Receiver<Arc<State>>,
+    leadership: watch::Receiver<Leadership>,
+    memory: Arc<Mutex<LeaderMemory>>,
+}
+
+impl Bramble {
+    pub(crate) fn new(raft: Raft, clock: Clock) -> Self {
+        let state = raft.watch();
+        let memory = LeaderMemory::new(&state.borrow(), clock.now());
+        Self {
+            id: raft.id(),
+            clock,
+            standstill: StandstillMonitor::new(clock.now()),
+            closing: CancellationToken::new(),
+            wake: Arc::default(),
+            claims: PendingClaims::default(),
+            state,
+            leadership: raft.leadership(),
+            memory: Arc::new(Mutex::new(memory)),
+            raft,
+        }
+    }
+
+    /// Returns the state that this controller has applied. Drop it before proposing: applying a command copies a state that is in use.
+    pub(crate) fn state(&self) -> Arc<State> {
+        self.state.borrow().clone()
+    }
+
+    /// Returns the state to show to users. Without a leader, silent nodes cannot be marked as down, so this shows them as down.
+    pub(crate) fn seen_state(&self) -> Arc<State> {
+        let state = self.state();
+        match self.standstill.is_on() {
+            true => state.as_seen(&self.silent(&state), false),
+            false => state,
+        }
+    }
+
+    /// Returns whether this controller believes that it is the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.leadership.borrow().is_me
+    }
+
+    /// Returns whether this controller is the leader and has recently heard from a majority.
+    pub(crate) fn is_followed(&self) -> bool {
+        self.is_leader() && self.raft.has_majority()
+    }
+
+    /// Returns the address of a node.
+    pub(crate) fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.state().node(node).map(|node| node.facts.address)
+    }
+
+    /// The other nodes, as far as `which` chooses them.
+    pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
+        let state = self.state();
+        let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
+        let others = others.filter(|(_, node)| which(node));
+        let peer = |(id, node): (&NodeId, &Arc<Node>)| Peer {
+            id: *id,
+            address: node.facts.address,
+        };
+        others.map(peer).collect()
+    }
+
+    /// The leader's memory, for a few lines without waiting.
+    pub(crate) fn memory(&self) -> MutexGuard<'_, LeaderMemory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How long `node` has been silent: for a leader since its last report, for all others since its last answer, while they ask
+    /// around.
+    pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
+        let leads = self.is_leader();
+        match leads {
+            true => self.memory().liveness.silence(node, now),
+            false => self.standstill.silence(node, now),
+        }
+    }
+
+    /// The nodes that are up in `state`, and silent. A controller that follows another knows that only of the leader before.
+    pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
+        let (leads, now) = (self.is_leader(), self.clock.now());
+        // A new leader gives every node a fresh timeout, but knows since when the one before it has been silent.
+        let before = self.standstill.followed();
+        let before = before.filter(|(node, _)| leads && self.memory().reports.vitals(*node).is_none());
+        let silence = |node| match before {
+            Some((leader, heard)) if leader == node => now.since(heard),
+            _ => self.silence(node, now),
+        };
+        match leads || self.standstill.is_on() {
+            true => unheard(state, silence),
+            false => self.standstill.lost_leader(now).into_iter().collect(),
+        }
+    }
+
+    /// Resets the memory after an election.
+    pub(crate) fn reset_memory(&self) {
+        self.memory().renew(&self.state.borrow(), self.clock.now());
+    }
+
+    /// Proposes a decision of the bramble itself, unless nobody follows. A refusal is no error: the state has changed, and the next
+    /// pass decides again.
+    pub(crate) async fn propose_and_log(&self, action: Action) {
+        let decision = autoscale::decision(&self.state.borrow(), &action);
+        let command = self.command(action);
+        let what = command.to_string();
+        let proposed = tokio::select! {
+            biased;
+            // Who waits would hear no reports meanwhile.
+            () = self.standstill.begun() => return,
+            proposed = self.raft.propose(command) => proposed,
+        };
+        match proposed {
+            Ok(outcome) => match outcome.into_result() {
+                Ok(_) => {
+                    info!(%what, "applied");
+                    if let Some(decision) = decision {
+                        *self.memory().decisions.entry(decision).or_default() += 1;
+                    }
+                }
+                Err(refusal) => info!(%what, %refusal, "refused"),
+            },
+            Err(ProposeError::NoLeader) => {}
+            Err(error) => warn!(%what, error = &error as &dyn std::error::Error, "failed to propose"),
+        }
+    }
+
+    /// Proposes an action on the bramble's own behalf, and waits for its outcome.
+    pub(crate) async fn propose(&self, action: impl Into<Action>) -> Result<Outcome, ProposeError> {
+        self.raft.propose(self.command(action.into())).await
+    }
+
+    fn command(&self, action: Action) -> Command {
+        Command::by_bramble(self.clock.wall(), action)
+    }
+}

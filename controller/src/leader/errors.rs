@@ -1,0 +1,64 @@
+//! Chooses the status codes for changes that were refused or could not be committed.
+
+use cluster::{Refusal, access::shares::Exhausted, state::outcome::Stale};
+use http::StatusCode;
+use raft::ProposeError;
+
+use crate::http::ApiError;
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> Self {
+        let status = match refusal {
+            Refusal::NoSuchFunction(_)
+            | Refusal::NoSuchNode(_)
+            | Refusal::NoSuchImage(_)
+            | Refusal::NoSuchUser(_)
+            | Refusal::NoSuchSecret(_)
+            | Refusal::NoSuchNamespace(_)
+            | Refusal::NoSuchLesson
+            | Refusal::NoSource(_) => StatusCode::NOT_FOUND,
+            Refusal::Quota(_) | Refusal::Egress { .. } => StatusCode::FORBIDDEN,
+            Refusal::NoRoomForSource => StatusCode::INSUFFICIENT_STORAGE,
+            Refusal::AlreadyExists(_)
+            | Refusal::NameTaken(_)
+            | Refusal::StillThere(_)
+            | Refusal::AlreadyFounded
+            | Refusal::SecretExists(_)
+            | Refusal::SourceChanged { .. }
+            | Refusal::AnotherKey
+            | Refusal::ModifiedByUser
+            | Refusal::Dissolved(_)
+            | Refusal::UserExists(_)
+            | Refusal::NamespaceExists(_)
+            | Refusal::LessonExists
+            | Refusal::AlreadyJoined(_)
+            | Refusal::LastAdmin(_)
+            | Refusal::NeedsPassword(_)
+            | Refusal::DefaultNamespace
+            | Refusal::TooMany { .. }
+            | Refusal::Unknown
+            | Refusal::Stale(Stale::Function(_) | Stale::Node(_) | Stale::Room(_) | Stale::Unfounded) => {
+                StatusCode::CONFLICT
+            }
+        };
+        Self::with_status(status, refusal.to_string())
+    }
+}
+
+impl From<Exhausted> for ApiError {
+    fn from(exhausted: Exhausted) -> Self {
+        Self::with_status(StatusCode::INSUFFICIENT_STORAGE, exhausted.to_string())
+    }
+}
+
+impl From<ProposeError> for ApiError {
+    fn from(error: ProposeError) -> Self {
+        if matches!(error, ProposeError::Full) {
+            return Self::with_status(StatusCode::INSUFFICIENT_STORAGE, error.to_string());
+        }
+        Self::with_status(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("{error}; try again in a moment"),
+        )
+    }
+}

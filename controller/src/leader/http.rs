@@ -1,0 +1,57 @@
+//! Reports the current leader to clients, and passes calls from other controllers to Raft.
+
+use api::v1;
+use axum::{
+    Json,
+    body::{Body, Bytes},
+    extract::State,
+    response::{IntoResponse, Response},
+};
+use http::StatusCode;
+use raft::ProposeError;
+
+use super::{Bramble, Leader};
+use crate::http::{Allow, ApiError, NodeRequest, Route, Tag, V1Error, get};
+
+/// The path prefix of Raft calls on the node-to-node port. The name of the call follows it.
+pub const RAFT_PREFIX: &str = "/v1/raft/";
+
+pub(super) fn routes() -> Vec<Route<Leader>> {
+    vec![get("/api/v1/leader", Allow::Public, leader).doc(
+        Tag::Nodes,
+        "Get the leader's name, if the bramble can accept changes",
+    )]
+}
+
+/// GET `/api/v1/leader`: the leader, or 503 where none is followed by a majority, so that nothing can be changed.
+async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Error> {
+    let state = bramble.state();
+    match state.node(bramble.id) {
+        Some(node) if bramble.is_followed() => Ok(Json(v1::Leader {
+            name: node.facts.name.clone(),
+        })),
+        _ => {
+            let no_leader = || ApiError::from(ProposeError::NoLeader);
+            let reason = bramble
+                .standstill
+                .noticed()
+                .map(|noticed| noticed.standstill.to_string());
+            Err(reason.map_or_else(no_leader, ApiError::unavailable).into())
+        }
+    }
+}
+
+/// Handles a Raft call, and records when the leader was last heard.
+pub(super) async fn raft_call(bramble: Bramble, request: NodeRequest) -> Result<Response, StatusCode> {
+    let (from, call) = (request.from, request.rest.clone());
+    let body = request.bytes(raft::network::MAX_CALL_BYTES).await?;
+    Ok(match bramble.raft.handle(from, &call, body).await {
+        Ok(response) => {
+            if bramble.raft.leadership().borrow().leader == Some(from) {
+                bramble.standstill.follows(from, bramble.clock.now());
+            }
+            Response::new(Body::from(response))
+        }
+        Err(error) => (StatusCode::BAD_REQUEST, Bytes::from(error.to_string())).into_response(),
+    })
+}

@@ -1,0 +1,131 @@
+//! Distributes the bramble's encryption key between controllers. A controller becomes a voter only once it has the key.
+
+use std::time::Duration;
+
+use api::{
+    NodeId,
+    secrets::{KEY_PATH, KeyAnswer, KeyRequest},
+    versioned::{decode, encode},
+};
+use axum::{
+    body::Bytes,
+    response::{IntoResponse, Response},
+};
+use cluster::functions::secrets::Keyring;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use transport::{Client, Peer};
+
+use super::{Bramble, Vault};
+use crate::http::NodeRequest;
+
+/// Pause before other controllers are asked for the key again.
+const AGAIN: Duration = Duration::from_millis(250);
+
+/// Time limit for another controller's answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// The size limit for a response that contains the key.
+const MAX_RESPONSE_BYTES: usize = 4096;
+
+/// Sends another controller the key that secrets are sealed with.
+pub(super) async fn hand_over(
+    (bramble, vault): (Bramble, Vault),
+    NodeRequest { from, .. }: NodeRequest,
+) -> Response {
+    let state = bramble.state();
+    if !state.node(from).is_some_and(|node| node.controller) {
+        return StatusCode::FORBIDDEN.into_response();
+    }
+    match vault.hand_over(&state) {
+        Ok(key) => encode(&key).into_response(),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response(),
+    }
+}
+
+/// Runs until `stop`, and fetches the key if this controller lacks it: it gets no vote before.
+pub(crate) async fn fetch_if_missing(
+    bramble: &Bramble,
+    vault: &Vault,
+    bulk: &Client,
+    stop: &CancellationToken,
+) {
+    let mut changes = bramble.raft.watch();
+    loop {
+        let state = changes.borrow_and_update().clone();
+        let leader = bramble.raft.leadership().borrow().leader;
+        let holders = holders(state.keyring(), bramble.id, leader);
+        let lacks_it = !holders.is_empty();
+        for id in holders {
+            let Some(address) = state.node(id).map(|node| node.facts.address) else {
+                continue;
+            };
+            if let Some(handed) = ask(bulk, Peer { id, address }).await
+                && let Ok(action) = vault.keep(&handed)
+            {
+                bramble.propose_and_log(action).await;
+                break;
+            }
+        }
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = sleep(AGAIN), if lacks_it => {}
+            Ok(()) = changes.changed(), if !lacks_it => {}
+        }
+    }
+}
+
+/// The controllers to ask for the key if `me` lacks it: the leader first, but also the others that have it, since a
+/// controller without the key may lead itself.
+fn holders(keyring: &Keyring, me: NodeId, leader: Option<NodeId>) -> Vec<NodeId> {
+    if keyring.serves(me) {
+        return Vec::new();
+    }
+    let mut holders: Vec<NodeId> = keyring.keys.keys().copied().collect();
+    holders.sort_by_key(|id| Some(*id) != leader);
+    holders
+}
+
+async fn ask(bulk: &Client, holder: Peer) -> Option<KeyAnswer> {
+    let question = Bytes::from(encode(&KeyRequest {}));
+    let request = Request::post(KEY_PATH)
+        .body(transport::Body::from(question))
+        .ok()?;
+    let answer = timeout(ANSWER_LIMIT, bulk.request(holder, request));
+    let answer = answer.await.ok()?.ok()?;
+    if answer.status() != StatusCode::OK {
+        return None;
+    }
+    let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES)
+        .collect()
+        .await
+        .ok()?;
+    decode(&body.to_bytes()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::sealed::Sealed;
+
+    use super::*;
+
+    #[test]
+    fn whoever_has_the_key_is_asked_for_it_even_by_a_leader_that_lacks_it() {
+        let id = NodeId::from_number;
+        let mut keyring = Keyring::default();
+        assert_eq!(
+            holders(&keyring, id(3), Some(id(3))),
+            [],
+            "a leader makes the first one"
+        );
+        for holder in [1, 2] {
+            keyring.keys.insert(id(holder), Sealed::default());
+        }
+        assert_eq!(holders(&keyring, id(1), Some(id(2))), [], "it has it");
+        assert_eq!(holders(&keyring, id(3), Some(id(2))), [id(2), id(1)]);
+        assert_eq!(holders(&keyring, id(3), Some(id(3))), [id(1), id(2)]);
+        assert_eq!(holders(&keyring, id(3), None), [id(1), id(2)]);
+    }
+}

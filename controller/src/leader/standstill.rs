@@ -1,0 +1,146 @@
+//! Records whether the bramble has lost its quorum (a *standstill*), and when this controller last heard from a leader.
+//!
+//! The loops that detect a standstill are in `nodes::standstill`.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use api::{NodeId, sync::SILENCE};
+use cluster::{
+    Moment,
+    nodes::standstill::{Standstill, UNHEARD},
+};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// A leader that hands over leaves a shorter gap than this.
+const HANDOVER: Duration = Duration::from_millis(500);
+
+/// A standstill as this controller sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Noticed {
+    /// Since when nobody leads.
+    pub(crate) since: Moment,
+    pub(crate) standstill: Standstill,
+}
+
+impl Noticed {
+    /// How old that is which this controller knows, at `now`. A leader is counted on for a while after its last sign.
+    pub(crate) fn age(&self, now: Moment) -> Duration {
+        now.since(self.since) + UNHEARD
+    }
+}
+
+/// Whether there is a standstill. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct StandstillMonitor(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    noticed: watch::Sender<Option<Noticed>>,
+    /// When the leader last sent something to this controller, or this one led.
+    leader_heard: Mutex<Moment>,
+    /// The last other node that led, and when it last sent something.
+    followed: Mutex<Option<(NodeId, Moment)>>,
+    /// The same of the one before it, if that fell silent instead of handing over.
+    lost: Mutex<Option<(NodeId, Moment)>>,
+    /// When each node answered last while this controller asked around.
+    answered: Mutex<BTreeMap<NodeId, Moment>>,
+}
+
+impl StandstillMonitor {
+    /// For a controller that begins at `now`.
+    pub(crate) fn new(now: Moment) -> Self {
+        Self(Arc::new(Inner {
+            noticed: watch::Sender::default(),
+            leader_heard: Mutex::new(now),
+            followed: Mutex::default(),
+            lost: Mutex::default(),
+            answered: Mutex::default(),
+        }))
+    }
+
+    /// The present standstill, now and at each change.
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<Noticed>> {
+        self.0.noticed.subscribe()
+    }
+
+    /// The present standstill.
+    pub(crate) fn noticed(&self) -> Option<Noticed> {
+        self.0.noticed.borrow().clone()
+    }
+
+    /// Whether there is one.
+    pub(crate) fn is_on(&self) -> bool {
+        self.0.noticed.borrow().is_some()
+    }
+
+    /// Returns once there is one.
+    pub(crate) async fn begun(&self) {
+        // Fails only when the controller ends.
+        _ = self.watch().wait_for(Option::is_some).await;
+    }
+
+    /// Notes that somebody leads: the leader sent something, or is this controller.
+    pub(crate) fn heard_leader(&self, now: Moment) {
+        *self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = now;
+    }
+
+    /// Notes that another node, which leads, sent something.
+    pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
+        self.heard_leader(now);
+        let mut followed = self.0.followed.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = followed.replace((leader, now));
+        if before.is_some_and(|(node, heard)| node != leader && now.since(heard) > HANDOVER) {
+            *self.0.lost.lock().unwrap_or_else(PoisonError::into_inner) = before;
+        }
+    }
+
+    /// The leader that fell silent, from when people have to see that until its successor has decided on it.
+    pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
+        let (node, heard) = (*self.0.lost.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (UNHEARD..UNHEARD + SILENCE)
+            .contains(&now.since(heard))
+            .then_some(node)
+    }
+
+    /// The last other node that led, and when this controller last heard it do so.
+    pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
+        *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Publishes the result of a check, and logs when a standstill starts or ends.
+    pub(crate) fn publish(&self, noticed: Option<Noticed>) {
+        self.0.noticed.send_if_modified(|last| {
+            if last.is_some() != noticed.is_some() {
+                match &noticed {
+                    Some(noticed) => warn!("{}", noticed.standstill),
+                    None => info!("the bramble can be changed again"),
+                }
+            }
+            let has_changed = *last != noticed;
+            *last = noticed;
+            has_changed
+        });
+    }
+
+    /// Records that `node` responded to a probe.
+    pub(crate) fn record_answer(&self, node: NodeId, now: Moment) {
+        let mut answered = self.0.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answered.insert(node, now);
+    }
+
+    /// How long `node` has not answered; only of use while this controller asks around.
+    pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
+        let answered = self.0.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        now.since(answered.get(&node).copied().unwrap_or_default())
+    }
+
+    /// How long nobody has led, as far as this controller heard.
+    pub(crate) fn leader_silence(&self, now: Moment) -> Duration {
+        now.since(*self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}

@@ -1,0 +1,66 @@
+//! Streams uploads, such as image archives and update files, to a node without storing them on the way.
+
+use api::NodeId;
+use axum::body::Bytes;
+use futures_util::{Stream, TryStreamExt as _};
+use http::{Request, StatusCode, header};
+use http_body::Frame;
+use http_body_util::{BodyExt, Limited, StreamBody};
+use transport::{BoxError, Client, Peer};
+
+use super::Bramble;
+use crate::http::ApiError;
+
+/// Longest answer of a node that is read.
+const MAX_BYTES: usize = 1 << 20;
+
+/// A request that sends `data`, of `length` bytes if that is known, while it arrives.
+pub(crate) fn upload(
+    path: &'static str,
+    length: Option<u64>,
+    data: impl Stream<Item = Result<Bytes, BoxError>> + Send + 'static,
+) -> Request<transport::Body> {
+    let data = StreamBody::new(data.map_ok(Frame::data));
+    let mut request = Request::post(path)
+        .body(transport::Body::other(data))
+        .expect("a constant path");
+    if let Some(length) = length {
+        request
+            .headers_mut()
+            .insert(header::CONTENT_LENGTH, length.into());
+    }
+    request
+}
+
+/// The answer of `node` to `request`; an error with its words if it refuses.
+pub(crate) async fn ask_node(
+    bramble: &Bramble,
+    bulk: &Client,
+    node: NodeId,
+    request: Request<transport::Body>,
+) -> Result<Bytes, ApiError> {
+    let address = bramble.state().node(node).map(|node| node.facts.address);
+    let lost = || {
+        let name = bramble.state().node_name(node);
+        let words = format!("the connection to {name} broke; try again");
+        ApiError::with_status(StatusCode::BAD_GATEWAY, words)
+    };
+    let peer = Peer {
+        id: node,
+        address: address.ok_or_else(lost)?,
+    };
+    let answer = bulk.request(peer, request).await.map_err(|_| lost())?;
+    let (parts, body) = answer.into_parts();
+    let bytes = Limited::new(body, MAX_BYTES)
+        .collect()
+        .await
+        .map_err(|_| lost())?;
+    let bytes = bytes.to_bytes();
+    match parts.status.is_success() {
+        true => Ok(bytes),
+        false => Err(ApiError::with_status(
+            parts.status,
+            String::from_utf8_lossy(&bytes).into_owned(),
+        )),
+    }
+}

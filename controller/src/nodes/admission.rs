@@ -1,0 +1,208 @@
+//! Lets users admit or refuse the nodes that are waiting to join.
+
+use api::{NodeId, v1};
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+};
+use cluster::{
+    NodeAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
+};
+use http::StatusCode;
+
+use super::{Nodes, WaitingNodes, joining::admit_action, manage::replace_node};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        get("/api/v1/waiting", ViewNodes, list)
+            .doc(Tag::Nodes, "List the nodes that are waiting to be admitted"),
+        post("/api/v1/waiting/admit", ChangeNodes, admit_all).doc(Tag::Nodes, "Admit all waiting nodes"),
+        post("/api/v1/waiting/{id}/admit", ChangeNodes, admit).doc(Tag::Nodes, "Admit a node"),
+        post("/api/v1/waiting/{id}/replace", ChangeNodes, admit_in_place).doc(
+            Tag::Nodes,
+            "Admit a node to replace the unreachable node that had the same board",
+        ),
+        post("/api/v1/waiting/{id}/refuse", ChangeNodes, refuse).doc(Tag::Nodes, "Refuse a node permanently"),
+    ]
+}
+
+/// GET `/api/v1/waiting`: nodes that wait to be admitted, the longest waiting first.
+async fn list(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+) -> Json<Vec<v1::WaitingNode>> {
+    Json(waiting_nodes.list(&bramble.state()))
+}
+
+/// POST `/api/v1/waiting/{id}/admit`: admits a node.
+async fn admit(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(id): Path<NodeId>,
+) -> Result<StatusCode, V1Error> {
+    admit_node(&bramble, &waiting_nodes, &user, id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// POST `/api/v1/waiting/{id}/refuse`: refuses a node for good.
+async fn refuse(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(id): Path<NodeId>,
+) -> Result<StatusCode, V1Error> {
+    refuse_node(&bramble, &waiting_nodes, &user, id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// POST `/api/v1/waiting/{id}/replace`: admits a node as the replacement of the silent one with the same board.
+async fn admit_in_place(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(id): Path<NodeId>,
+) -> Result<StatusCode, V1Error> {
+    admit_node(&bramble, &waiting_nodes, &user, id).await?;
+    replace_node(&bramble, &user, id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// POST `/api/v1/waiting/admit`: admits all nodes that wait at this moment, except those that were removed before.
+/// Nodes that disconnected meanwhile are skipped; errors are reported after all nodes have been tried.
+async fn admit_all(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Result<StatusCode, V1Error> {
+    let waiting = waiting_nodes.list(&bramble.state());
+    admit_each(waiting, |id| admit_node(&bramble, &waiting_nodes, &user, id)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn admit_each<F: Future<Output = Result<(), ApiError>>>(
+    waiting: Vec<v1::WaitingNode>,
+    admit: impl Fn(NodeId) -> F,
+) -> Result<(), ApiError> {
+    let mut refused = Vec::new();
+    for node in waiting.into_iter().filter(|node| !node.removed) {
+        if let Err(error) = admit(node.id).await {
+            let (status, words) = error.into_parts();
+            // It will send another join request when it is back.
+            if status != StatusCode::NOT_FOUND {
+                refused.push((status, format!("{}: {words}", node.name)));
+            }
+        }
+    }
+    let Some((status, _)) = refused.first() else {
+        return Ok(());
+    };
+    let words: Vec<_> = refused.iter().map(|(_, words)| words.as_str()).collect();
+    Err(ApiError::with_status(*status, words.join("; ")))
+}
+
+/// Admits a waiting node.
+async fn admit_node(
+    bramble: &Bramble,
+    waiting_nodes: &WaitingNodes,
+    user: &str,
+    node: NodeId,
+) -> Result<(), ApiError> {
+    let Some(facts) = waiting_nodes.facts(node) else {
+        return Err(ApiError::not_found(
+            "no such node is waiting: it may be off or already admitted; look at the list again",
+        ));
+    };
+    bramble.change(user, admit_action(node, facts)).await?;
+    Ok(())
+}
+
+/// Refuses a waiting node for good.
+async fn refuse_node(
+    bramble: &Bramble,
+    waiting_nodes: &WaitingNodes,
+    user: &str,
+    node: NodeId,
+) -> Result<(), ApiError> {
+    let Some(facts) = waiting_nodes.facts(node) else {
+        return Err(ApiError::not_found(
+            "no such node is waiting; look at the list again",
+        ));
+    };
+    let action = NodeAction::RefuseNode {
+        id: node,
+        name: facts.name,
+    };
+    bramble.change(user, action).await?;
+    waiting_nodes.forget(node);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    fn waits(number: u128, removed: bool) -> v1::WaitingNode {
+        v1::WaitingNode {
+            id: NodeId::from_number(number),
+            name: format!("pi-{number}"),
+            board: "Raspberry Pi 4 Model B".to_owned(),
+            memory_bytes: 1 << 30,
+            fingerprint: "k7q2-m9fd".to_owned(),
+            address: "192.168.1.20".to_owned(),
+            waiting_minutes: 1,
+            removed,
+            identifies: false,
+            replaces: None,
+        }
+    }
+
+    /// Admits nodes 1 to 6, of which 3 was removed before; `answers` are for those that cannot be admitted. Returns
+    /// which nodes were tried.
+    async fn admitted(
+        answers: &[(u128, StatusCode)],
+    ) -> (Vec<NodeId>, Result<(), (StatusCode, api::Message)>) {
+        let asked = RefCell::new(Vec::new());
+        let waiting = (1..=6).map(|number| waits(number, number == 3)).collect();
+        let outcome = admit_each(waiting, |id| {
+            asked.borrow_mut().push(id);
+            let answer = answers
+                .iter()
+                .find(|(number, _)| NodeId::from_number(*number) == id);
+            let answer = answer.map_or(Ok(()), |(_, status)| {
+                Err(ApiError::with_status(*status, "not now"))
+            });
+            std::future::ready(answer)
+        });
+        let outcome = outcome.await.map_err(ApiError::into_parts);
+        (asked.into_inner(), outcome)
+    }
+
+    #[tokio::test]
+    async fn all_who_wait_are_let_in_past_those_that_are_gone_and_never_one_that_was_removed() {
+        let all: Vec<_> = [1, 2, 4, 5, 6].map(NodeId::from_number).into();
+        let gone = [(1, StatusCode::NOT_FOUND), (5, StatusCode::NOT_FOUND)];
+        assert_eq!(admitted(&gone).await, (all.clone(), Ok(())));
+        assert_eq!(admitted(&[]).await, (all, Ok(())));
+    }
+
+    #[tokio::test]
+    async fn what_stands_in_the_way_of_some_is_said_when_all_had_their_turn() {
+        let refused = [
+            (1, StatusCode::NOT_FOUND),
+            (2, StatusCode::CONFLICT),
+            (5, StatusCode::SERVICE_UNAVAILABLE),
+        ];
+        let (asked, outcome) = admitted(&refused).await;
+        assert_eq!(asked.len(), 5, "{asked:?}");
+        let words = "pi-2: not now; pi-5: not now".into();
+        assert_eq!(outcome, Err((StatusCode::CONFLICT, words)));
+    }
+}

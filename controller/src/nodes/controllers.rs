@@ -1,0 +1,79 @@
+//! Lets users choose how many controllers the bramble has, and which nodes run them.
+
+use api::v1;
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    NodeAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
+    nodes::autopilot::ControllerPreference,
+};
+use http::StatusCode;
+
+use super::{Nodes, list::find_node};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        put("/api/v1/nodes/{name}/controller", ChangeNodes, set_preference)
+            .doc(Tag::Nodes, "Set whether a node should be a controller")
+            .describe(|op| op.json_body::<v1::NewControllerPreference>()),
+        get("/api/v1/controllers", ViewNodes, count)
+            .doc(Tag::Nodes, "Get the configured number of controllers"),
+        put("/api/v1/controllers", ChangeNodes, set_count)
+            .doc(Tag::Nodes, "Set the number of controllers")
+            .describe(|op| op.json_body::<v1::Controllers>()),
+    ]
+}
+
+/// GET `/api/v1/controllers`: the number of controllers that a user set.
+async fn count(State(bramble): State<Bramble>) -> Json<v1::Controllers> {
+    let count = bramble.state().controllers_wanted();
+    Json(v1::Controllers { count })
+}
+
+/// PUT `/api/v1/controllers`: sets the number of controllers.
+async fn set_count(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::Controllers { count } = read_json(&body)?;
+    if count.is_some_and(|count| ![1, 3, 5].contains(&count)) {
+        return Err(ApiError::bad_request(
+            "count must be 1, 3 or 5, or absent for as many as fit: an even number survives no more than one less",
+        )
+        .into());
+    }
+    bramble
+        .change(&user, NodeAction::WantControllers { count })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// PUT `/api/v1/nodes/{name}/controller`: sets whether a node should be a controller.
+async fn set_preference(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::NewControllerPreference { preference: wish } = read_json(&body)?;
+    let wish = ControllerPreference::from_name(&wish).ok_or_else(|| {
+        ApiError::bad_request(format!("`wish` must be pinned, excluded or none, not `{wish}`"))
+    })?;
+    let id = find_node(&bramble, &name)?;
+    bramble
+        .change(
+            &user,
+            NodeAction::SetControllerPreference { id, preference: wish },
+        )
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,118 @@
+//! Configures the status lights, and blinks a light to identify its node.
+
+use std::time::Duration;
+
+use api::{NodeId, light::LightSettings, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    NodeAction, SettingsAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
+    leader::lights::LONGEST_IDENTIFY,
+    nodes::NodePhase,
+};
+use http::StatusCode;
+
+use super::{Nodes, WaitingNodes, list::find_node};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, put, read_json},
+    leader::Bramble,
+};
+
+/// How long a board identifies itself by default.
+const DEFAULT_DURATION: Duration = Duration::from_secs(60);
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        post("/api/v1/nodes/{name}/identify", ChangeNodes, identify)
+            .doc(Tag::Nodes, "Blink a node's status light")
+            .describe(|op| op.json_body::<v1::Identify>().optional_body()),
+        get("/api/v1/lights", ViewNodes, show).doc(Tag::Nodes, "Get the status light settings"),
+        put("/api/v1/lights", ChangeNodes, change)
+            .doc(
+                Tag::Nodes,
+                "Set the brightness and quiet hours of all status lights",
+            )
+            .describe(|op| op.json_body::<v1::NewLights>()),
+        post("/api/v1/waiting/{id}/identify", ChangeNodes, identify_waiting)
+            .doc(Tag::Nodes, "Blink a waiting node's status light")
+            .describe(|op| op.json_body::<v1::Identify>().optional_body()),
+    ]
+}
+
+/// POST `/api/v1/nodes/{name}/identify`: identifies a board by its light; the body may set the duration.
+async fn identify(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let duration = read_duration(&body)?;
+    let id = find_node(&bramble, &name)?;
+    let is_down = |state: &cluster::State| {
+        let node = state.nodes().get(&id);
+        node.is_some_and(|node| node.phase == NodePhase::Down)
+    };
+    if !duration.is_zero() && is_down(&bramble.state()) {
+        return Err(ApiError::conflict(format!(
+            "{name} does not answer, so its light cannot identify it: is it plugged in and on this network?"
+        ))
+        .into());
+    }
+    let until = (!duration.is_zero()).then(|| bramble.clock.wall().after(duration));
+    bramble.change(&user, NodeAction::Identify { id, until }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Reads the duration from the body.
+fn read_duration(body: &[u8]) -> Result<Duration, ApiError> {
+    let asked: v1::Identify = if body.is_empty() {
+        v1::Identify::default()
+    } else {
+        read_json(body)?
+    };
+    let duration = asked
+        .seconds
+        .map_or(DEFAULT_DURATION, |seconds| Duration::from_secs(seconds.into()));
+    match duration > LONGEST_IDENTIFY {
+        true => Err(ApiError::bad_request(
+            "a board identifies itself for 3600 seconds at most",
+        )),
+        false => Ok(duration),
+    }
+}
+
+/// POST `/api/v1/waiting/{id}/identify`: identifies a waiting node's board by its light; the body may set the
+/// duration.
+async fn identify_waiting(
+    State(waiting_nodes): State<WaitingNodes>,
+    Path(id): Path<NodeId>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    waiting_nodes.identify(id, read_duration(&body)?)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// GET `/api/v1/lights`: the settings of all lights.
+async fn show(State(bramble): State<Bramble>) -> Json<LightSettings> {
+    Json(bramble.state().lights())
+}
+
+/// PUT `/api/v1/lights`: changes the settings of all lights.
+async fn change(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let settings: LightSettings = read_json::<v1::NewLights>(&body)?.into();
+    if settings.brightness > 100 {
+        return Err(ApiError::bad_request("brightness is a percentage: 0 is dark, 100 is full").into());
+    }
+    bramble
+        .change(&user, SettingsAction::SetLights { settings })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

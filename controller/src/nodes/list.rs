@@ -1,0 +1,67 @@
+//! Shows nodes and their history, and finds a node by name.
+
+use std::sync::Arc;
+
+use api::{NodeId, v1};
+use axum::{
+    Json,
+    extract::{Path, State},
+};
+use cluster::{access::permissions::Permission::ViewNodes, views};
+
+use super::Nodes;
+use crate::{
+    http::{ApiError, Route, Tag, V1Error, get},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        get("/api/v1/nodes", ViewNodes, list).doc(Tag::Nodes, "List all nodes"),
+        get("/api/v1/nodes/{name}", ViewNodes, show)
+            .doc(Tag::Nodes, "Get a node and a plain-language description of it"),
+        get("/api/v1/nodes/{name}/history", ViewNodes, history)
+            .doc(Tag::Nodes, "Get a node's metrics for the last hour"),
+    ]
+}
+
+/// GET `/api/v1/nodes`: every node and its condition.
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Node>> {
+    let state = bramble.seen_state();
+    let memory = bramble.memory();
+    Json(views::nodes(&state, &memory))
+}
+
+/// GET `/api/v1/nodes/{name}`: a node, with all known facts in plain words.
+async fn show(
+    State(bramble): State<Bramble>,
+    Path(name): Path<String>,
+) -> Result<Json<v1::NodeInWords>, V1Error> {
+    let state = bramble.seen_state();
+    let nodes = views::nodes(&state, &bramble.memory());
+    let node = nodes.into_iter().find(|node| node.name == name);
+    let node = node.ok_or_else(|| ApiError::not_found(format!("no node {name} in this bramble")))?;
+    let about = views::about(&node);
+    Ok(Json(v1::NodeInWords { node, about }))
+}
+
+/// GET `/api/v1/nodes/{name}/history`: the last hour of a node.
+async fn history(
+    State(bramble): State<Bramble>,
+    Path(name): Path<String>,
+) -> Result<Json<v1::History<v1::NodeSample>>, V1Error> {
+    let id = find_node(&bramble, &name)?;
+    Ok(Json(bramble.memory().history.node(id)))
+}
+
+/// Returns the id of the node with this name, or a 404 error.
+pub(super) fn find_node(bramble: &Bramble, name: &str) -> Result<NodeId, ApiError> {
+    let state = bramble.state();
+    node_named(&state, name).ok_or_else(|| ApiError::not_found(format!("no node {name} in this bramble")))
+}
+
+/// The node with this name.
+fn node_named(state: &cluster::State, name: &str) -> Option<NodeId> {
+    let named = |(_, node): &(&NodeId, &Arc<cluster::nodes::Node>)| node.facts.name == name;
+    state.nodes().iter().find(named).map(|(id, _)| *id)
+}

@@ -1,0 +1,159 @@
+//! Removes, renames, replaces and cordons nodes, and grants functions access to their devices.
+
+use api::{Device, Devices, NodeId, devices::UnknownDevice, settings::is_host_name, v1};
+use axum::{
+    Extension,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{Action, NodeAction, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
+use http::StatusCode;
+
+use super::{Nodes, list::find_node, members::remove_controller};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, post, put, read_json},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Nodes>> {
+    vec![
+        delete("/api/v1/nodes/{name}", ChangeNodes, remove).doc(Tag::Nodes, "Remove a node"),
+        put("/api/v1/nodes/{name}/name", ChangeNodes, rename)
+            .doc(Tag::Nodes, "Rename a node")
+            .describe(|op| op.json_body::<v1::NewName>()),
+        post("/api/v1/nodes/{name}/replace", ChangeNodes, replace).doc(
+            Tag::Nodes,
+            "Let a node replace the unreachable node that had the same board",
+        ),
+        post("/api/v1/nodes/{name}/cordon", ChangeNodes, cordon)
+            .doc(Tag::Nodes, "Cordon a node, so that no new replicas start on it"),
+        post("/api/v1/nodes/{name}/uncordon", ChangeNodes, uncordon)
+            .doc(Tag::Nodes, "Uncordon a node and stop draining it"),
+        put("/api/v1/nodes/{name}/devices", ChangeNodes, allow_devices)
+            .doc(Tag::Nodes, "Set which of a node's devices functions can use")
+            .describe(|op| op.json_body::<v1::AllowDevices>()),
+    ]
+}
+
+/// DELETE `/api/v1/nodes/{name}`: removes a node from the bramble.
+async fn remove(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    let id = find_node(&bramble, &name)?;
+    remove_controller(&bramble, id).await?;
+    bramble.change(&user, NodeAction::RemoveNode { id }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// PUT `/api/v1/nodes/{name}/name`: renames a node.
+async fn rename(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let wanted: v1::NewName = read_json(&body)?;
+    if !is_host_name(&wanted.name) {
+        return Err(ApiError::bad_request(
+            "use lower case letters, digits and hyphens, at most 63, such as window-left",
+        )
+        .into());
+    }
+    if !bramble.state().is_node_name(&wanted.name) {
+        return Err(ApiError::bad_request(
+            "this name is reserved for the bramble itself or for every computer: choose another",
+        )
+        .into());
+    }
+    let id = find_node(&bramble, &name)?;
+    let name = wanted.name;
+    bramble.change(&user, NodeAction::NameNode { id, name }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// POST `/api/v1/nodes/{name}/replace`: makes a node the replacement of the silent one with the same board.
+async fn replace(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    let id = find_node(&bramble, &name)?;
+    replace_node(&bramble, &user, id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Makes a node whose card was flashed anew the replacement of the one that it was: the old identity never comes
+/// back.
+pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> Result<(), ApiError> {
+    let old = {
+        let state = bramble.state();
+        // People are asked as soon as they see that the old one is silent.
+        let seen = state.as_seen(&bramble.silent(&state), true);
+        let node = seen
+            .node(id)
+            .ok_or_else(|| ApiError::not_found("no such node in this bramble"))?;
+        seen.formerly(id, &node.facts).map(|(old, _)| old)
+    };
+    let Some(old) = old else {
+        return Err(ApiError::conflict(
+            "no silent node of this bramble has the same board: there is nothing to replace",
+        ));
+    };
+    // It may have been silent for a moment only.
+    let phase = NodePhase::Down;
+    let marked = Action::Node(NodeAction::MarkNode { id: old, phase });
+    bramble.propose_and_log(marked).await;
+    remove_controller(bramble, old).await?;
+    bramble.change(user, NodeAction::ReplaceNode { id, old }).await?;
+    Ok(())
+}
+
+async fn set_cordon(
+    bramble: &Bramble,
+    user: &str,
+    name: &str,
+    cordoned: bool,
+) -> Result<StatusCode, V1Error> {
+    let id = find_node(bramble, name)?;
+    bramble.change(user, NodeAction::Cordon { id, cordoned }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// POST `/api/v1/nodes/{name}/cordon`: stops placing new replicas on a node.
+async fn cordon(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    set_cordon(&bramble, &user, &name, true).await
+}
+
+/// POST `/api/v1/nodes/{name}/uncordon`: places replicas on it again.
+async fn uncordon(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    set_cordon(&bramble, &user, &name, false).await
+}
+
+/// PUT `/api/v1/nodes/{name}/devices`: sets the devices of a node that functions may use; all others are revoked.
+async fn allow_devices(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::AllowDevices { allow } = read_json(&body)?;
+    let devices = allow.iter().map(|device| device.parse::<Device>());
+    let devices: Devices = devices
+        .collect::<Result<_, UnknownDevice>>()
+        .map_err(|unknown| ApiError::bad_request(unknown.to_string()))?;
+    let id = find_node(&bramble, &name)?;
+    bramble
+        .change(&user, NodeAction::AllowDevices { id, devices })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,98 @@
+//! Starts an update: streams the file to a node, which verifies and stores it, and then proposes the new version.
+
+use std::{future::ready, io::Read as _};
+
+use api::{
+    NodeId,
+    updates::{Manifest, UPDATE_PATH, Version},
+};
+use axum::body::Bytes;
+use cluster::{
+    UpdateAction,
+    updates::{self, UpdateChange},
+};
+use flate2::read::GzDecoder;
+use futures_util::{Stream, StreamExt as _, stream};
+use http::Request;
+use transport::{BoxError, Client};
+
+use crate::{
+    http::ApiError,
+    leader::{Bramble, ask_node, upload},
+};
+
+/// More than what an update file's version takes at its beginning.
+const HEAD_BYTES: usize = 4096;
+
+/// What precedes a file in a tar archive.
+const TAR_HEADER_BYTES: usize = 512;
+
+/// Begins to bring the version in an update file to all nodes. One that is no newer than what runs is refused as soon as
+/// the file has begun.
+pub(super) async fn start_update(
+    bramble: &Bramble,
+    bulk: &Client,
+    user: &str,
+    length: Option<u64>,
+    mut file: impl Stream<Item = Result<Bytes, BoxError>> + Send + Unpin + 'static,
+) -> Result<Version, ApiError> {
+    let mut head = Vec::new();
+    while head.len() < HEAD_BYTES
+        && let Some(piece) = file.next().await
+    {
+        let piece = piece.map_err(|_| ApiError::bad_request("the file broke off: send it again"))?;
+        head.extend_from_slice(&piece);
+    }
+    version_in(&head).map_or(Ok(()), |version| check_update(bramble, version))?;
+    let file = stream::once(ready(Ok(Bytes::from(head)))).chain(file);
+    let request = upload(UPDATE_PATH, length, file);
+    start_update_from(bramble, bulk, user, bramble.id, request).await
+}
+
+/// Has the node `source` keep an update file by this request, and begins to bring its version to all nodes.
+pub(super) async fn start_update_from(
+    bramble: &Bramble,
+    bulk: &Client,
+    user: &str,
+    source: NodeId,
+    request: Request<transport::Body>,
+) -> Result<Version, ApiError> {
+    let kept = ask_node(bramble, bulk, source, request).await?;
+    let version = Version::of(&String::from_utf8_lossy(&kept));
+    check_update(bramble, version)?;
+    let change = UpdateChange::Start { version, source };
+    bramble
+        .change(user, UpdateAction::ChangeUpdate { change })
+        .await?;
+    Ok(version)
+}
+
+fn check_update(bramble: &Bramble, version: Version) -> Result<(), ApiError> {
+    updates::check(&bramble.state(), version).map_err(ApiError::conflict)
+}
+
+/// The version that an update file claims at its beginning; nobody has checked that yet.
+fn version_in(head: &[u8]) -> Option<Version> {
+    let mut text = Vec::new();
+    // It ends within the archive, which is an error.
+    _ = GzDecoder::new(head)
+        .take(TAR_HEADER_BYTES as u64 * 2)
+        .read_to_end(&mut text);
+    let manifest = str::from_utf8(text.get(TAR_HEADER_BYTES..)?).ok()?;
+    Manifest::version_in(manifest.lines().next()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use fixtures::update::UpdateFile;
+
+    use super::*;
+
+    #[test]
+    fn the_version_of_a_long_file_is_known_from_its_beginning() {
+        let file = UpdateFile::new("0.6.0", &"a long program ".repeat(10_000)).pack();
+        let version = version_in(&file[..HEAD_BYTES.min(file.len() / 2)]);
+        assert_eq!(version.unwrap().to_string(), "0.6.0");
+        assert_eq!(version_in(b"hello"), None);
+    }
+}
