@@ -19,7 +19,7 @@ use tokio::{
 /// More connections than a node keeps.
 const IDLE: usize = 10_000;
 
-/// How much clients may make a node's memory grow, at most (docs/reference/openfaas.md, "Limits").
+/// How much clients may make a node's memory grow, at most (docs/reference/ports-and-limits.md).
 const BOUND: u64 = 200 << 20;
 
 /// What greedy clients do again and again.
