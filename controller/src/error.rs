@@ -36,7 +36,7 @@ impl ControllerError {
         matches!(self, Self::Open(OpenError::Store { source, .. }) if source.is_damage())
     }
 
-    /// Whether a newer version of this program would go on.
+    /// Returns whether a newer version of Bramble would not have this error.
     pub fn is_outdated(&self) -> bool {
         match self {
             Self::Outdated(_) => true,

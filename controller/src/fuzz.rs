@@ -1,4 +1,4 @@
-//! Opens private parsers to the `fuzz` crate.
+//! Exposes private parsers to the `fuzz` crate.
 
 pub use crate::{
     backup::fuzz::{read_backup, seal_backup},

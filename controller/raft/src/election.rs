@@ -1,11 +1,11 @@
-//! Keeps slow cards from drawing out an election, or wasting it.
+//! Stops slow cards from prolonging or wasting an election.
 //!
-//! By itself, openraft writes a candidate's vote and only then asks the voters, who write theirs. It drops an answer that
-//! takes longer than the shortest election timeout, and the time for both writes counts towards the next election. So one
-//! stalled sync costs a whole round. Here, the voters are asked *while* the candidate writes, and Raft goes on when they
-//! have answered: its own request is then granted without the disk.
+//! By default, openraft writes a candidate's vote before it asks the voters, who then write theirs. It drops responses that take
+//! longer than the shortest election timeout, and both writes use up the time until the next election, so one stalled sync costs
+//! a whole round. This module asks the voters *while* the candidate writes. Raft continues once they have responded, and its own
+//! request is then granted without a disk write.
 //!
-//! This only changes when things happen. Raft never sees the early answers, and counts no vote before it is durable.
+//! Only the timing changes. Raft never sees the early responses, and never counts a vote before it is durable.
 
 use std::{
     collections::BTreeSet,
@@ -47,7 +47,7 @@ pub(crate) struct Elections<M: Machine> {
     peers: Arc<dyn Peers>,
     /// How long the winner of an election may take to make itself known, once the votes are durable.
     grace: Duration,
-    /// Tells the voters; set once Raft runs.
+    /// Provides the set of voters. It is set once Raft is running.
     metrics: OnceLock<WatchReceiverOf<Types<M>, RaftMetrics<Types<M>>>>,
     stands: AtomicBool,
     /// The highest candidate or leader that has called.

@@ -1,4 +1,4 @@
-//! The replicated state that all controllers agree on, and store on their cards.
+//! The replicated state that all controllers agree on and store on their cards.
 //!
 //! ```text
 //!            propose ┐                                     ┌► watch
@@ -11,11 +11,11 @@
 //! - [`machine`]: applying committed commands, publishing the state, snapshots
 //! - [`network`]: the calls between members, over any implementation of [`Peers`]
 //! - [`RaftHandle`]: `propose` and `watch`
-//! - `election`: what keeps slow cards from drawing out an election
+//! - `election`: stops slow cards from prolonging an election
 //! - `succession`: the state that a damaged or abandoned log passes on to its successor
-//! - `recovery`: a new store of one voter, after the majority was lost for good
+//! - `recovery`: a new store with one voter, after permanent loss of quorum
 //!
-//! Generic over the [`Machine`]; the bramble's own is in `cluster`. An idle member writes nothing.
+//! The crate is generic over the [`Machine`], and [`Raft`] uses `cluster::State`. An idle member writes nothing.
 
 mod election;
 mod handle;

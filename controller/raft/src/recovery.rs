@@ -1,9 +1,9 @@
-//! Goes on from the copy of one controller, after the majority of them was lost for good.
+//! Creates a new store from one controller's copy after permanent loss of quorum.
 //!
-//! The new store has one voter, and the state of the old one with every entry that is there. Its terms belong to a later
-//! *era*, which is the upper half of each term: members do not listen to those of an earlier one
-//! ([`RaftHandle::handle`](super::RaftHandle::handle)). So the lost controllers may return at any time, and even elect a leader
-//! among themselves: they change nothing here, and cannot take over.
+//! The new store has one voter, and the old store's state with all its entries applied. Its terms belong to a later *era*, which
+//! is the upper half of a term. Members ignore members of an earlier era ([`RaftHandle::handle`](super::RaftHandle::handle)). The
+//! lost controllers can therefore return at any time, and even elect a leader among themselves, without affecting the recovered
+//! bramble.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -31,7 +31,7 @@ pub(super) fn era(term: u64) -> u64 {
 /// Creates on the empty disk `next` the store of a bramble whose only controller is `node`, from the one on `last`. `change`
 /// makes the last change of the state, and returns the era, which has to be later than any before.
 ///
-/// Entries count also where `last` does not say that they were committed: some were, with this controller's help.
+/// Entries are applied even if `last` does not mark them as committed, because some were committed with this controller's help.
 ///
 /// # Errors
 /// [`StoreError`] if `last` is damaged, or one of the disks reports an error.

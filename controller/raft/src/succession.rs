@@ -1,14 +1,13 @@
-//! Starts a new log for a controller whose old log is gone, without breaking its promises to the others.
+//! Starts a new log for a controller that has lost its old one, without breaking its promises to the other members.
 //!
-//! Raft relies on its members' promises: their votes, and the entries they acknowledged. A controller that began with
-//! an empty log, because it was none for a while or because its card is damaged, would break both, and so lose
-//! entries that were committed with its help. Therefore a new log begins with the vote and the last entry of its
-//! predecessor; until it reaches that entry, its node is only a learner: it neither votes nor stands for election. To
-//! the others, it behaves as if it still had the old log.
+//! Raft relies on members keeping their votes and the entries they acknowledged. A controller that restarted with an empty log,
+//! after a period as an ordinary node or after card damage, could lose entries that were committed with its help. A new log
+//! therefore starts with its predecessor's vote and last log id. Until it reaches that entry, the node is a learner that neither
+//! votes nor stands for election. To the others, it behaves as if it still had the old log.
 //!
-//! The remains of a damaged log do not tell all promises. Then the vote is for a term that cannot have been reached:
-//! the others elect a new leader, which has every committed entry, and the node stops being a learner with an entry
-//! of that leader.
+//! A damaged log may not reveal all its promises. In that case the new log votes for a term that cannot have been reached. The
+//! others then elect a new leader, which has every committed entry, and the node stops being a learner when it receives an entry
+//! from that leader.
 
 use std::{collections::BTreeSet, sync::Arc};
 

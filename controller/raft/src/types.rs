@@ -35,8 +35,8 @@ pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {}
 
-/// A value inside another's stored form, in an envelope of its own: the layout of the log can keep its version while
-/// that of the commands changes. Only for what is replicated, and so read exactly.
+/// A value stored inside another, with a separate version envelope. This lets the command format change without changing the
+/// log's version. Use it only for replicated values, which are read strictly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enveloped<T>(pub T);
 

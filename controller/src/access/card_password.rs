@@ -1,7 +1,7 @@
-//! A new admin password from a card, for people who forgot theirs.
+//! Resets a forgotten admin password from a node's card.
 //!
-//! Every node sends the line `admin_password` of its `bramble.toml` to the leader when it starts. Any member may: whoever can write
-//! on its card has the join key as well. Each password counts once, and the state remembers which ones have.
+//! At startup, each node sends the `admin_password` from its `bramble.toml` to the leader. Any member may do this, because anyone
+//! who can write to its card also has the join key. Each password works only once, and the state records which have been used.
 
 use cluster::{
     AccessAction,
@@ -13,8 +13,8 @@ use sha2::{Digest as _, Sha256};
 use super::{auth::Auth, first_visit::ADMIN};
 use crate::{http::NodeRequest, leader::Bramble};
 
-/// The path of the request on the node-to-node port; the body is the password. The answer is 201 if it counts from now on, 200 if it
-/// has counted before, and 400 with the reason if it can never count.
+/// The path on the node-to-node port. The body is the password. The response is 201 if the password was set, 200 if it has been
+/// used before, and 400 with the reason if it is invalid.
 pub const CARD_PASSWORD_PATH: &str = "/v1/admin-password";
 
 /// Sets the admin password from a node's card, unless that password has been used before.

@@ -1,5 +1,5 @@
-//! Limits attempts to enter the code of the first visit or of a lesson: few for each address, so that one pupil who guesses
-//! locks nobody else out, and a limited number in total. Time is passed in.
+//! Rate-limits attempts to enter a first-visit code or a lesson code. There is a low limit per address, so that one pupil who
+//! guesses cannot lock others out, and a limit for all addresses together. Time is passed in.
 
 use std::{
     net::{IpAddr, Ipv6Addr},
@@ -15,8 +15,8 @@ const COUNTS_FOR: Duration = Duration::from_secs(50);
 /// Attempts per address in that time: five at once, and then one every ten seconds on average.
 const TRIES: usize = 5;
 
-/// The same for the codes of lessons. A school's network may hide a whole class behind one address, and everybody mistypes a code once
-/// or twice. At one a second, finding one of 2^14 codes takes some hours.
+/// Attempts per address for lesson codes. A school network may put a whole class behind one address, and most pupils mistype once
+/// or twice. At one attempt per second, guessing one of 2^14 codes takes hours.
 const TRIES_OF_CLASS: usize = 50;
 
 /// Attempts from all addresses in that time, which is also how many are remembered. At ten a second, finding one of
@@ -28,7 +28,7 @@ const TRIES_OF_ALL: usize = 500;
 pub struct Visitor(IpAddr);
 
 impl PartialEq for Visitor {
-    /// An IPv6 host can use any address of its network, so each network counts as one visitor.
+    /// An IPv6 host can use any address in its network, so each network is treated as one visitor.
     fn eq(&self, other: &Self) -> bool {
         let network = |address: IpAddr| match address {
             IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),
@@ -65,7 +65,7 @@ impl CodeRateLimiter {
         self.lets(visitor, now, TRIES, false)
     }
 
-    /// The same for the code of a lesson, which is known to be `right` or wrong. Right ones do not count.
+    /// Returns whether `visitor` may enter a lesson code. Codes that are `right` do not use up an attempt.
     pub(crate) fn lets_enter(&self, visitor: Visitor, now: Instant, right: bool) -> bool {
         self.lets(visitor, now, TRIES_OF_CLASS, right)
     }

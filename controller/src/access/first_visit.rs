@@ -23,7 +23,7 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// POST `/api/v1/first-visit`: chooses the admin password, once. Public, but needs the code.
+/// This route is public, because the first-visit code authorises the request.
 async fn first_visit(
     State(bramble): State<Bramble>,
     State(limiter): State<CodeRateLimiter>,

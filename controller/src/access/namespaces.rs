@@ -1,6 +1,6 @@
-//! `/api/v1/namespaces`: quota and use of a namespace, and what its functions reach.
+//! Shows and changes a namespace's quota, usage and network access.
 //!
-//! Not here: creating, listing and removing namespaces, which OpenFaaS clients do ([`openfaas`]).
+//! Namespaces are created, listed and removed through the OpenFaaS API ([`openfaas`]).
 
 pub(super) mod openfaas;
 
@@ -85,7 +85,6 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
     }
 }
 
-/// GET `/api/v1/namespaces`: all of them, by name.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Namespace>> {
     let state = bramble.state();
     let (all, overview) = (state.namespaces().into_iter(), Overview::of(&state));
@@ -95,7 +94,6 @@ async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Namespace>> {
     )
 }
 
-/// GET `/api/v1/namespaces/{name}`: its limits, and what its functions take.
 async fn show(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,
@@ -105,7 +103,6 @@ async fn show(
     Ok(Json(view(&state, &Overview::of(&state), name, found)))
 }
 
-/// PUT `/api/v1/namespaces/{name}`: changes its limits, or what its functions reach.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

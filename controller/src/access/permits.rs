@@ -1,4 +1,4 @@
-//! Limits something that is held in the leader's memory, for each owner and in total.
+//! Limits the use of a resource in the leader's memory, per owner and in total.
 
 use std::{
     collections::BTreeMap,

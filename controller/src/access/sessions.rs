@@ -1,4 +1,4 @@
-//! `/api/v1/sessions`: the open sessions of the portal. Users see and end their own, admins everybody's.
+//! Shows and ends portal sessions. Users manage their own sessions, and admins manage all.
 
 use api::{SessionId, v1};
 use axum::{
@@ -30,7 +30,7 @@ pub(crate) fn may_see(state: &cluster::State, user: &str, owner: &str) -> bool {
     user == owner || found.is_some_and(|user| user.role.may(Permission::ChangeUsers))
 }
 
-/// GET `/api/v1/sessions`: sessions, the newest first.
+/// Lists sessions, newest first.
 async fn list(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -56,7 +56,6 @@ async fn list(
     Json(sessions.collect())
 }
 
-/// DELETE `/api/v1/sessions/{id}`: ends a session.
 async fn end(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -73,7 +72,6 @@ async fn end(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// GET `/api/v1/session`: the signed-in user and their permissions.
 async fn current(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,4 +1,4 @@
-//! `/api/v1/tokens`: with which programs sign in. Users see and remove their own, admins everybody's.
+//! Manages the tokens that programs sign in with. Users manage their own tokens, and admins manage all.
 
 use api::{SessionId, Timestamp, v1};
 use axum::{
@@ -39,7 +39,7 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// GET `/api/v1/tokens`: tokens, without what they are themselves.
+/// Lists tokens without their secret values.
 async fn list(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -59,7 +59,7 @@ async fn list(
     Json(tokens.collect())
 }
 
-/// POST `/api/v1/tokens`: creates a token, which is in this answer and nowhere else.
+/// Creates a token. Its value appears only in this response.
 async fn create(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -75,7 +75,7 @@ async fn create(
     }
     let created = bramble.clock.wall();
     let asked = days.map(|days| end(created, days)).transpose()?;
-    // Whoever finds a token could otherwise keep what it opens.
+    // A new token must not outlive the one that created it, or a stolen token could be extended forever.
     let present = auth.token_in(&headers);
     let expires = asked
         .into_iter()
@@ -118,7 +118,6 @@ fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
     })
 }
 
-/// DELETE `/api/v1/tokens/{id}`: removes a token.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,4 +1,4 @@
-//! `/api/v1/users`: users, their roles and passwords.
+//! Manages users, their roles and their passwords.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,7 @@ fn role(text: &str) -> Result<Role, ApiError> {
     })
 }
 
-/// Checks the name of a new user. It is a part of URLs, of Basic authentication, and of what the activity list tells.
+/// Validates a new user's name, which appears in URLs, Basic credentials and the activity list.
 fn check_name(name: &str) -> Result<(), ApiError> {
     let is_letter = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let is_allowed = |letter: u8| is_letter(letter) || matches!(letter, b'.' | b'-' | b'_' | b'@');
@@ -107,7 +107,6 @@ async fn save(
     bramble.change(by, action).await.map(drop)
 }
 
-/// GET `/api/v1/users`: every user.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::User>> {
     let state = bramble.state();
     let user = |(name, user): (&String, &User)| v1::User {
@@ -119,7 +118,6 @@ async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::User>> {
     Json(state.users().iter().map(user).collect())
 }
 
-/// POST `/api/v1/users`: adds a user.
 async fn create(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -148,7 +146,7 @@ async fn create(
     Ok(StatusCode::CREATED)
 }
 
-/// Namespaces for another role would have no effect, which nobody means.
+/// Rejects namespaces for roles other than deployer, where they would silently have no effect.
 fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result<(), ApiError> {
     match namespaces {
         Some(_) if role != Role::Deployer => Err(ApiError::bad_request(format!(
@@ -158,7 +156,6 @@ fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result
     }
 }
 
-/// PUT `/api/v1/users/{name}`: changes a user's password, role or namespaces.
 async fn change(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -196,7 +193,7 @@ async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// DELETE `/api/v1/users/{name}`: removes a user, with their sessions and tokens.
+/// Removes a user together with their sessions and tokens.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
@@ -221,8 +218,8 @@ async fn check_old(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> R
     }
 }
 
-/// PUT `/api/v1/session/password`: users change their own password. It ends their sessions and tokens; one who is signed in to the
-/// portal stays signed in there, in a new session.
+/// Changes the user's own password, which ends their sessions and revokes their tokens. A user who is signed in to the portal
+/// gets a new session.
 async fn change_own_password(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -234,11 +231,11 @@ async fn change_own_password(
     check_old(&auth, &headers, &user, &old).await?;
     let hash = hash(&auth, &headers, new).await?;
     let _no_other_change = auth.changing.lock().await;
-    // Somebody else may have changed it before that.
+    // The password may have changed while we waited for the lock.
     check_old(&auth, &headers, &user, &old).await?;
     save(&bramble, &user, &user, |user| user.password_hash = hash).await?;
     let session = match auth.session_in(&headers) {
-        // Without a leader, the user has to sign in again: the password is changed all the same.
+        // If there is no leader, the user must sign in again, but the password has still been changed.
         Some(_) => auth.open_session(&user, &headers).await.ok(),
         None => None,
     };

@@ -1,13 +1,13 @@
-//! The file of a backup, sealed with a key that is made of a passphrase. Pure, but for random numbers.
+//! The backup file format, encrypted with a key derived from a passphrase. Pure, except for random numbers.
 //!
 //! ```text
 //! bramble backup 1a2b3c4d               with the checksum of the next line
-//! {"v":1,"body":{"name":…,"salt":…}}    what everybody can read (`api::backup::Header`)
+//! {"v":1,"body":{"name":…,"salt":…}}    not encrypted (`api::backup::Header`)
 //! [length][sealed piece] …              the content, in pieces; the last one is marked
 //! ```
 //!
-//! A piece is sealed with ChaCha20-Poly1305, under a key of this file alone. Its number, whether it is the last one, and the header are
-//! authenticated with it. So a wrong passphrase, a file that was cut off, and one that was altered are told apart.
+//! Each piece is encrypted with ChaCha20-Poly1305 under a key that is unique to the file. The piece's number, its last-piece flag
+//! and the header are authenticated with it. This distinguishes a wrong passphrase from a truncated or modified file.
 
 use std::io::{self, BufRead, Read};
 
@@ -26,7 +26,7 @@ use crate::leader::{VaultError, cipher_key};
 /// Most bytes of the content in one piece: what is in memory at once, beside a line.
 const PIECE: usize = 64 << 10;
 
-/// What sealing adds to a piece.
+/// The length of a piece's authentication tag.
 const TAG: usize = 16;
 
 /// Marks the length of the last piece.

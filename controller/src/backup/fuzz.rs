@@ -1,4 +1,4 @@
-//! Opens the backup reader to the `fuzz` crate, with a fixed key in place of a stretched passphrase.
+//! Exposes the backup reader to the `fuzz` crate, with a fixed key instead of one derived from a passphrase.
 
 use std::io::BufReader;
 

@@ -1,4 +1,4 @@
-//! `/api/v1/backup` and `/api/v1/restore`.
+//! The routes for creating and restoring backups, and for the backup settings.
 
 use std::io::BufReader;
 
@@ -91,7 +91,6 @@ async fn key(
     Ok(PassphraseKey { salt, key })
 }
 
-/// POST `/api/v1/backup`: a new backup.
 async fn create(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -124,12 +123,12 @@ async fn create(
 /// The query of `/api/v1/restore`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Confirmation {
-    /// Whether to add to a bramble that is in use; without it, the answer 428 tells what would happen.
+    /// Confirms restoring into a bramble that is in use. Without it, the response is 428 and describes what would be added.
     #[serde(default)]
     confirmed: bool,
 }
 
-/// POST `/api/v1/restore`: adds what a backup holds and this bramble lacks.
+/// Adds everything in the backup that this bramble does not have yet.
 async fn restore(
     State(auth): State<Auth>,
     State(backups): State<Backups>,
@@ -152,7 +151,7 @@ async fn restore(
     let file = backups.receive_backup(length, body).await?;
     let head = Head::read(&mut BufReader::new(&file))?;
     let key = key(&auth, &headers, &passphrase, head.salt()?).await?;
-    // Goes on if the client is gone: queued calls come back only together with their functions.
+    // Keeps running if the client disconnects, because queued calls are only restored together with their functions.
     let restored = tokio::spawn(async move { backups.restore(&user, file, key, confirmed).await });
     let restored = restored
         .await
@@ -160,7 +159,6 @@ async fn restore(
     Ok(Json(restored?))
 }
 
-/// GET `/api/v1/backup/settings`: backups to USB sticks, and what backups lack.
 async fn settings(State(bramble): State<Bramble>) -> Json<v1::BackupSettings> {
     let state = bramble.state();
     let last = |last: &SavedBackup| v1::LastBackup {
@@ -174,7 +172,6 @@ async fn settings(State(bramble): State<Bramble>) -> Json<v1::BackupSettings> {
     })
 }
 
-/// PUT `/api/v1/backup/settings`: switches backups to USB sticks on or off.
 async fn change_settings(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,

@@ -1,4 +1,4 @@
-//! Makes a backup, piece by piece while it is sent.
+//! Creates a backup and streams it piece by piece.
 
 use std::io;
 
@@ -27,7 +27,7 @@ use crate::{
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
 
-/// Pieces that wait for whoever takes the backup.
+/// The number of pieces buffered for the receiver.
 const WAITING: usize = 4;
 
 impl Backups {
@@ -67,7 +67,7 @@ impl Backups {
             // Nothing more comes.
             give.send(Bytes::new()).await.ok()
         };
-        // Ends early if nobody takes the backup any more.
+        // Stops early if the receiver disconnects.
         tokio::spawn(write);
         Ok((name, Body::from_stream(pieces(take))))
     }
@@ -95,7 +95,7 @@ impl Backups {
     }
 }
 
-/// Differs for other items. Nobody could guess a value by it: secrets are sealed in them.
+/// Returns a hash that changes when the items do. It reveals no secrets, because the items contain them only in encrypted form.
 async fn fingerprint(items: &[Item]) -> String {
     let mut hasher = Sha256::new();
     for item in items {
@@ -112,7 +112,7 @@ fn line(record: &Record) -> Zeroizing<Vec<u8>> {
     line
 }
 
-/// Sends a piece, if there is any; `None` if nobody takes it.
+/// Sends a piece unless it is empty. Returns `None` if the receiver has disconnected.
 async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
     match piece.is_empty() {
         true => Some(()),

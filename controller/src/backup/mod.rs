@@ -1,4 +1,4 @@
-//! Backups: everything that people made in a bramble, in one file that a passphrase opens.
+//! Backs up everything that users have created in a bramble to one file, encrypted with a passphrase.
 //!
 //! ```text
 //! state ─► cluster::backup::items ─► lines of JSON ─► file: sealed ─► a browser, a command, a node with a USB stick
@@ -6,7 +6,8 @@
 //!            queued calls with their requests                 restore: read whole, then `BackupAction::Restore`
 //! ```
 //!
-//! [`file`] is the format, [`make`] writes one, [`restore`] reads one, [`stick`] answers nodes that have a USB stick.
+//! [`file`] defines the format, [`make`] creates a backup, [`restore`] restores one, and [`stick`] serves nodes that have a USB
+//! stick.
 
 mod file;
 pub(crate) mod fuzz;
@@ -75,7 +76,7 @@ impl Backups {
 enum Record {
     /// The first one.
     About(About),
-    /// What the state has; no secret, and no key.
+    /// A part of the state that is neither a secret nor a key.
     Item(Item),
     /// A secret.
     Secret { name: SecretName, value: SecretBytes },
@@ -87,7 +88,7 @@ enum Record {
     Call { call: QueuedCall, request: Value },
 }
 
-/// What a backup is about.
+/// A backup's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct About {
     /// Name of the bramble.

@@ -1,4 +1,5 @@
-//! Restores a backup: reads all of the file first, asks before it changes a bramble that is in use, and then adds what is missing.
+//! Restores a backup. It reads the whole file first, asks for confirmation if the bramble is in use, and then adds what is
+//! missing.
 
 use std::{
     collections::BTreeSet,
@@ -40,7 +41,7 @@ const MAX_BYTES: u64 = 512 << 20;
 /// Longest line: a function with all its source code and keys, or the request of a queued call.
 const MAX_LINE: u64 = 16 << 20;
 
-/// Items go into one command until their lines have so many bytes; a longer one has a command of its own.
+/// The maximum size of the items in one command. A larger item is sent in a separate command.
 const PART: usize = 256 << 10;
 
 /// Pieces of the file that wait for the card.
@@ -49,7 +50,7 @@ const WAITING: usize = 4;
 /// Queued calls that are stored at the same time. Each may have a megabyte.
 const CALLS: usize = 16;
 
-/// How many names of things that stay are told.
+/// The maximum number of unchanged items that the confirmation lists by name.
 const NAMED: usize = 12;
 
 /// Reads the lines of a file, each with its length.
@@ -138,7 +139,7 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
     move |call| functions.contains(&call.function) && !queued.contains(&identity(call))
 }
 
-/// What somebody has to know before a bramble that is in use is changed.
+/// Returns the confirmation prompt for a bramble that is in use.
 fn question(changes: &Changes) -> String {
     let named: Vec<_> = changes.kept.iter().take(NAMED).map(String::as_str).collect();
     let more = match changes.kept.len().saturating_sub(NAMED) {
@@ -164,7 +165,8 @@ fn free(folder: &Path) -> io::Result<u64> {
     Ok(card.f_bavail.saturating_mul(card.f_frsize))
 }
 
-/// Refuses a file of this length, or of an unknown one, for which `free` bytes may be too little. Its queued calls are stored once more.
+/// Checks that `free` bytes are enough for a file of this length, or of the maximum length if it is unknown. It needs twice its
+/// size, because its queued calls are stored again.
 fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(MAX_BYTES).min(MAX_BYTES) * 2;
     match free < needed {
@@ -212,7 +214,7 @@ impl Backups {
             let piece = frame.into_data().unwrap_or_default();
             let begin = &piece[..piece.len().min(MAGIC.len())];
             if length == 0 && !MAGIC.as_bytes().starts_with(begin) {
-                // A film that somebody chose by mistake would fill the card.
+                // A video chosen by mistake would otherwise fill the card.
                 return Err(BadBackup::Other.into());
             }
             length += piece.len() as u64;
@@ -220,7 +222,7 @@ impl Backups {
                 let words = format!("a backup has {} MB at the most", MAX_BYTES >> 20);
                 return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words));
             }
-            // The other end says why it takes no more.
+            // The writer has failed, and reports its error below.
             if give.send(piece).await.is_err() {
                 break;
             }
@@ -273,7 +275,7 @@ impl Backups {
         let actions: Vec<_> = actions
             .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
             .collect();
-        // Whatever would be refused is found before anything changes.
+        // A dry run finds any refusal before anything changes.
         let mut trial = State::clone(&state);
         drop(state);
         for action in &actions {
@@ -348,7 +350,7 @@ impl Backups {
         is_missing: impl Fn(&QueuedCall) -> bool + Send + 'static,
     ) -> Result<(), ApiError> {
         let (give, take) = mpsc::channel::<(QueuedCall, Vec<u8>)>(CALLS);
-        // The file was read before, so that no error is left to tell.
+        // The file has already been validated, so errors can be ignored.
         spawn_blocking(move || {
             let records = records(&file, &key).into_iter().flatten();
             for (_, record) in records.map_while(Result::ok) {

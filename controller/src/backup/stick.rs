@@ -1,4 +1,4 @@
-//! Answers nodes that have a USB stick: with the present backup, if sticks are to have one.
+//! Serves the current backup to nodes that have a USB stick, if USB backups are enabled.
 
 use api::{
     backup::{ENDING, StickReport},
@@ -15,10 +15,10 @@ use crate::{
     leader::{Vault, VaultError},
 };
 
-/// What the key of these backups is sealed for.
+/// The purpose that the encrypted key for these backups is bound to.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 
-/// Answers the node `from`.
+/// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     let from = request.from;
     if request.http.method() == Method::GET {

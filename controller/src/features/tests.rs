@@ -40,7 +40,7 @@ use crate::{
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/routes.txt");
 
-/// What every handler answers here.
+/// The status that every stubbed handler returns.
 const REACHED: StatusCode = StatusCode::IM_A_TEAPOT;
 
 const PASSWORD: &str = "correct horse";

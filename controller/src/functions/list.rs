@@ -31,14 +31,12 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// GET `/api/v1/functions`: every function and its status.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::FunctionSummary>> {
     let state = bramble.seen_state();
     let memory = bramble.memory();
     Json(views::function_summaries(&state, &memory))
 }
 
-/// GET `/api/v1/functions/{namespace}/{name}`: a function, the placement of its replicas and the reasons.
 async fn show(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
@@ -66,7 +64,6 @@ async fn show(
         .ok_or_else(|| no_such_function(&name, &namespace))?)
 }
 
-/// GET `/api/v1/functions/{namespace}/{name}/history`: the last hour of a function.
 async fn history(
     State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,

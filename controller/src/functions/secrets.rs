@@ -1,4 +1,4 @@
-//! Sends nodes the secrets of the functions that they run, over the node-to-node port.
+//! Serves secrets on the node-to-node port to the nodes whose functions need them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Sends nodes the source code of the functions that they run, over the node-to-node port.
+//! Serves a function's source code on the node-to-node port to the nodes that run it.
 
 pub(crate) mod http;
 

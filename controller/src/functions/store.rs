@@ -1,4 +1,4 @@
-//! The function store, public like other stores: `/store.json` and the icons that it refers to.
+//! Serves the function store and its icons. Like other OpenFaaS stores, it is public.
 
 use std::sync::Arc;
 
@@ -27,7 +27,6 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// GET `/store.json`.
 async fn store(State(catalogue): State<Arc<Catalogue>>, headers: HeaderMap) -> Response {
     let origin = base_url(&headers);
     let headers = [
@@ -37,7 +36,6 @@ async fn store(State(catalogue): State<Arc<Catalogue>>, headers: HeaderMap) -> R
     (headers, Json(catalogue.store(&origin))).into_response()
 }
 
-/// GET `/store/icons/{name}.svg`.
 async fn icon(State(catalogue): State<Arc<Catalogue>>, Path(file): Path<String>) -> Response {
     let icon = file.strip_suffix(".svg").and_then(|name| catalogue.icon(name));
     match icon {

@@ -1,8 +1,8 @@
-//! The templates for new functions, public like other stores: `/templates.json`, and the repository that it refers to, which
-//! `faas-cli template pull` clones.
+//! Serves the public template store, and the git repository that `faas-cli template pull` clones.
 //!
-//! git's smart protocol, because the simple one knows no `--depth`. With a single commit it has three answers: the refs, "we have
-//! nothing in common", and all objects. A clone of depth 1 lacks nothing, since the commit has no parent.
+//! This implements git's smart protocol, because the dumb protocol does not support `--depth`. With a single commit, only three
+//! responses are needed: the refs, "nothing in common", and all objects. A shallow clone is complete, because the commit has no
+//! parent.
 
 mod repository;
 
@@ -63,13 +63,12 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// GET `/templates.json`.
 async fn list(headers: HeaderMap) -> Response {
     let repository = format!("{}/templates/bramble.git", base_url(&headers));
     let entry = |template: &Template| {
         json!({
             "template": template.name,
-            // Clients hide templates of other platforms than this one unless they are told otherwise.
+            // By default, clients hide templates for any other platform.
             "platform": "x86_64",
             "language": template.language,
             "source": "bramble",
@@ -82,7 +81,6 @@ async fn list(headers: HeaderMap) -> Response {
     ([(header::CACHE_CONTROL, "no-cache")], Json(entries)).into_response()
 }
 
-/// GET `/templates/bramble.git/info/refs`: what there is to clone.
 async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
     if query.is_none_or(|query| !query.contains("service=git-upload-pack")) {
         let words = "this repository can only be read, with `git clone`\n";
@@ -92,7 +90,6 @@ async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
     answer("application/x-git-upload-pack-advertisement", refs)
 }
 
-/// POST `/templates/bramble.git/git-upload-pack`: refs and objects.
 async fn fetch(headers: HeaderMap, body: Bytes) -> Response {
     let is_packed = headers
         .get(header::CONTENT_ENCODING)
@@ -135,7 +132,7 @@ fn lines(mut request: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// What a client reads first: the refs, or in version 2 what it may ask for.
+/// Returns the first response to a client: the refs, or the capabilities in protocol version 2.
 fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
     let lines = match version_2 {
         true => [line("version 2"), line("ls-refs"), line("fetch=shallow")].concat(),

@@ -1,9 +1,9 @@
-//! Headers that are added to the responses of all routes.
+//! Adds the headers that every response needs.
 
 use axum::{body::HttpBody as _, response::Response};
 use http::HeaderValue;
 
-/// Sandboxes every response without a policy of its own, and keeps reverse proxies from buffering streams.
+/// Sandboxes responses that have no content security policy, and stops reverse proxies from buffering streams.
 pub(super) async fn add(mut response: Response) -> Response {
     gateway::sandbox_data(response.headers_mut());
     if response.body().size_hint().exact().is_none() {

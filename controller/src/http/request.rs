@@ -18,7 +18,7 @@ pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, 
         .map_err(|error| ApiError::bad_request(format!("failed to unmarshal request: {error}")))
 }
 
-/// The store's own address in its content, if the request does not tell how the client reached it.
+/// The base URL for a request without a `Host` header.
 const DEFAULT_BASE_URL: &str = "http://bramble.local";
 
 /// The address at which the sender of a request with these headers reached this bramble. The node that took the request has

@@ -1,4 +1,4 @@
-//! Requests of functions, as their nodes pass them on, and what users see of the store: `/api/v1/functions/…/kv`.
+//! The routes that let users view and delete a function's stored values.
 
 use api::{FunctionName, v1};
 use axum::{
@@ -48,7 +48,6 @@ fn function(bramble: &Bramble, namespace: &str, name: &str) -> Result<FunctionNa
     }
 }
 
-/// GET `/api/v1/functions/{namespace}/{name}/kv`: the keys that the function keeps.
 async fn list(
     State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,
@@ -63,7 +62,6 @@ async fn list(
     Ok(Json(keys.collect()))
 }
 
-/// GET `/api/v1/functions/{namespace}/{name}/kv/{key}`: a value.
 async fn show(
     State(bramble): State<Bramble>,
     Path((namespace, name, key)): Path<(String, String, String)>,
@@ -84,7 +82,6 @@ fn no_such_key(function: &FunctionName, key: &str) -> ApiError {
     ApiError::not_found(format!("{function} keeps nothing under `{key}`"))
 }
 
-/// DELETE `/api/v1/functions/{namespace}/{name}/kv/{key}`: deletes a value.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -105,7 +102,6 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// DELETE `/api/v1/functions/{namespace}/{name}/kv`: deletes all that the function keeps.
 async fn clear(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,11 +1,11 @@
-//! The key-value store of functions, on the leader. `cluster::kv` decides what each write comes to.
+//! The key-value store for functions, which runs on the leader. `cluster::kv` computes the result of each write.
 //!
 //! ```text
-//! a function ─► its node recognises it ─► http ─┬─ reads ──► the state
-//!                                               └─ writes ─► gathered here ─► Raft ─► all their answers
+//! a function ─► its node identifies it ─► node ─┬─ reads ──► the state
+//!                                               └─ writes ─► gathered here ─► Raft ─► responses
 //! ```
 //!
-//! Writes that arrive while others are being stored are stored together afterwards: one sync of a card serves many.
+//! Writes that arrive during a commit are batched into the next one, so that they share one sync of the card.
 
 mod http;
 mod node;
@@ -53,7 +53,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// other does not wait.
 const AHEAD: Duration = Duration::from_secs(5);
 
-/// How often writes are planned anew because something else changed at the same moment.
+/// How often a batch is planned before giving up on concurrent changes.
 const ATTEMPTS: usize = 3;
 
 /// Why a request of a function is refused.
@@ -63,7 +63,7 @@ pub(crate) enum KvError {
     Request(StatusCode, String),
     #[error("{0}")]
     Refused(Refused),
-    /// Nothing was changed: whoever leads by now has to be asked again.
+    /// Nothing was changed. The request must be sent to the current leader.
     #[error("this controller does not lead")]
     NotLeading,
     #[error("nothing can be kept before these controllers are updated: {0}")]
@@ -82,7 +82,7 @@ struct Arrival {
     answer: oneshot::Sender<Answer>,
 }
 
-/// Takes writes in. Clones share it.
+/// The key-value store of one controller. Clones share the queue of writes.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyValueStore {
     bramble: Bramble,
@@ -137,7 +137,7 @@ impl KeyValueStore {
         outcome.await.unwrap_or_else(stopped)
     }
 
-    /// Makes writes together.
+    /// Commits a batch of writes.
     async fn commit(&self, allowances: &mut Allowances, writes: &[Write]) -> Result<Vec<Answer>, KvError> {
         for _ in 0..ATTEMPTS {
             let now = self.bramble.clock.now();
@@ -190,7 +190,7 @@ async fn gather(store: &KeyValueStore, mut receiver: mpsc::Receiver<Arrival>) {
         let answers = store.commit(&mut allowances, &writes).await;
         let answers = answers.unwrap_or_else(|error| vec![Err(error); writes.len()]);
         for (waiting, answer) in waiting.into_iter().zip(answers) {
-            // Who is gone does not hear it.
+            // The caller may have disconnected.
             _ = waiting.send(answer);
         }
         sleep(busy_until.duration_since(Instant::now()).saturating_sub(AHEAD)).await;

@@ -13,7 +13,7 @@ use percent_encoding::percent_decode_str;
 use super::{KV_ANSWER, KV_PREFIX, KeyValueStore, KvError};
 use crate::http::NodeRequest;
 
-/// Answers a request of a function that the node `from` recognised.
+/// Handles a function's request. The calling node has already identified the function.
 pub(super) async fn serve(store: KeyValueStore, request: NodeRequest) -> Response {
     let response = respond(&store, request.from, request.http).await;
     let mut response = response.unwrap_or_else(KvError::into_response);
@@ -24,7 +24,7 @@ pub(super) async fn serve(store: KeyValueStore, request: NodeRequest) -> Respons
 }
 
 async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) -> Result<Response, KvError> {
-    // Whoever reads finds what was written before, whichever controller took it.
+    // A read must see every earlier write, even one that another controller accepted.
     if !store.bramble.raft.is_latest().await {
         return Err(KvError::NotLeading);
     }

@@ -89,7 +89,7 @@ impl Bramble {
         self.state().node(node).map(|node| node.facts.address)
     }
 
-    /// The other nodes, as far as `which` chooses them.
+    /// Returns the other nodes that match `which`.
     pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
         let state = self.state();
         let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
@@ -101,7 +101,7 @@ impl Bramble {
         others.map(peer).collect()
     }
 
-    /// The leader's memory, for a few lines without waiting.
+    /// Locks the leader's memory. Hold the guard briefly, and never across an `await`.
     pub(crate) fn memory(&self) -> MutexGuard<'_, LeaderMemory> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -132,20 +132,20 @@ impl Bramble {
         }
     }
 
-    /// Resets the memory after an election.
+    /// Resets the leader's memory after an election.
     pub(crate) fn reset_memory(&self) {
         self.memory().renew(&self.state.borrow(), self.clock.now());
     }
 
-    /// Proposes a decision of the bramble itself, unless nobody follows. A refusal is no error: the state has changed, and the next
-    /// pass decides again.
+    /// Proposes one of the bramble's own decisions and logs the outcome. Returns early during a standstill. A refusal is not an
+    /// error, because it only means that the state has changed and the next pass decides again.
     pub(crate) async fn propose_and_log(&self, action: Action) {
         let decision = autoscale::decision(&self.state.borrow(), &action);
         let command = self.command(action);
         let what = command.to_string();
         let proposed = tokio::select! {
             biased;
-            // Who waits would hear no reports meanwhile.
+            // Waiting any longer would stop the caller from processing reports.
             () = self.standstill.begun() => return,
             proposed = self.raft.propose(command) => proposed,
         };

@@ -1,4 +1,4 @@
-//! Changes that users request: whether they may, whether every controller would understand it, and what comes of it.
+//! Proposes the changes that users request, after checking permissions, shares and the controllers' versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ impl Bramble {
         Ok(self.try_change(user, action.into()).await??)
     }
 
-    /// The same for those who look at the refusal.
+    /// Like [`Self::change`], but returns a refusal separately for callers that inspect it.
     pub(crate) async fn try_change(
         &self,
         user: &str,
@@ -35,7 +35,7 @@ impl Bramble {
         self.propose_as(user, action).await
     }
 
-    /// The same for somebody who is no user, and has shown in another way that they may.
+    /// Like [`Self::change`], for callers that were authorised without an account.
     pub(crate) async fn change_as(&self, name: &str, action: Action) -> Result<Revision, ApiError> {
         Ok(self.propose_as(name, action).await??)
     }
@@ -111,8 +111,8 @@ pub(crate) fn delete_calls(done: BTreeSet<u64>) -> Action {
     Action::Queue(QueueAction::SettleCalls { done, failed })
 }
 
-/// Tells why a change was not made. If this Pi's card is the reason, that says which Pi it is in, `name`: whoever asked may be in front
-/// of another one.
+/// Explains why a change failed. If this node's card is the cause, the message includes the node's `name`, because the user may
+/// be connected to another node.
 fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiError {
     let (status, words) = match error {
         ProposeError::Full => (
@@ -133,7 +133,7 @@ fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
     let outdated = controllers_without(state, action).join(", ");
     match outdated.is_empty() {
         true => Ok(()),
-        // Not 409, which says that somebody else was faster.
+        // Not 409, which would suggest a concurrent change.
         false => Err(ApiError::with_status(
             StatusCode::SERVICE_UNAVAILABLE,
             format!("this cannot be saved before these controllers are updated: {outdated}"),

@@ -1,4 +1,4 @@
-//! Enforces the shares of common resources on the leader. `cluster::access::shares` makes the decisions.
+//! Enforces namespaces' shares of common resources on the leader. `cluster::access::shares` makes the decisions.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Reads the system's clocks: the only place in this crate that does.
+//! Reads the monotonic clock, the wall clock and the time zone for the decisions in `cluster`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

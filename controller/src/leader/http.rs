@@ -23,7 +23,7 @@ pub(super) fn routes() -> Vec<Route<Leader>> {
     )]
 }
 
-/// GET `/api/v1/leader`: the leader, or 503 where none is followed by a majority, so that nothing can be changed.
+/// Returns the leader's name, or 503 if there is no leader with a majority.
 async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Error> {
     let state = bramble.state();
     match state.node(bramble.id) {

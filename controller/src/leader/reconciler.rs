@@ -1,7 +1,7 @@
-//! The leader's loop: compares the desired state with the actual one, and proposes the difference.
+//! The leader's main loop. It compares the desired state with the actual state and proposes the difference.
 //!
-//! Level-triggered: woken by every change of the state, by the sync server and by a timer; every pass covers the
-//! whole state. `cluster::LeaderMemory::pass` makes the decisions.
+//! The loop is level-triggered. It is woken by state changes, the sync server and a timer, and every pass covers the whole state.
+//! `cluster::LeaderMemory::pass` makes the decisions.
 
 use std::{sync::Arc, time::Duration};
 

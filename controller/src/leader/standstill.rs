@@ -22,7 +22,7 @@ const HANDOVER: Duration = Duration::from_millis(500);
 /// A standstill as this controller sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Noticed {
-    /// Since when nobody leads.
+    /// When the standstill started.
     pub(crate) since: Moment,
     pub(crate) standstill: Standstill,
 }
@@ -45,7 +45,7 @@ struct Inner {
     leader_heard: Mutex<Moment>,
     /// The last other node that led, and when it last sent something.
     followed: Mutex<Option<(NodeId, Moment)>>,
-    /// The same of the one before it, if that fell silent instead of handing over.
+    /// The leader before that one and when it was last heard, if it fell silent instead of handing over.
     lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node answered last while this controller asked around.
     answered: Mutex<BTreeMap<NodeId, Moment>>,
@@ -63,12 +63,12 @@ impl StandstillMonitor {
         }))
     }
 
-    /// The present standstill, now and at each change.
+    /// Returns a receiver for the current standstill.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<Noticed>> {
         self.0.noticed.subscribe()
     }
 
-    /// The present standstill.
+    /// Returns the current standstill, if any.
     pub(crate) fn noticed(&self) -> Option<Noticed> {
         self.0.noticed.borrow().clone()
     }
@@ -84,7 +84,7 @@ impl StandstillMonitor {
         _ = self.watch().wait_for(Option::is_some).await;
     }
 
-    /// Notes that somebody leads: the leader sent something, or is this controller.
+    /// Records that there is a leader, because it sent something or is this controller.
     pub(crate) fn heard_leader(&self, now: Moment) {
         *self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = now;
     }
@@ -139,7 +139,7 @@ impl StandstillMonitor {
         now.since(answered.get(&node).copied().unwrap_or_default())
     }
 
-    /// How long nobody has led, as far as this controller heard.
+    /// Returns how long this controller has not heard from a leader.
     pub(crate) fn leader_silence(&self, now: Moment) -> Duration {
         now.since(*self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -1,4 +1,4 @@
-//! The sync server: receives agents' sync requests, answers them, and turns them into commands.
+//! Turns agents' sync requests into commands, and responds with their orders.
 //!
 //! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
 //! its node, at most [`MAX_WAIT`].
@@ -50,7 +50,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
         }
         match timeout_at(deadline, state.changed()).await {
             Ok(Ok(())) => {}
-            // No news, or this controller stops: answer with the present orders.
+            // Nothing has changed, or this controller is stopping. Respond with the current orders.
             Ok(Err(_)) | Err(_) => break,
         }
     }

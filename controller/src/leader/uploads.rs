@@ -32,7 +32,7 @@ pub(crate) fn upload(
     request
 }
 
-/// The answer of `node` to `request`; an error with its words if it refuses.
+/// Sends `request` to `node` and returns the response body. If the node refuses, the error contains its message.
 pub(crate) async fn ask_node(
     bramble: &Bramble,
     bulk: &Client,

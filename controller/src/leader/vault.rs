@@ -1,8 +1,8 @@
-//! Seals and opens secrets with the bramble's key, which each controller stores encrypted with a key of its own.
+//! Encrypts and decrypts secrets with the bramble's key.
 //!
-//! The bramble's key is random. The replicated state contains it once for each controller, sealed with a key that
-//! only that controller can derive, from the node key that never leaves its card. What this protects (backups, a
-//! removed node) and what not (a controller's card in the wrong hands): docs/internals/decisions.
+//! The bramble's key is random. The replicated state holds one copy per controller, encrypted with a key that the controller
+//! derives from its node key, which never leaves its card. This protects against a leaked backup or a removed node, but not
+//! against theft of a controller's card (docs/internals/decisions/0014-secrets.md).
 
 use std::sync::{Arc, Mutex};
 
@@ -68,8 +68,8 @@ impl Vault {
         }
     }
 
-    /// The action that gives this controller the bramble's key: a new key if there is none at all. Only for a leader;
-    /// any other controller asks the leader for the key.
+    /// Returns the action that creates the bramble's key, if there is no key yet. Only the leader calls this; other controllers
+    /// fetch the key.
     pub(crate) fn missing(&self, state: &State) -> Result<Option<Action>, VaultError> {
         if !state.keyring().keys.is_empty() {
             return Ok(None);
@@ -145,7 +145,7 @@ impl Vault {
         seal(&*self.key(state)?, value, purpose)
     }
 
-    /// What was sealed for this `purpose`.
+    /// Decrypts a value that was encrypted for this `purpose`.
     pub(crate) fn open_for(
         &self,
         state: &State,

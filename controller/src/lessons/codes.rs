@@ -1,6 +1,6 @@
-//! Codes of lessons: two words that are quickly read out, spelt and typed.
+//! Generates lesson codes. A code is two words that are easy to read out, spell and type.
 
-/// How somebody is.
+/// Adjectives.
 const FIRST: &str = "\
     amber azure bold brave breezy bright brisk bronze busy calm cheery chilly clean clear clever cloudy comic \
     cool copper coral cosy crimson crisp curly daring dreamy eager early easy elegant fair famous fancy fast \
@@ -11,7 +11,7 @@ const FIRST: &str = "\
     snowy solar solid speedy spotty steady stormy strong sturdy sunny super swift tall teal tidy tiny topaz \
     velvet vivid warm wavy windy wise witty young zesty zippy";
 
-/// Who that is.
+/// Animals.
 const SECOND: &str = "\
     badger bear beetle bison bunny camel canary cheetah condor corgi cougar coyote crab crane cricket crow \
     curlew deer dingo dolphin donkey dove dragon duck eagle egret elk emu falcon ferret finch firefly fox frog \
@@ -22,10 +22,11 @@ const SECOND: &str = "\
     puppy quail rabbit raccoon raven robin salmon seal shark sheep sloth snail sparrow squid stork swan tapir \
     tiger toad toucan trout turtle walrus whale wolf wombat wren yak zebra";
 
-/// The number of words in each list: a power of two, so that all are equally likely.
+/// The number of words in each list. It is a power of two, so that all words are equally likely.
 const WORDS: u8 = 128;
 
-/// A code such as `silver-otter`: one of 16,384. Whoever guesses has one try a second, and wins no more than a pupil has.
+/// Returns one of 16,384 codes, such as `silver-otter`. An attacker gets one guess per second, and would gain only a pupil's
+/// access.
 pub(super) fn draw() -> String {
     let mut bytes = [0; 2];
     getrandom::fill(&mut bytes).expect("the kernel has random numbers");

@@ -1,4 +1,4 @@
-//! Which pupils get a copy of a function. Pure.
+//! Decides which pupils get a copy of a function. Pure.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use cluster::{
     state::command::{Actor, Expect},
 };
 
-/// What one pupil gets.
+/// The outcome for one pupil.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Share {
     /// The function, in the pupil's namespace.

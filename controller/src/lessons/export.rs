@@ -1,4 +1,4 @@
-//! The work of a lesson as files: a folder for each pupil, which `bramble` and `faas-cli` can deploy. Pure.
+//! Exports a lesson's work as one folder per pupil, which `bramble` and `faas-cli` can deploy. Pure.
 
 use std::{fmt::Write as _, io};
 

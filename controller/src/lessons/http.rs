@@ -1,4 +1,4 @@
-//! `/api/v1/lessons`: what a teacher does.
+//! The routes that teachers use to run lessons.
 
 use std::{iter, sync::Arc};
 
@@ -25,8 +25,8 @@ use crate::{
     leader::Bramble,
 };
 
-/// What each pupil may use if the teacher does not say: several functions at a time in any language, and little enough for thirty
-/// pupils on four Pis with 1 GB.
+/// The default quota per pupil. It allows several functions at once in any language, and still fits thirty pupils on four 1 GB
+/// Pis.
 const USUAL_QUOTA: Quota = Quota {
     functions: Some(10),
     replicas: Some(10),
@@ -68,17 +68,16 @@ fn lesson(bramble: &Bramble, code: &str) -> Result<v1::Lesson, ApiError> {
     lesson.ok_or_else(no_such_lesson)
 }
 
-/// GET `/api/v1/lessons`: all lessons with their pupils.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Lesson>> {
     Json(cluster::lessons::view::all(&bramble.state()))
 }
 
-/// GET `/api/v1/lessons/{code}`: one lesson.
 async fn show(State(bramble): State<Bramble>, Path(code): Path<String>) -> Result<Json<v1::Lesson>, V1Error> {
     Ok(Json(lesson(&bramble, &code)?))
 }
 
-/// POST `/api/v1/lessons`: begins a lesson. One without a title has a number: everybody sees titles, and its code opens it.
+/// Starts a lesson. An untitled lesson gets a number rather than its code, because titles are visible to all users and the code
+/// grants access.
 async fn start(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -130,7 +129,6 @@ fn read_quota(written: v1::Quota) -> Quota {
     }
 }
 
-/// PUT `/api/v1/lessons/{code}/pause`: pauses a lesson, or goes on with it.
 async fn pause(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -143,7 +141,7 @@ async fn pause(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What becomes of the pupils' work.
+/// Whether to keep the pupils' work.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Work {
@@ -161,7 +159,6 @@ struct Ending {
     work: Work,
 }
 
-/// DELETE `/api/v1/lessons/{code}`: ends a lesson.
 async fn end(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -175,7 +172,6 @@ async fn end(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/lessons/{code}/copy`: gives each pupil a copy of a function with source code.
 async fn copy(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -223,7 +219,6 @@ async fn copy(
     Ok(Json(answer))
 }
 
-/// GET `/api/v1/lessons/{code}/export`: the functions of all pupils as files, in a tar archive.
 async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Result<Response, V1Error> {
     let (state, now) = (bramble.state(), bramble.clock.wall());
     if !state.lessons().contains_key(&code) {

@@ -1,5 +1,5 @@
-//! `/api/v1/join`: a pupil comes in, with the code of the lesson and a first name. One command in the log makes the namespace, the user
-//! and the session: a class joins within a minute, on slow cards.
+//! Lets a pupil join with the lesson code and a first name. One command creates the namespace, the user and the session, so that
+//! a class can join within a minute on slow cards.
 
 use api::v1;
 use axum::{
@@ -34,15 +34,15 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
     ]
 }
 
-/// GET `/join`: to the page for pupils. This address is short enough to be typed.
+/// Redirects a short, easily typed address to the pupils' page.
 async fn page(RawQuery(query): RawQuery) -> Redirect {
     let query = query.unwrap_or_default();
-    // What else an address may have, no header takes.
+    // Other characters are not allowed in a header.
     let query: String = query.chars().filter(char::is_ascii_graphic).collect();
     Redirect::temporary(&format!("/ui/join?{query}"))
 }
 
-/// POST `/api/v1/join`: opens a session for a pupil, who may be new or come back; 409 if the name is taken and nobody says to be that
+/// Opens a session for a new or returning pupil. Responds with 409 if the name is taken and the request does not claim to be that
 /// pupil.
 async fn join(
     State(bramble): State<Bramble>,

@@ -1,6 +1,6 @@
-//! Which namespace and which colour a pupil gets. Pure.
+//! Assigns each pupil a namespace and a colour. Pure.
 //!
-//! A class joins within seconds: the decision also knows the joins that are under way, which are not in the state yet.
+//! A whole class joins within seconds, so the assignment also considers joins that are not in the state yet.
 
 use std::{
     collections::BTreeMap,
@@ -21,7 +21,7 @@ const COLOURS: u8 = 12;
 /// From one pupil's colour to the next one's: neighbours look alike.
 const STEP: u8 = 5;
 
-/// Names that would be taken for somebody else's in lists and addresses.
+/// Names that would be misleading in lists and addresses.
 const RESERVED: [&str; 3] = ["admin", "bramble", "openfaas"];
 
 /// Where a pupil belongs.
@@ -29,7 +29,7 @@ const RESERVED: [&str; 3] = ["admin", "bramble", "openfaas"];
 pub(super) enum Seat {
     /// In a new namespace.
     Free { namespace: String, pupil: Pupil },
-    /// In the namespace of somebody of this name who has joined the lesson.
+    /// In the namespace of a pupil with this name who has already joined.
     Taken { namespace: String, pupil: Pupil },
 }
 
@@ -106,7 +106,7 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
     }
 }
 
-/// A first name as it is shown: without what cannot be seen, and spaces between words only.
+/// Normalises a first name by removing invisible characters and extra spaces.
 ///
 /// # Errors
 /// A sentence for the pupil.
@@ -129,7 +129,7 @@ pub(super) fn read_name(typed: &str) -> Result<String, String> {
     }
 }
 
-/// Whether a character is never seen, or turns the words around it: names stand among others' words.
+/// Returns whether a character is invisible or changes the text direction, which would affect the text around a name.
 fn is_invisible(letter: char) -> bool {
     (letter.is_control() && !letter.is_whitespace())
         || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200c}' | '\u{200e}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
@@ -215,7 +215,7 @@ mod tests {
         state
     }
 
-    /// The namespace and the colour of somebody who joins.
+    /// Returns the namespace and colour of a joining pupil.
     fn joins(state: &mut State, name: &str) -> (String, u8) {
         let Seat::Free { namespace, pupil } = seat(state, &BTreeMap::new(), CODE, name) else {
             panic!("{name} is taken");

@@ -31,7 +31,7 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// GET `/api/v1/waiting`: nodes that wait to be admitted, the longest waiting first.
+/// Lists the waiting nodes, longest waiting first.
 async fn list(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
@@ -39,7 +39,6 @@ async fn list(
     Json(waiting_nodes.list(&bramble.state()))
 }
 
-/// POST `/api/v1/waiting/{id}/admit`: admits a node.
 async fn admit(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
@@ -50,7 +49,6 @@ async fn admit(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/waiting/{id}/refuse`: refuses a node for good.
 async fn refuse(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
@@ -61,7 +59,6 @@ async fn refuse(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/waiting/{id}/replace`: admits a node as the replacement of the silent one with the same board.
 async fn admit_in_place(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
@@ -73,8 +70,8 @@ async fn admit_in_place(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/waiting/admit`: admits all nodes that wait at this moment, except those that were removed before.
-/// Nodes that disconnected meanwhile are skipped; errors are reported after all nodes have been tried.
+/// Admits all waiting nodes except those that were previously removed. Nodes that have disconnected are skipped, and errors are
+/// reported after every node has been tried.
 async fn admit_all(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
@@ -122,7 +119,7 @@ async fn admit_node(
     Ok(())
 }
 
-/// Refuses a waiting node for good.
+/// Refuses a waiting node permanently.
 async fn refuse_node(
     bramble: &Bramble,
     waiting_nodes: &WaitingNodes,

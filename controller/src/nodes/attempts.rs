@@ -1,5 +1,5 @@
-//! Limits the notices about rejected peers in the activity list: each kind only once in a while, and not too many,
-//! since every line is written to the controllers' cards. Pure: time is passed in.
+//! Records rejected peers in the activity list. Repeats are suppressed and the rate is limited, because every entry is written to
+//! the controllers' cards.
 
 use std::{
     collections::BTreeSet,

@@ -32,13 +32,11 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// GET `/api/v1/controllers`: the number of controllers that a user set.
 async fn count(State(bramble): State<Bramble>) -> Json<v1::Controllers> {
     let count = bramble.state().controllers_wanted();
     Json(v1::Controllers { count })
 }
 
-/// PUT `/api/v1/controllers`: sets the number of controllers.
 async fn set_count(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -57,7 +55,6 @@ async fn set_count(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// PUT `/api/v1/nodes/{name}/controller`: sets whether a node should be a controller.
 async fn set_preference(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

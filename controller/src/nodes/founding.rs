@@ -1,7 +1,6 @@
-//! Sets up a new bramble: its name, its key, its authority, and the first user.
+//! Sets up a new bramble: its name, encryption key, certificate authority and first user.
 //!
-//! Level-triggered: the present leader creates whatever is missing, so a founder that was unplugged half-way
-//! continues where it stopped.
+//! The current leader creates whatever is missing, so a founder that was unplugged halfway resumes where it stopped.
 
 use std::{sync::Arc, time::Duration};
 
@@ -54,7 +53,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) admin_password: Option<&'a str>,
 }
 
-/// Runs until `stop`: while this controller leads, it creates whatever is missing.
+/// Completes the setup each time this controller becomes the leader, until `stop` is cancelled.
 pub(crate) async fn run(
     bramble: &Bramble,
     vault: &Vault,

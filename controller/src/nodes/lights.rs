@@ -43,7 +43,6 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// POST `/api/v1/nodes/{name}/identify`: identifies a board by its light; the body may set the duration.
 async fn identify(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -85,8 +84,6 @@ fn read_duration(body: &[u8]) -> Result<Duration, ApiError> {
     }
 }
 
-/// POST `/api/v1/waiting/{id}/identify`: identifies a waiting node's board by its light; the body may set the
-/// duration.
 async fn identify_waiting(
     State(waiting_nodes): State<WaitingNodes>,
     Path(id): Path<NodeId>,
@@ -96,12 +93,10 @@ async fn identify_waiting(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// GET `/api/v1/lights`: the settings of all lights.
 async fn show(State(bramble): State<Bramble>) -> Json<LightSettings> {
     Json(bramble.state().lights())
 }
 
-/// PUT `/api/v1/lights`: changes the settings of all lights.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -25,14 +25,12 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// GET `/api/v1/nodes`: every node and its condition.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Node>> {
     let state = bramble.seen_state();
     let memory = bramble.memory();
     Json(views::nodes(&state, &memory))
 }
 
-/// GET `/api/v1/nodes/{name}`: a node, with all known facts in plain words.
 async fn show(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,
@@ -45,7 +43,6 @@ async fn show(
     Ok(Json(v1::NodeInWords { node, about }))
 }
 
-/// GET `/api/v1/nodes/{name}/history`: the last hour of a node.
 async fn history(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,

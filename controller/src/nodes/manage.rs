@@ -35,7 +35,6 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// DELETE `/api/v1/nodes/{name}`: removes a node from the bramble.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -47,7 +46,6 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// PUT `/api/v1/nodes/{name}/name`: renames a node.
 async fn rename(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -73,7 +71,6 @@ async fn rename(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/nodes/{name}/replace`: makes a node the replacement of the silent one with the same board.
 async fn replace(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -84,8 +81,7 @@ async fn replace(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes a node whose card was flashed anew the replacement of the one that it was: the old identity never comes
-/// back.
+/// Makes a node with a reflashed card replace its former identity, which can never rejoin.
 pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> Result<(), ApiError> {
     let old = {
         let state = bramble.state();
@@ -121,7 +117,6 @@ async fn set_cordon(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/nodes/{name}/cordon`: stops placing new replicas on a node.
 async fn cordon(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -130,7 +125,6 @@ async fn cordon(
     set_cordon(&bramble, &user, &name, true).await
 }
 
-/// POST `/api/v1/nodes/{name}/uncordon`: places replicas on it again.
 async fn uncordon(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -139,7 +133,7 @@ async fn uncordon(
     set_cordon(&bramble, &user, &name, false).await
 }
 
-/// PUT `/api/v1/nodes/{name}/devices`: sets the devices of a node that functions may use; all others are revoked.
+/// Replaces the set of devices that functions may use on a node.
 async fn allow_devices(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

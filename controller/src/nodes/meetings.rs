@@ -1,8 +1,7 @@
-//! Handles other brambles in sight with the same join key: ours dissolves into one of them, or users decide.
+//! Handles nearby brambles that have the same join key. This bramble either dissolves into one of them, or a user decides.
 //!
-//! The node (`cli`) discovers them and verifies that they are what they claim to be; `cluster::nodes::bootstrap::meet`
-//! decides what follows. Brambles that need a user's decision are in the leader's memory: every new leader discovers
-//! them anew.
+//! The `node` crate discovers and verifies them, and `cluster::nodes::bootstrap::meet` decides what happens. Brambles that need a
+//! user's decision are held only in memory, because each new leader discovers them again.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -82,12 +81,10 @@ async fn dissolve_for_user(
     Ok(())
 }
 
-/// GET `/api/v1/meetings`: other brambles in sight with the same join key, about which a user has to decide.
 async fn list_meetings(State(meetings): State<Meetings>) -> Json<Vec<v1::Meeting>> {
     Json(meetings.list())
 }
 
-/// POST `/api/v1/dissolve`: dissolves this bramble, with all that it holds, into one of these.
 async fn dissolve(
     State(bramble): State<Bramble>,
     State(meetings): State<Meetings>,

@@ -1,7 +1,7 @@
-//! Keeps the right nodes as controllers: the leader's loop around `cluster::nodes::autopilot`, one step at a time.
+//! Applies the steps of `cluster::nodes::autopilot`, which chooses the nodes that run controllers.
 //!
-//! A node is told to start a controller before it becomes a member, and told to stop it only after it has left: in
-//! between it has to answer. The membership is Raft's own; the state says which nodes run a controller.
+//! A node starts its controller before it becomes a Raft member and stops it only after it has left, because a member must
+//! respond. Raft stores the membership, and the state records which nodes run a controller.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -26,8 +26,8 @@ use crate::{
 /// Time between passes without a change.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// The same while members change: until all intended voters have a vote, a bramble depends on fewer nodes than it
-/// has.
+/// The pause while the membership is changing. It is short, because the bramble tolerates fewer failures until all intended
+/// voters can vote.
 const INTERVAL_WHILE_CHANGING: Duration = Duration::from_millis(50);
 
 /// How long a departing controller may take to hand its data over.
@@ -116,7 +116,7 @@ async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Pr
     }
 }
 
-/// Tells nodes that have left the membership to stop their controller.
+/// Stops the controllers of nodes that have left the membership.
 async fn stop_former_controllers(bramble: &Bramble, members: &Membership) {
     let state = bramble.state();
     let left =
@@ -133,7 +133,7 @@ async fn stop_former_controllers(bramble: &Bramble, members: &Membership) {
     }
 }
 
-/// Ends the controller of a node that is to be removed.
+/// Removes a node from the Raft membership before the node is removed from the bramble.
 pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(), ApiError> {
     if id == bramble.id && bramble.state().nodes().len() > 1 {
         return Err(ApiError::conflict(
@@ -147,7 +147,7 @@ pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(
     loop {
         let members = bramble.raft.members();
         let outcome = if members.voters_before.is_some() {
-            // The loop above finishes it.
+            // The autopilot completes the change.
             Err(MembersError::Underway)
         } else if members.voters.contains(&id) {
             let mut voters = members.voters;

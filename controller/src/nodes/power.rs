@@ -1,4 +1,4 @@
-//! `/api/v1/`: draining nodes, and shutting down or rebooting their machines.
+//! Drains nodes, and shuts them down or reboots them.
 
 use std::time::Duration;
 
@@ -45,7 +45,6 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// POST `/api/v1/nodes/{name}/drain`: moves the replicas of a node to others, and places no new ones there.
 async fn drain(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -56,7 +55,6 @@ async fn drain(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/nodes/{name}/power`: shuts down or reboots the machine of a node.
 async fn one(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -67,7 +65,6 @@ async fn one(
     Ok(order_power_action(&bramble, &user, Some(id), &body).await?)
 }
 
-/// POST `/api/v1/power`: shuts down or reboots all machines.
 async fn all(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,10 +1,10 @@
-//! Recovery of a bramble from one controller's copy, after too many of the others were lost for good.
+//! Recovers a bramble from one controller's copy after permanent loss of quorum.
 //!
-//! Here: whether this controller may do that, and whether others did it without this one, which then must not lead. Only nodes
-//! can tell: a controller that was away for long may return together with others like it, and be a majority.
+//! This module checks whether recovery is appropriate, and whether the bramble was already recovered without this controller,
+//! which must then not lead. It has to ask the other nodes, because several outdated controllers could return together and form a
+//! majority.
 //!
-//! Not here: the new store (`raft::begin_alone`), the change of the state (`cluster::Recovery`); the node carries both out, once
-//! this controller has ended.
+//! After this controller has stopped, the node creates the new store (`raft::begin_alone`) and applies `cluster::Recovery`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,8 +35,8 @@ use crate::{
 /// The path at which a node that is on is asked to recover the bramble.
 pub const RECOVER_PATH: &str = "/api/v1/recover";
 
-/// How long nodes may take to tell which epoch they follow. One that is up answers within milliseconds; one that is off delays
-/// the first election for so long.
+/// How long to wait for nodes to report their epoch. A running node responds within milliseconds; one that is off delays the
+/// first election by this long.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Time until other nodes are asked.
@@ -60,7 +60,7 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     ]
 }
 
-/// POST `/api/v1/recover`: begins a new bramble of this controller alone, from its copy; the other nodes follow it.
+/// Requests a recovery with this controller as the only voter. The other nodes then follow it.
 async fn recover(
     State(recoverer): State<Recoverer>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -139,7 +139,7 @@ impl Recoverer {
         }
     }
 
-    /// Returns the recovery that a user asked this node for, once somebody did.
+    /// Waits until a user asks this node to recover the bramble.
     pub(crate) async fn asked_to_recover(&self) -> Recovery {
         let mut asked = self.requested.subscribe();
         let asked = asked.wait_for(Option::is_some).await;
@@ -150,20 +150,21 @@ impl Recoverer {
         }
     }
 
-    /// Whether the others went on without this controller, whose log is of no use any more.
+    /// Returns whether the bramble was recovered without this controller, which makes its log useless.
     pub(crate) fn is_left_behind(&self) -> bool {
         self.bramble.raft.is_left_behind()
             && self.gateway.routes().revision.epoch > self.bramble.state().epoch()
     }
 
-    /// Lets this controller stand for election, unless a node says that the bramble was recovered without it. Returns if it leads
-    /// all the same when one says so, because those who know were out of reach before: then it has to end.
+    /// Lets this controller stand for election, unless a node reports that the bramble was recovered without it. Returns only if
+    /// such a report arrives while it is the leader, because the nodes that know were unreachable before. The controller must
+    /// then stop.
     pub(crate) async fn stand(&self) {
         let mut stands = false;
         loop {
             let own = self.bramble.state().epoch();
             let leads = self.bramble.is_leader();
-            // One that has no state yet misleads nobody, nor does one that follows another.
+            // A controller cannot mislead other nodes if it has no state yet or is a follower.
             let may_mislead = own > 0 && (leads || !stands);
             let is_missed = may_mislead && self.known_epoch(&self.nodes_to_ask()).await > own;
             match (is_missed, stands) {

@@ -1,6 +1,7 @@
-//! Notices a standstill, and asks around meanwhile which nodes are there: their agents report to a leader only.
+//! Detects loss of quorum (a *standstill*). While there is no leader, it also probes the other nodes, because their agents report
+//! only to a leader.
 //!
-//! Not here: when nobody leads for too long, and the words for it (`cluster::nodes::standstill`); what is answered then (`http::standstill`).
+//! `cluster::nodes::standstill` defines the thresholds and the messages, and [`mod@http`] handles requests during a standstill.
 
 pub(crate) mod http;
 
@@ -18,7 +19,7 @@ use transport::{Client, Peer};
 
 use crate::leader::{Bramble, Noticed};
 
-/// Time between two looks.
+/// The interval between checks.
 const LOOK: Duration = Duration::from_millis(250);
 
 /// Silence of the leader after which the other nodes are asked: before a standstill is noticed, and after most elections.
@@ -27,7 +28,7 @@ const ASK_AFTER: Duration = Duration::from_secs(2);
 /// Time between the last answer and the next question. With the time that an answer may take, less than [`UNHEARD`].
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// Whether somebody leads, as far as this controller can tell.
+/// Returns whether this controller knows of a working leader.
 fn is_led(bramble: &Bramble, now: Moment) -> bool {
     let monitor = &bramble.standstill;
     let leads = bramble.is_leader();
@@ -63,7 +64,7 @@ fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<Noticed> {
     })
 }
 
-/// Looks for a standstill until `stop`.
+/// Checks for a standstill until `stop` is cancelled.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut watch = StandstillWatch::new(bramble.clock.now());
     while stop.run_until_cancelled(sleep(LOOK)).await.is_some() {
@@ -73,7 +74,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     }
 }
 
-/// Asks all nodes whether they are there, while this controller hears no leader; until `stop`.
+/// Probes all other nodes while this controller hears no leader, until `stop` is cancelled.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
     while stop.run_until_cancelled(sleep(ASK_EVERY)).await.is_some() {
         let (now, leads) = (bramble.clock.now(), bramble.is_leader());

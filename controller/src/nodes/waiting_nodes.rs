@@ -1,10 +1,7 @@
-//! Admission of nodes: the leader's answer to join requests, and the list of nodes that wait for a user's decision.
+//! The list of nodes that are waiting for a user to admit them.
 //!
-//! A node that proved the join key is admitted at once; any other waits. Waiting nodes are in the leader's memory
-//! alone: they repeat their request within seconds to any new leader, and a flood of unknown nodes never reaches a
-//! card. Users' decisions and admitted nodes are in the replicated state.
-//!
-//! Not here: the join protocol (`transport::join`), the decision at nodes that do not lead (`cli`).
+//! The list exists only in the leader's memory. Nodes repeat their request to a new leader within seconds, and a flood of unknown
+//! nodes never causes writes to a card. Only users' decisions are replicated.
 
 use std::{
     collections::BTreeMap,
@@ -39,7 +36,7 @@ struct Waiting {
     identify_until: Option<Instant>,
 }
 
-/// The waiting nodes, and the latest notices about rejected peers. Clones share everything.
+/// The waiting nodes. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WaitingNodes(Arc<Mutex<BTreeMap<NodeId, Waiting>>>);
 
@@ -81,7 +78,7 @@ impl WaitingNodes {
         self.lock().get(&node).map(|waiting| waiting.facts.clone())
     }
 
-    /// Has a waiting node identify itself with its light, for this long from now.
+    /// Makes a waiting node blink its light for `duration`.
     pub(crate) fn identify(&self, node: NodeId, duration: Duration) -> Result<(), ApiError> {
         let mut nodes = self.lock();
         match nodes.get_mut(&node) {

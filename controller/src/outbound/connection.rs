@@ -1,6 +1,6 @@
-//! Connects to hosts outside the bramble: registries, receivers of results, the MQTT broker.
+//! Connects to hosts outside the bramble, such as registries, callback receivers and the MQTT broker.
 //!
-//! The system's root certificates take megabytes: they are read for each connection that needs them, and not kept.
+//! The system's root certificates use megabytes of memory, so they are loaded for each connection rather than cached.
 
 mod known;
 
@@ -27,7 +27,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Whose certificates count.
+/// The certificates to trust.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Trust {
     /// Those of the authorities that this system knows.
@@ -41,7 +41,7 @@ pub(crate) async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::
     connect_at((host, port), host, trust).await
 }
 
-/// The same for a host whose `addresses` are already known.
+/// Like [`connect`], for a host whose `addresses` are already known.
 pub(crate) async fn connect_at(
     addresses: impl tokio::net::ToSocketAddrs,
     host: &str,
@@ -89,7 +89,7 @@ pub(crate) fn in_words(error: &io::Error) -> String {
     }
 }
 
-/// What is wrong with the host's certificate, if that is why there is no connection.
+/// Returns the certificate problem that caused `error`, if any.
 pub(crate) fn refused_certificate(error: &io::Error) -> Option<&CertificateError> {
     match error.get_ref()?.downcast_ref::<rustls::Error>()? {
         rustls::Error::InvalidCertificate(problem) => Some(problem),

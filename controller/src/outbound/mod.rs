@@ -1,7 +1,6 @@
-//! Sends one small HTTP/1.1 request to a host outside the bramble, over a connection of its own: to registries, where results
-//! of queued calls go, and where updates come from.
+//! Sends HTTP/1.1 requests to hosts outside the bramble: registries, callback receivers and update servers.
 //!
-//! Such requests are rare; nothing is kept between them.
+//! These requests are rare, so each uses a new connection.
 
 pub(crate) mod connection;
 
@@ -32,7 +31,7 @@ pub(crate) struct HttpResponse {
 /// Why there is no response.
 #[derive(Debug)]
 pub(crate) enum FetchError {
-    /// The host cannot be reached; contains the reason in a few words.
+    /// The host cannot be reached, with a short reason.
     Unreachable(String),
     /// The response exceeds the limit.
     TooLong,
@@ -60,7 +59,7 @@ pub(crate) async fn fetch(
     })
 }
 
-/// The same for long responses: the caller reads the body.
+/// Like [`fetch`], but leaves the body for the caller to stream.
 pub(crate) async fn open(
     method: &Method,
     uri: &Uri,
@@ -70,7 +69,7 @@ pub(crate) async fn open(
     send(host_and_port(uri), method, uri, headers, body).await
 }
 
-/// The same, but connects only to these `addresses`.
+/// Like [`open`], but connects only to these `addresses`.
 pub(crate) async fn open_at(
     addresses: &[SocketAddr],
     method: &Method,

@@ -1,4 +1,4 @@
-//! `/system/alert`: scaling by an Alertmanager that somebody had for OpenFaaS.
+//! Scales functions on alerts, for users who bring an Alertmanager from OpenFaaS.
 
 use api::FunctionName;
 use axum::{Extension, body::Bytes, extract::State};
@@ -16,7 +16,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// What an Alertmanager sends.
+/// The body that Alertmanager sends.
 #[derive(Debug, Deserialize)]
 struct Alerts {
     #[serde(default)]
@@ -47,7 +47,7 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// POST: scales the functions of all alerts. Unknown functions are skipped, and one failure does not stop the others.
+/// Scales the function of each alert. Unknown functions are skipped, and one failure does not stop the others.
 async fn alert(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

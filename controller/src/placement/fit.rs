@@ -1,4 +1,4 @@
-//! Questions before a deployment, which change nothing: whether it fits, and what a stack file says.
+//! Read-only checks before a deployment: whether it fits, and which functions a stack file defines.
 
 use api::{
     fit::{Fit, FitQuestion, MAX_FUNCTIONS},
@@ -35,7 +35,6 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// POST `/api/v1/fit`: what would become of deployments.
 async fn fit(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -56,7 +55,6 @@ async fn fit(
     )))
 }
 
-/// POST `/api/v1/stack`: the deployments of a stack file.
 async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>, V1Error> {
     let file = body.map_err(|error| {
         let kib = MAX_STACK_BYTES / 1024;

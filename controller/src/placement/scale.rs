@@ -1,4 +1,4 @@
-//! `/system/scale-function/{name}`.
+//! Sets a function's number of replicas through the OpenFaaS API.
 
 use std::cmp::Ordering;
 
@@ -28,8 +28,8 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// POST: set the number of replicas; 0 is allowed. The name in the path is the one that counts. If the function's
-/// labels limit the number, the answer says so.
+/// Sets the number of replicas, which may be 0. The name in the path takes precedence over the body. The response reports if the
+/// function's labels limit the number.
 async fn scale(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,

@@ -1,4 +1,4 @@
-//! `/api/v1/sleep`: whether functions sleep whose labels do not say so.
+//! Configures when idle functions sleep if their labels do not specify it.
 
 use api::v1;
 use axum::{Extension, Json, body::Bytes, extract::State};
@@ -23,13 +23,11 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// GET `/api/v1/sleep`: the setting.
 async fn show(State(bramble): State<Bramble>) -> Json<v1::Sleep> {
     let after_seconds = bramble.state().sleep_after_s();
     Json(v1::Sleep { after_seconds })
 }
 
-/// PUT `/api/v1/sleep`: changes the setting.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

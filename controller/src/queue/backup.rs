@@ -1,4 +1,4 @@
-//! Queued calls in backups: each with its request, in the form of the files.
+//! Exports queued calls to backups and restores them. Requests use the same format as the queue's files.
 
 use std::iter::once;
 

@@ -1,4 +1,4 @@
-//! Sends the result of a queued call to the address in its `X-Callback-Url`: another function, or any HTTP server.
+//! Sends a queued call's result to its `X-Callback-Url`, which may be another function or any HTTP server.
 
 use std::time::Duration;
 
@@ -80,7 +80,7 @@ pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, String> {
     })
 }
 
-/// What a result repeats of its call.
+/// The details of a call that are copied to its result.
 #[derive(Debug)]
 pub(super) struct Context {
     call_id: String,

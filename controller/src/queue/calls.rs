@@ -1,4 +1,4 @@
-//! `/api/v1/calls`: lists, shows, retries and deletes queued calls.
+//! The routes for listing, inspecting, retrying and deleting queued calls.
 
 use std::collections::BTreeSet;
 
@@ -105,7 +105,6 @@ impl Filter {
     }
 }
 
-/// GET `/api/v1/calls`: the queued calls, the oldest first.
 async fn list(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
@@ -140,7 +139,6 @@ fn no_such_call(number: u64) -> ApiError {
     ))
 }
 
-/// GET `/api/v1/calls/{number}`: a call with its request.
 async fn show(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
@@ -191,7 +189,6 @@ fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) 
     }
 }
 
-/// POST `/api/v1/calls/{number}/retry`: tries a call again that was given up.
 async fn retry(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -210,7 +207,7 @@ async fn retry(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// DELETE `/api/v1/calls/{number}`: deletes a call. One that runs is not interrupted.
+/// Deletes a call. A running call is not interrupted.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -223,7 +220,7 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// DELETE `/api/v1/calls`: deletes the matching calls of all functions that the user may change.
+/// Deletes the matching calls of all functions that the user may change.
 async fn remove_many(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,

@@ -1,7 +1,7 @@
-//! The leader's loop that makes queued calls through the gateway, as `cluster::queue` chooses them.
+//! The leader's loop that runs queued calls through the gateway, in the order that `cluster::queue` chooses.
 //!
-//! A call is noted as done after its answer. If the leader is lost in between, the next one makes it again: each call is made
-//! at least once, and twice only if it was under way.
+//! A call is marked as done after its response. If the leader fails in between, the next leader repeats the call. Each call
+//! therefore runs at least once, and twice only if it was in progress.
 
 use std::{future::pending, time::Duration};
 
@@ -218,7 +218,7 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
     }
 }
 
-/// Reads an answer that nobody wants: the function works until its end.
+/// Discards a response body. It must be read to the end, because the function keeps working until then.
 async fn read_to_end(mut body: gateway::Body, answer: Answer) -> Answer {
     while let Some(frame) = body.frame().await {
         if frame.is_err() {

@@ -27,7 +27,7 @@ pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egres
         .and_then(|name| name.parse::<FunctionName>().ok());
     match name.and_then(|name| state.function(&name)) {
         Some(function) => state.egress(&function.spec),
-        // It may have been removed, and nobody knows any more what it could reach.
+        // The function may have been removed, so its rules are unknown.
         None => Some(Egress::default()),
     }
 }
@@ -86,7 +86,7 @@ fn reaches(egress: &Egress, address: IpAddr, attached: &[Network]) -> bool {
     }
 }
 
-/// Returns the networks that this node is on. They count as local, even if their addresses are public.
+/// Returns the networks that this node is on. They are treated as local even if their addresses are public.
 fn attached_networks() -> Vec<Network> {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
     let networks = interfaces.filter_map(|interface| match interface.addr {

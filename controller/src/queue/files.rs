@@ -1,4 +1,4 @@
-//! The files with queued requests, on this controller's card and from the others.
+//! Stores the files of queued requests on this controller's card, and exchanges them with other controllers.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -164,7 +164,7 @@ impl Queue {
         None
     }
 
-    /// Has another controller store a file; returns whether it did.
+    /// Sends a file to another controller, and returns whether it was stored.
     pub(super) async fn send_file(&self, peer: Peer, name: &str, bytes: Bytes) -> bool {
         let request = Request::post(format!("{FILES_PREFIX}{name}")).body(transport::Body::from(bytes));
         let Ok(request) = request else { return false };
@@ -187,7 +187,7 @@ impl Queue {
     }
 }
 
-/// Answers another controller that sends or wants the file `name`.
+/// Stores a file for another controller, or returns one to it.
 pub(super) async fn serve(queue: Queue, request: NodeRequest) -> Response {
     let name = request.rest.clone();
     if !queue.bramble.raft.members().has(&request.from) {

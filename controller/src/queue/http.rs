@@ -1,4 +1,4 @@
-//! `/async-function/…`, as OpenFaaS clients use it. [`super::calls`] shows what is in the queue.
+//! The OpenFaaS API for queueing and cancelling calls. [`super::calls`] has the routes for inspecting the queue.
 
 use std::collections::BTreeSet;
 
@@ -73,7 +73,6 @@ pub(super) fn call_id(headers: &HeaderMap) -> String {
     id.unwrap_or_default().to_owned()
 }
 
-/// POST `/async-function/{name}…`: queues a call.
 async fn enqueue(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
@@ -131,7 +130,7 @@ impl IntoResponse for QueueError {
     }
 }
 
-/// DELETE `/async-function/{id}`: cancels the calls with this `X-Call-Id` that do not run yet.
+/// Cancels the calls with this `X-Call-Id` that have not started yet.
 async fn cancel(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,8 +1,8 @@
-//! Accepts calls for the queue: a call counts as accepted once a majority of the controllers has its request on the card,
-//! and the state knows it.
+//! Accepts calls into the queue. A call is accepted once a majority of the controllers have stored its request and the state
+//! lists it.
 //!
-//! Calls that arrive while others are being stored are stored together afterwards: two syncs of a card serve many. Each
-//! namespace gets a file of its own, so that one namespace's waiting calls never hold another's bytes.
+//! Calls that arrive during a write are batched into the next one, so that they share two syncs of the card. Each namespace gets
+//! a separate file, so that its waiting calls never keep another namespace's data on the card.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +43,7 @@ const BUFFER_BYTES: usize = 64 << 20;
 const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
 const OTHER_BUFFER_BYTES: usize = 8 << 20;
 
-/// The least that a waiting call counts for, so that their number has a limit too.
+/// The minimum size charged for a waiting call, which also limits the number of calls.
 const SMALLEST: usize = 32 << 10;
 
 /// Returns the part of an `X-Call-Id` that goes into the state, which every controller has in memory. The request keeps all of it.
@@ -117,7 +117,7 @@ impl Queue {
             .await
     }
 
-    /// The same for a call from a backup.
+    /// Queues a call from a backup.
     pub(super) async fn restore_call(
         &self,
         call: QueuedCall,
@@ -238,7 +238,7 @@ impl Queue {
         while let Some(copied) = copies.join_next().await {
             have_it.extend(copied.ok().flatten());
             if self.bramble.raft.members().is_majority(&have_it) {
-                // The others get it all the same.
+                // The remaining copies complete in the background.
                 copies.detach_all();
                 return true;
             }

@@ -1,5 +1,5 @@
-//! Makes the files on this controller's card those of the state: gets missing ones from other controllers, as after a
-//! replaced card, and deletes those whose calls are done.
+//! Reconciles the queue's files on this controller's card with the state. It fetches missing files from other controllers, for
+//! example after a card was replaced, and deletes files whose calls are done.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! Queued calls: accepts them, keeps their requests, and makes them. `cluster::queue` decides which one is next.
+//! Accepts, stores and runs queued calls. `cluster::queue` decides which call is next.
 //!
 //! ```text
 //! POST /async-function/… ─► intake ─► files of a majority of the controllers ─► Raft ─► 202
@@ -8,8 +8,8 @@
 //!                                              the result to `X-Callback-Url` ◄──┘
 //! ```
 //!
-//! `files` and `requests` hold the requests on the card, `keeper` completes and clears them on every controller, and [`mod@backup`]
-//! takes them along.
+//! `files` and `requests` store the requests on the card, `keeper` reconciles them on every controller, and [`mod@backup`]
+//! includes them in backups.
 
 mod backup;
 mod callback;

@@ -1,4 +1,4 @@
-//! The stored form of requests that were queued together: an index as one line of JSON, then the bodies, then a checksum of all.
+//! The file format for a batch of queued requests: a one-line JSON index, the bodies, and a checksum.
 
 use api::versioned::{DecodeError, Versioned, decode, encode};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Queues a call for each function that is to run by its schedule; only the leader does.
+//! Queues calls for functions that run on a schedule. This runs only on the leader.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ async fn queue_run(queue: &Queue, function: FunctionName, time: Timestamp) {
     }
 }
 
-/// The headers with which OpenFaaS's connectors tell functions about an event.
+/// Returns the headers that OpenFaaS connectors send with an event.
 pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert("x-connector", HeaderValue::from_static(connector));

@@ -1,4 +1,4 @@
-//! `/api/v1/gateway`: settings of all gateways.
+//! Shows and changes the settings that apply to all gateways.
 
 use api::gateway::GatewaySettings;
 use axum::{Extension, Json, body::Bytes, extract::State};
@@ -29,12 +29,11 @@ pub(super) fn routes() -> Vec<Route<Settings>> {
     ]
 }
 
-/// GET `/api/v1/gateway`: the settings.
 async fn show(State(bramble): State<Bramble>) -> Json<GatewaySettings> {
     Json(bramble.state().gateway().clone())
 }
 
-/// PUT `/api/v1/gateway`: changes the settings, all of them: one that is absent is as if it was never set.
+/// Replaces all settings. Omitted settings return to their defaults.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,6 +1,6 @@
-//! HTTPS for people and programs: `/api/v1/https`, and the certificates that nodes ask for (docs/operating/https.md).
+//! Manages the HTTPS settings, and issues the nodes' certificates (docs/operating/https.md).
 //!
-//! The authority is made when somebody first needs it: from then on, earlier versions of this program cannot read the state.
+//! The certificate authority is created on first use, because older versions cannot read a state that contains it.
 
 use api::{
     https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain, NewCertificate},
@@ -28,7 +28,7 @@ use crate::{
     leader::{Bramble, Vault, VaultError},
 };
 
-/// The header in which the node that took a request tells its port for HTTPS.
+/// The header in which the node that received a request reports its HTTPS port.
 pub const HTTPS_PORT: HeaderName = HeaderName::from_static("x-bramble-https-port");
 
 /// Purpose bound to the sealed key of the authority.
@@ -88,7 +88,7 @@ pub(crate) fn open_chain(
     })
 }
 
-/// The authority for HTTPS; made now, if there is none.
+/// Returns the certificate authority for HTTPS, creating it if necessary.
 async fn https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
     if bramble.state().https().authority.is_none() && bramble.is_followed() {
         let change = HttpsChange::Authority(new_https_authority(bramble, vault)?);
@@ -155,7 +155,6 @@ pub(super) async fn node_certificates(
         .into_response())
 }
 
-/// GET `/api/v1/https`: certificates and settings.
 async fn show(State(bramble): State<Bramble>, State(vault): State<Vault>, headers: HeaderMap) -> Json<Https> {
     let authority = https_authority(&bramble, &vault).await.ok();
     let state = bramble.state();
@@ -170,7 +169,7 @@ async fn show(State(bramble): State<Bramble>, State(vault): State<Vault>, header
     })
 }
 
-/// PUT `/api/v1/https`: switches *HTTPS only*. Whoever switches it on has shown that they get in afterwards.
+/// Turns HTTPS-only mode on or off. Turning it on requires HTTPS, which proves that the user can still connect afterwards.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -190,7 +189,6 @@ async fn change(
     change_https(&bramble, &user, HttpsChange::Only(only)).await
 }
 
-/// GET `/api/v1/https/authority`: the certificate that devices are to trust.
 async fn authority(State(bramble): State<Bramble>, State(vault): State<Vault>) -> Result<Response, V1Error> {
     let authority = https_authority(&bramble, &vault).await?;
     let file = format!(
@@ -204,7 +202,6 @@ async fn authority(State(bramble): State<Bramble>, State(vault): State<Vault>) -
     Ok((headers, authority.chain).into_response())
 }
 
-/// PUT `/api/v1/https/certificate`: serves this certificate for its names.
 async fn upload_certificate(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -217,7 +214,7 @@ async fn upload_certificate(
     change_https(&bramble, &user, HttpsChange::Given(Some(given))).await
 }
 
-/// DELETE `/api/v1/https/certificate`: goes on with the bramble's own certificates alone.
+/// Removes the uploaded certificate, which leaves only the bramble's own certificates.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

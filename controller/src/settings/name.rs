@@ -23,7 +23,6 @@ pub(super) fn routes() -> Vec<Route<Settings>> {
     ]
 }
 
-/// GET `/api/v1/name`: the portal's name.
 async fn show(State(bramble): State<Bramble>) -> Json<PortalName> {
     let state = bramble.state();
     Json(PortalName {
@@ -32,7 +31,6 @@ async fn show(State(bramble): State<Bramble>) -> Json<PortalName> {
     })
 }
 
-/// PUT `/api/v1/name`: changes it.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

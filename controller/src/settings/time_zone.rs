@@ -26,7 +26,6 @@ pub(super) fn routes() -> Vec<Route<Settings>> {
     ]
 }
 
-/// GET `/api/v1/time-zone`: the time zone, and the time there.
 async fn show(State(bramble): State<Bramble>) -> Json<TimeZone> {
     let state = bramble.state();
     Json(TimeZone {
@@ -36,7 +35,6 @@ async fn show(State(bramble): State<Bramble>) -> Json<TimeZone> {
     })
 }
 
-/// PUT `/api/v1/time-zone`: changes it.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

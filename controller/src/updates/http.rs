@@ -1,4 +1,4 @@
-//! `/api/v1/updates`: versions of all nodes, and new ones for them.
+//! The routes for viewing versions, and for starting and stopping updates.
 
 use std::time::Duration;
 
@@ -87,7 +87,6 @@ fn length(headers: &HeaderMap) -> Option<u64> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-/// GET `/api/v1/updates`: which version runs where, and how the latest update goes.
 async fn show(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -102,7 +101,6 @@ async fn show(
     Json(updates)
 }
 
-/// POST `/api/v1/updates`: takes an update file, and brings its version to all nodes.
 async fn start(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -115,7 +113,6 @@ async fn start(
     Ok(started(version))
 }
 
-/// DELETE `/api/v1/updates`: no further node gets the version.
 async fn stop(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -133,7 +130,6 @@ async fn stop(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// PUT `/api/v1/updates/address`: sets the address that is asked for newer versions.
 async fn set_address(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -148,7 +144,6 @@ async fn set_address(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// POST `/api/v1/updates/fetch`: fetches an update file from an address, and brings its version to all nodes.
 async fn fetch(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -170,7 +165,6 @@ async fn fetch(
     Ok(started(version))
 }
 
-/// POST `/api/v1/updates/stick`: brings the newest version on a USB stick to all nodes.
 async fn from_stick(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,

@@ -24,7 +24,7 @@ use crate::{
 /// More than what an update file's version takes at its beginning.
 const HEAD_BYTES: usize = 4096;
 
-/// What precedes a file in a tar archive.
+/// The length of a tar header.
 const TAR_HEADER_BYTES: usize = 512;
 
 /// Begins to bring the version in an update file to all nodes. One that is no newer than what runs is refused as soon as
@@ -49,7 +49,7 @@ pub(super) async fn start_update(
     start_update_from(bramble, bulk, user, bramble.id, request).await
 }
 
-/// Has the node `source` keep an update file by this request, and begins to bring its version to all nodes.
+/// Sends `request` to make the node `source` store an update file, then starts the update.
 pub(super) async fn start_update_from(
     bramble: &Bramble,
     bulk: &Client,
@@ -71,7 +71,7 @@ fn check_update(bramble: &Bramble, version: Version) -> Result<(), ApiError> {
     updates::check(&bramble.state(), version).map_err(ApiError::conflict)
 }
 
-/// The version that an update file claims at its beginning; nobody has checked that yet.
+/// Returns the unverified version at the start of an update file.
 fn version_in(head: &[u8]) -> Option<Version> {
     let mut text = Vec::new();
     // It ends within the archive, which is an error.

@@ -29,7 +29,6 @@ pub(super) fn routes() -> Vec<Route<Views>> {
     vec![get("/api/v1/activity", ViewNodes, activity).doc(Tag::Nodes, "List recent events")]
 }
 
-/// GET `/api/v1/activity`: the latest events, newest first.
 async fn activity(
     State(bramble): State<Bramble>,
     Query(query): Query<ActivityQuery>,

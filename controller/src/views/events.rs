@@ -1,6 +1,6 @@
-//! GET `/api/v1/events` and `/api/v1/show`: live data for the portal's pages and for the projector, as server-sent events (see [`crate::views::live`]).
+//! Streams live data ([`crate::views::live`]) to the portal and the projector as server-sent events.
 //!
-//! A page that hears nothing for some seconds, not even a ping, asks again.
+//! A page reconnects if it receives nothing, not even a ping, for several seconds.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -76,7 +76,7 @@ async fn show(
     for_user(&bramble, &auth, &live, Page::Projector, headers)
 }
 
-/// The same for whoever has the code of the read-only link, until that is withdrawn.
+/// Streams the projector view to a visitor with the read-only link, until the link is revoked.
 async fn show_to_guest(
     State(bramble): State<Bramble>,
     State(live): State<Live>,

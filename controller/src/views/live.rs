@@ -1,8 +1,7 @@
-//! Live data for open pages: nodes, functions, activity, lessons and nodes that wait to be admitted, rendered once for
-//! all listeners; the projector's scene; and whether there is a standstill.
+//! Renders live data once for all open pages: nodes, functions, activity, lessons, waiting nodes and the projector's scene.
 //!
-//! Level-triggered: each kind is sent as a whole, never as a difference, so late and new listeners see the same.
-//! Nothing is rendered while there is no listener.
+//! Each kind of data is always sent in full, never as a difference, so slow and new listeners see the same data. Nothing is
+//! rendered while there are no listeners.
 
 use std::{
     collections::BTreeSet,
@@ -76,23 +75,23 @@ struct Inner {
     rendering: AtomicBool,
 }
 
-/// What kind of page listens.
+/// The kind of page that is listening.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Page {
     /// One with the portal's menu.
     Portal,
     /// The projector of a user.
     Projector,
-    /// The projector of somebody who has its read-only link.
+    /// The projector, opened with its read-only link.
     Guest,
 }
 
 /// One open page, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Listener {
-    /// What it is sent, by the names of the events.
+    /// The data to send, by event name.
     pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
-    /// The standstill; always sent at first, also if there is none.
+    /// The standstill. Its value is always sent first, even if there is no standstill.
     pub(crate) standstill: watch::Receiver<Option<Noticed>>,
     /// Cancelled when this controller ends.
     pub(crate) closing: CancellationToken,
@@ -135,7 +134,7 @@ impl Live {
             inner.listeners.fetch_sub(1, Ordering::AcqRel);
             return None;
         }
-        // The present content is new to a new listener.
+        // A new listener needs the current content.
         let always = |kind, shown: &watch::Sender<Shown>| {
             let mut shown = shown.subscribe();
             shown.mark_changed();
@@ -182,7 +181,7 @@ impl Live {
 async fn render_while_watched(inner: Arc<Inner>) {
     let mut state = inner.bramble.raft.watch();
     let mut vitals_shown: Option<Instant> = None;
-    // What was rendered last: the revision, the silent nodes, and whether somebody could lead.
+    // The inputs of the last rendering: the revision, the silent nodes, and whether there was a leader.
     let mut rendered: Option<(Revision, BTreeSet<NodeId>, bool)> = None;
     loop {
         if inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled() {
@@ -235,7 +234,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
             events.truncate(EVENTS_SHOWN);
             show(&inner.activity, &events);
             let mut lessons = cluster::lessons::view::all(&seen);
-            // Who sees the pupils need not be able to join as one of them.
+            // Being able to see the pupils must not allow a user to join as one.
             lessons.iter_mut().for_each(|lesson| lesson.code.clear());
             show(&inner.lessons, &lessons);
         }

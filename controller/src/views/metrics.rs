@@ -1,4 +1,4 @@
-//! What the leader alone knows, as metrics (docs/operating/metrics.md).
+//! Writes the bramble-wide metrics that only the leader knows (docs/operating/metrics.md).
 
 mod queue;
 mod scaling;
@@ -171,7 +171,6 @@ struct Labels {
     instance: String,
 }
 
-/// GET `/api/v1/metrics/targets`: where Prometheus reads the metrics of each node.
 async fn targets(State(bramble): State<Bramble>) -> Json<Vec<TargetGroup>> {
     let state = bramble.state();
     let nodes = state.nodes().values();

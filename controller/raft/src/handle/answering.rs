@@ -1,7 +1,7 @@
 //! The server side of the calls between controllers.
 //!
-//! The transport identifies the caller (`from`, by its certificate); a call on behalf of another member is refused
-//! here, so that no member can vote or lead for another. So is one of another era: see `recovery`.
+//! The transport identifies the caller (`from`) by its certificate. Calls on behalf of another member are refused, so that no
+//! member can vote or lead for another. Calls from a different era are also refused (see `recovery`).
 
 use std::sync::{Arc, atomic::Ordering};
 

@@ -1,5 +1,5 @@
-//! The task beside Raft: publishes the leadership and whether Raft still runs, requests a snapshot when the log has
-//! grown, lets a member that had to catch up stand for election, and stops Raft when the disk failed.
+//! The background task that accompanies Raft. It publishes the leadership and whether Raft is running, requests snapshots as the
+//! log grows, lets a member stand for election once it has caught up, and stops Raft if the disk fails.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// The leadership, as far as this controller knows.
+/// The leadership as this controller sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The leader; `None` while none is known.

@@ -59,7 +59,7 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Silence after which a heartbeat counts as missed.
+    /// The silence after which a heartbeat is considered missed.
     pub(crate) fn missed(self) -> Duration {
         self.heartbeat * 3 / 2
     }
@@ -71,14 +71,14 @@ impl Timings {
             heartbeat_interval: ms(self.heartbeat),
             election_timeout_min: ms(self.election_min),
             election_timeout_max: ms(self.election_max),
-            // Until it is told to: see `RaftHandle::stand`.
+            // Elections are enabled by `RaftHandle::stand`.
             enable_elect: false,
             enable_pre_vote: Some(true),
-            // A leader that lost power may have lost the end of its log: if it went on leading, it would reuse the
-            // indexes of the lost entries, and the copies would differ from then on. An election prevents that.
+            // A leader that lost power may have lost the end of its log. If it resumed leading, it would reuse the indexes of the
+            // lost entries and the copies would diverge. An election prevents that.
             enable_leader_restore: Some(false),
-            // A member may lose the end of its log in a power cut while the leader goes on. This makes the leader
-            // send the entries again; without it, it never would.
+            // A follower may lose the end of its log in a power cut. This setting makes the leader resend those entries, which it
+            // otherwise never would.
             allow_log_reversion: Some(true),
             max_payload_entries: APPEND_AT_ONCE,
             replication_lag_threshold: TOO_FAR_BEHIND,

@@ -102,7 +102,7 @@ pub enum CallError {
     /// The caller or this controller missed that the bramble was recovered without it.
     #[error("the bramble was recovered without one of these two controllers, which has to begin anew")]
     Recovered,
-    /// The caller acts on behalf of another controller, or is none.
+    /// The caller is not a controller, or is acting on behalf of another one.
     #[error("node {from} may not make the call `{rpc}`")]
     NotYours {
         /// The caller.

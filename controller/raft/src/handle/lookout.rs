@@ -1,8 +1,8 @@
-//! Notices a leader whose program has ended, long before its silence would tell.
+//! Detects that the leader's process has exited, long before the election timeout would.
 //!
-//! Silence may be a busy Pi, and has to be waited out. A port that refuses connections is no such thing. So a follower that
-//! misses a heartbeat calls the leader, and if it is refused, gives up the leader's lease and stands for election. That
-//! begins with a pre-vote like any other: one follower that is mistaken deposes nobody.
+//! A silent leader may just be busy, but a port that refuses connections is conclusive. A follower that misses a heartbeat
+//! therefore calls the leader. If the connection is refused, it drops the leader's lease and stands for election. The election
+//! starts with the usual pre-vote, so one mistaken follower cannot depose a leader.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Reads Raft's membership, and changes it one step at a time.
 //!
-//! A new member is first a *learner*: it receives everything, and has no vote. Once it has caught up it can become a
-//! *voter*; a command counts when a majority of the voters has it. The choice of members is made elsewhere.
+//! A new member starts as a *learner*, which receives every entry but has no vote. Once it has caught up, it can become a
+//! *voter*. A command is committed when a majority of the voters have it. `cluster` chooses the members.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,8 +27,8 @@ const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 /// it receives the last ones.
 const CAUGHT_UP_WITHIN: u64 = 16;
 
-/// A leader that no majority has answered for this long does not count on one any more: three times as long as the
-/// others take to notice its absence and elect another.
+/// A leader assumes that it has lost its majority after this long without responses. This is three times as long as the others
+/// need to notice its absence and elect another leader.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
 
 /// Why a membership change failed, or is unconfirmed.
@@ -46,7 +46,7 @@ pub enum MembersError {
         /// Raft's reason.
         reason: String,
     },
-    /// No majority confirmed it in time. Whether it was made or will be is unknown; [`RaftHandle::members`] tells.
+    /// No majority confirmed the change in time, so it may or may not take effect. Check [`RaftHandle::members`].
     #[error("too few controllers confirmed the change in time; whether it was made is not known")]
     Unconfirmed,
     /// This controller has stopped and has to be started again.
@@ -58,7 +58,7 @@ pub enum MembersError {
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// The present membership, as far as this member knows; only the leader knows which members have caught up.
+    /// Returns the current membership as this member sees it. Only the leader knows which members have caught up.
     pub fn members(&self) -> Membership {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -112,7 +112,7 @@ impl<M: Machine> RaftHandle<M> {
     /// Carries out a step that `cluster::nodes::autopilot` decided.
     ///
     /// # Errors
-    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    /// [`MembersError`]. Some variants mean that the change may still have been made.
     pub async fn take(&self, step: &MembershipStep) -> Result<(), MembersError> {
         match step {
             MembershipStep::Nothing => Ok(()),
@@ -132,7 +132,7 @@ impl<M: Machine> RaftHandle<M> {
     /// [`Membership::caught_up`]. Does nothing if it is a member already.
     ///
     /// # Errors
-    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    /// [`MembersError`]. Some variants mean that the change may still have been made.
     pub async fn add_learner(&self, node: NodeId) -> Result<(), MembersError> {
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(node, Member {})])))
             .await
@@ -143,7 +143,7 @@ impl<M: Machine> RaftHandle<M> {
     /// same call with the same voters finishes the change.
     ///
     /// # Errors
-    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    /// [`MembersError`]. Some variants mean that the change may still have been made.
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), MembersError> {
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
     }
@@ -151,7 +151,7 @@ impl<M: Machine> RaftHandle<M> {
     /// Removes `node`, a learner.
     ///
     /// # Errors
-    /// [`MembersError`]; its variants say whether the change may have been made all the same.
+    /// [`MembersError`]. Some variants mean that the change may still have been made.
     pub async fn remove_learner(&self, node: NodeId) -> Result<(), MembersError> {
         self.change(ChangeMembers::RemoveNodes(BTreeSet::from([node])))
             .await

@@ -1,7 +1,7 @@
-//! The interface to the replicated state: [`RaftHandle::propose`] changes it, [`RaftHandle::watch`] reads it.
+//! The interface to the replicated state. [`RaftHandle::propose`] changes it, and [`RaftHandle::watch`] reads it.
 //!
-//! `propose` returns when *this* controller has applied the command; a follower sends it to the leader first and
-//! waits for its own copy. Clones are the same controller.
+//! `propose` returns once *this* controller has applied the command. A follower forwards the command to the leader and waits for
+//! its own copy. Clones refer to the same controller.
 
 mod answering;
 mod attendant;
@@ -60,13 +60,13 @@ struct Inner<M: Machine> {
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
     snapshots: Arc<Snapshots<M>>,
-    /// What the leader is sending in pieces.
+    /// The transfer that the leader is sending in pieces.
     incoming: Mutex<Option<Incoming<M>>>,
-    /// What this member is sending in pieces.
+    /// The transfers that this member is sending in pieces.
     transfers: Arc<Transfers>,
     state: watch::Receiver<Arc<M>>,
     news: AttendantStatus,
-    /// What this version did not understand, once there was something.
+    /// A description of the message that this version could not understand, if there was one.
     outdated: watch::Sender<Option<String>>,
     /// Whether a member of a later era has called.
     left_behind: AtomicBool,
@@ -146,7 +146,7 @@ impl<M: Machine> RaftHandle<M> {
         Ok(raft)
     }
 
-    /// The same for a member that does not stand for election before [`RaftHandle::stand`]. It votes for others.
+    /// Opens a member that votes for others, but does not stand for election until [`RaftHandle::stand`] is called.
     ///
     /// # Errors
     /// As [`RaftHandle::open`].
@@ -258,7 +258,7 @@ impl<M: Machine> RaftHandle<M> {
         };
         if alone_and_idle {
             // No other member can lead, so there is no need to wait for one. An error means that Raft has stopped, which
-            // `stopped` tells.
+            // `stopped` reports.
             _ = raft.trigger().elect(false).await;
         }
     }
@@ -366,8 +366,8 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// Returns the reason when the leader has sent something that only a newer version of this program understands.
-    /// This controller takes nothing more from it, and has to be shut down; after an update it goes on where it was.
+    /// Waits until the leader sends something that only a newer version understands, and returns the reason. This controller then
+    /// accepts nothing more and must be shut down. After an update, it resumes where it stopped.
     pub async fn outdated(&self) -> String {
         let mut outdated = self.inner.outdated.subscribe();
         // The sender lives as long as this.
@@ -377,7 +377,7 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Stops this member, syncs what was written, and releases the store.
     pub async fn shutdown(&self) {
-        // An error here is a task that panicked; it has stopped all the same.
+        // An error means that the task panicked, so it has stopped either way.
         _ = self.inner.raft.shutdown().await;
         self.inner.log.close().await;
         // Waits for a piece that is being written.

@@ -38,7 +38,7 @@ impl<M: Machine> RaftHandle<M> {
     /// one; sends a command again only if it was certainly not accepted.
     ///
     /// # Errors
-    /// [`ProposeError`]; its variants say whether the command may have been applied all the same.
+    /// [`ProposeError`]. Some variants mean that the command may still have been applied.
     pub async fn propose(&self, command: M::Command) -> Result<M::Outcome, ProposeError> {
         if M::takes_space(&command) && !self.inner.log.has_room() {
             return Err(ProposeError::Full);
@@ -65,7 +65,7 @@ impl<M: Machine> RaftHandle<M> {
                     return Ok(outcome);
                 }
                 Attempt::NotTaken { .. } if Instant::now() >= deadline => return Err(ProposeError::NoLeader),
-                // The leadership is changing; the next heartbeat tells the new leader.
+                // The leadership is changing. The next heartbeat will identify the new leader.
                 Attempt::NotTaken { .. } => sleep(self.inner.timings.heartbeat / 2).await,
             }
         }

@@ -1,4 +1,4 @@
-//! Puts together what the leader sends in pieces (`network::pieces`): a snapshot on the disk, an append request in memory.
+//! Reassembles what the leader sends in pieces (`network::pieces`): snapshots on disk, and append requests in memory.
 
 use std::sync::Arc;
 
@@ -45,11 +45,11 @@ impl<M: Machine> RaftHandle<M> {
         if header.total > limit || header.offset.saturating_add(body.len() as u64) > header.total {
             return Err(CallError::BadPiece);
         }
-        // A former leader must not interrupt its successor's transfer. Its heartbeats tell it about the election.
+        // A former leader must not interrupt its successor's transfer. It learns of the election through its heartbeats.
         if self.inner.log.memory().vote.is_some_and(|own| own > header.vote) {
             return Err(CallError::Deposed);
         }
-        // In a task of its own, so that the work of a slow card is not lost when the leader stops waiting.
+        // Use a separate task, so that a slow card's work is not lost when the leader stops waiting.
         let handle = self.clone();
         let work = tokio::spawn(async move { handle.add_piece(from, header, body).await });
         work.await.map_err(stopped)?

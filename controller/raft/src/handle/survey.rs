@@ -24,10 +24,10 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The last entry of a member's log.
 type Last<M> = Option<LogIdOf<Types<M>>>;
 
-/// What the other members answered.
+/// The other members' responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
-    /// The members that can vote, as far as they answered, and this one.
+    /// This member, and the members that responded and can vote.
     pub able: BTreeSet<NodeId>,
     /// One that has entries which this one lacks.
     pub ahead: Option<NodeId>,

@@ -1,7 +1,7 @@
-//! The few disk operations that this crate needs, and the real disk: files in one directory.
+//! The disk operations that this crate needs, and their implementation with files in one directory.
 //!
-//! Everything here is synchronous and may take long: on an SD card a sync can stall for seconds. Call it from a
-//! thread of its own, unless [`Disk::stalls`] returns `false`.
+//! All operations are synchronous, and a sync on an SD card can stall for seconds. Call them from a separate thread unless
+//! [`Disk::stalls`] returns `false`.
 
 use std::{
     fmt,
@@ -47,8 +47,8 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn has_room(&self, _bytes: u64) -> bool {
         true
     }
-    /// Whether calls may take long, so that they belong on a thread of their own. `false` in a simulation, where
-    /// another thread would make time and order nondeterministic.
+    /// Returns whether calls may block, and so need a separate thread. It is `false` in simulations, where another thread would
+    /// make timing and order nondeterministic.
     fn stalls(&self) -> bool {
         true
     }
@@ -155,7 +155,7 @@ impl Disk for RealDisk {
         File::open(&self.dir)?.sync_all()
     }
 
-    /// A disk that does not tell its free space counts as one with room.
+    /// A disk that does not report its free space is assumed to have room.
     fn has_room(&self, bytes: u64) -> bool {
         rustix::fs::statvfs(&self.dir).map_or(true, |space| {
             space.f_bavail.saturating_mul(space.f_frsize) >= ROOM_BYTES + bytes

@@ -1,10 +1,10 @@
-//! Frames: `[length u32][crc32 u32][payload]`, little-endian; the checksum covers length and payload.
+//! Frames have the form `[length u32][crc32 u32][payload]`, little-endian. The checksum covers the length and the payload.
 //!
-//! The log writes one frame per batch, and begins a frame only when all earlier ones are durable. Unwritten parts of
-//! its files are zeros. A power cut can therefore corrupt the last frame, and no other: a bad frame with a good one
-//! behind it is damage, a bad one with none behind it is a torn write.
+//! The log writes one frame per batch, and starts a frame only when all earlier ones are durable. Unwritten parts of its files
+//! are zeros. A power cut can therefore corrupt only the last frame: a bad frame followed by a good one is damage, and a bad last
+//! frame is a torn write.
 //!
-//! Reading is pure: bytes in, offsets out.
+//! Reading is pure. It takes bytes and returns offsets.
 
 use std::{
     io::{self, BufWriter, Write},

@@ -1,5 +1,4 @@
-//! The log's state beside its entries, and how every record changes it: the same while writing, while reading back,
-//! and for openraft.
+//! The log's state apart from its entries, and how each record changes it. Writing, recovery and openraft all share this code.
 
 use openraft::{
     LogId, RaftTypeConfig,

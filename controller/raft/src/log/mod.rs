@@ -5,10 +5,10 @@
 //! ```
 //!
 //! [`disk`] defines the disk operations, [`sim`] a simulated disk that loses power; `wal` manages the files,
-//! `recover` reads them back, `record` defines their content, `store` is openraft's interface. Why we have our own
-//! log: decision 0005.
+//! `recover` reads them back, `record` defines their content, `store` is openraft's interface. Decision 0005 explains
+//! why the log is hand-written.
 //!
-//! Not here: snapshots ([`super::machine`]).
+//! Snapshots are stored by [`super::machine`].
 
 pub mod disk;
 mod error;

@@ -1,4 +1,4 @@
-//! The records of the log, in their stored form.
+//! The stored form of the log's records.
 
 use api::versioned::Versioned;
 use openraft::{

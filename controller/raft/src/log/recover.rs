@@ -1,8 +1,8 @@
-//! Reads the log back after a stop, planned or not.
+//! Reads the log back after a shutdown or a crash.
 //!
-//! A power cut can corrupt the last frame only (see [`super::frame`]), and a wholly corrupt file can only be one that
-//! was just created. Those are cut off: they were never acknowledged. Any other inconsistency concerns data that was
-//! durable once, and is an error that names the place.
+//! A power cut can corrupt only the last frame (see [`super::frame`]), or a whole file that was just created. These are
+//! discarded, because they were never acknowledged. Any other inconsistency affects data that was once durable, and is reported
+//! with its location.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -236,7 +236,7 @@ impl<C: RaftTypeConfig> Replay<C> {
         }
     }
 
-    /// Applies one batch; `first` says that it is the first of its segment.
+    /// Applies one batch. `first` is true for the first batch of a segment.
     fn batch(&mut self, batch: Batch<C>, first: bool) -> Result<(), Broken> {
         for (place, record) in batch.0.into_iter().enumerate() {
             let begins = matches!(record, Record::Begin(_));

@@ -1,7 +1,7 @@
-//! A disk in memory that can lose power: everything that was not synced is lost, or kept in part.
+//! An in-memory disk that can lose power, for tests and simulations.
 //!
-//! For tests and simulations. Like a real disk, it may keep any part of what was not synced: whole writes or pieces
-//! of them, in any combination. Changes of names are kept in order, as a journal does, up to any point.
+//! Like a real disk, it may keep any combination of unsynced writes or parts of them. Directory changes are kept in order up to
+//! an arbitrary point, as in a journalling file system.
 
 use std::{
     collections::BTreeMap,
@@ -166,7 +166,7 @@ impl SimDisk {
         state.fail_from_sync = Some(state.counts.syncs + syncs);
     }
 
-    /// Makes the disk full: no file grows until that is taken back. What is there can be overwritten.
+    /// Simulates a full disk. Files cannot grow, but existing data can be overwritten.
     pub fn set_full(&self, full: bool) {
         self.lock().full = full;
     }

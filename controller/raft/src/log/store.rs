@@ -159,7 +159,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         self.contents().memory.is_behind()
     }
 
-    /// How long the disk has been at work on the present write.
+    /// Returns how long the current write has been running.
     pub fn busy_for(&self) -> Duration {
         self.shared.writer.busy_for()
     }
@@ -204,7 +204,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         self.shared.writer.submit(records, done)
     }
 
-    /// The same; returns when they are durable.
+    /// Writes the records and waits until they are durable.
     async fn write_safely(&self, change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>) -> io::Result<()> {
         let (done, safe) = tokio::sync::oneshot::channel();
         self.write(Done::Tell(done), change)?;
@@ -288,8 +288,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn save_committed(&mut self, committed: Option<LogIdOf<C>>) -> Result<(), io::Error> {
-        // Kept for the next batch: it is worth its bytes, but neither a write nor a sync of its own. After a restart
-        // it may be behind, never ahead.
+        // Saved with the next batch, because it is not worth a separate write or sync. After a restart it may be behind, but
+        // never ahead.
         self.contents().committed = committed;
         Ok(())
     }
@@ -321,8 +321,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogIdOf<C>>) -> Result<(), io::Error> {
-        // Waits, because the leader's state may follow: that is in a file of its own, and with discarded entries
-        // behind it the store does not open again.
+        // Wait, because the leader's snapshot may follow. It is a separate file, and the store cannot be reopened if discarded
+        // entries remain after it.
         self.write_safely(|contents| {
             let keep = last_log_id.as_ref().map_or(0, |id| id.index + 1);
             drop(contents.entries.split_off(&keep));

@@ -6,13 +6,12 @@
 //!                                                      ^ next batch: one write, one sync
 //! ```
 //!
-//! A batch is one frame and is durable as a whole or not at all; the next one is begun only when it is. Files grow by
+//! A batch is one frame and is durable as a whole or not at all; the next one starts only after that. Files grow by
 //! [`GROW_BYTES`] of written zeros at a time, so that a batch overwrites blocks that the file system has already
 //! allocated and its sync needs no journal write. Purging removes whole segments and rewrites nothing.
 //!
-//! The last [`RESERVE_BYTES`] of these zeros are for a full card: without a vote on the disk nobody can lead, and
-//! without a leader nothing can be removed. A file system that gives an overwritten block a new place (btrfs, f2fs) may
-//! refuse all the same.
+//! The last [`RESERVE_BYTES`] of these zeros are reserved for a full card, because electing a leader requires writing a
+//! vote, and freeing space requires a leader. A copy-on-write file system (btrfs, f2fs) may still refuse the write.
 //!
 //! Synchronous, and independent of tokio and the state machine. [`super::recover`] reads the log back;
 //! [`super::store`] connects it to openraft.

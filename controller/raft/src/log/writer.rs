@@ -36,7 +36,7 @@ pub enum LogNews {
     },
 }
 
-/// Whom to notify when records are durable.
+/// The receiver to notify when records are durable.
 pub(crate) enum Done<C: RaftTypeConfig> {
     /// No notification.
     Nobody,
@@ -136,7 +136,7 @@ impl<C: RaftTypeConfig> WriteBatch<C> {
     }
 }
 
-/// Since when the disk has been at work on a batch, by the system's clock; `None` while there is none.
+/// When the current batch started, by the system clock, or `None` if the disk is idle.
 type Since = Arc<Mutex<Option<Instant>>>;
 
 /// Takes records in order and makes them durable in that order.
@@ -176,13 +176,13 @@ impl<C: RaftTypeConfig> Writer<C> {
         Self { backend, since }
     }
 
-    /// How long the disk has been at work on the present batch.
+    /// Returns how long the current batch has been running.
     pub(crate) fn busy_for(&self) -> Duration {
         let since = *self.since.lock().unwrap_or_else(PoisonError::into_inner);
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Queues `records`. An error says that the log is closed; later errors are reported to `done`.
+    /// Queues `records`. An error means that the log is closed. Later errors are reported to `done`.
     pub(crate) fn submit(&self, records: Vec<Record<C>>, done: Done<C>) -> io::Result<()> {
         let stopped = || StoreError::Stopped.into_io();
         match &self.backend {
@@ -213,7 +213,7 @@ impl<C: RaftTypeConfig> Writer<C> {
     }
 }
 
-/// Has one batch after the other written: until it is told to close, or all senders are dropped.
+/// Writes batches one at a time until the log is closed or all senders are dropped.
 async fn run<C: RaftTypeConfig>(
     mut log_files: LogFiles<C>,
     mut queue: UnboundedReceiver<Job<C>>,

@@ -27,8 +27,8 @@ use crate::{
     types::{Machine, MemberId, Types},
 };
 
-/// A snapshot is written once the log has at least one part in so many of the size of the last one. Otherwise small changes
-/// would write a large state, with all source code and keys, to the card every few minutes.
+/// A snapshot is written only once the log reaches the last snapshot's size divided by this. Otherwise small changes would cause
+/// a large state, with all its source code and keys, to be written to the card every few minutes.
 const PART_OF_SNAPSHOT: u64 = 2;
 
 /// The name of an unfinished snapshot.
@@ -37,7 +37,7 @@ const UNFINISHED: &str = "snapshot.unfinished";
 /// The name of a snapshot that is arriving from the leader.
 const INCOMING: &str = "snapshot.incoming";
 
-/// A snapshot counts as being sent for this long after a piece of it was read.
+/// A snapshot is considered to be in transfer for this long after a piece of it was read.
 const SENDING: Duration = Duration::from_secs(60);
 
 /// While a snapshot is being sent, the log may grow to the snapshot's size, or to this many bytes if that is more. A new
@@ -132,7 +132,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         Ok((snapshots, found))
     }
 
-    /// Runs `work` on the snapshots, in a thread of its own if the disk may stall.
+    /// Runs `work` on the snapshots, in a separate thread if the disk may stall.
     pub(crate) async fn on_disk<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
@@ -195,7 +195,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         })
     }
 
-    /// Has `write` complete the file `from`, and makes that the only snapshot; does nothing if there is a newer one.
+    /// Completes the file `from` with `write`, and makes it the only snapshot. Does nothing if there is a newer one.
     fn replace(
         &self,
         meta: &SnapshotMetaOf<Types<M, N>>,

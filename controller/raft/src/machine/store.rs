@@ -113,7 +113,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
             changed
         });
         if let Some(last) = applied {
-            // The same on all controllers, as the simulation checks.
+            // This is identical on all controllers, which the simulation checks.
             trace!(
                 index = last.index,
                 term = last.leader_id.term,

@@ -1,7 +1,7 @@
-//! The client side: openraft's calls, made through [`Peers`].
+//! The client side, which makes openraft's calls through [`Peers`].
 //!
-//! In every call, a peer that cannot be reached, does not answer in time or sends an unreadable answer is an error:
-//! openraft counts any answer to a pre-vote as granted, so an unreachable peer must never look like an answer.
+//! A peer that is unreachable, too slow or unreadable always produces an error. openraft treats any response to a pre-vote as
+//! granted, so an unreachable peer must never appear to have responded.
 
 use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 
@@ -54,11 +54,10 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Makes calls between controllers: the transport's mutual-TLS client, or a test's network.
 pub trait Peers: Send + Sync + 'static {
-    /// Makes the call `rpc` (one of [`call`]) to `to` and returns the answer of
-    /// [`RaftHandle::handle`](crate::RaftHandle::handle) there. An error means that there is no answer: not
-    /// reached, refused, or lost on the way; the kind [`io::ErrorKind::NotConnected`] means that `to` certainly did
-    /// not receive the call, and [`io::ErrorKind::ConnectionRefused`] that, moreover, nothing listens at its port.
-    /// Needs no time limit of its own.
+    /// Makes the call `rpc` (one of [`call`]) to `to`, and returns the response of its
+    /// [`RaftHandle::handle`](crate::RaftHandle::handle). An error means that no response arrived. The kind
+    /// [`io::ErrorKind::NotConnected`] means that `to` certainly did not receive the call, and
+    /// [`io::ErrorKind::ConnectionRefused`] also means that nothing is listening on its port. The caller applies the timeout.
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>>;
 }
 
@@ -93,7 +92,7 @@ impl Peer {
         self.send(rpc, versioned::encode(question).into(), patience).await
     }
 
-    /// The same with a body that is already encoded.
+    /// Like [`Self::ask`], with a body that is already encoded.
     pub(super) async fn send<A: Versioned>(
         &self,
         rpc: &'static str,
@@ -158,7 +157,8 @@ impl<M: Machine> From<AskError> for RPCError<Types<M>> {
 }
 
 impl AskError {
-    /// Whether the peer runs a version that does not know the call. Released versions say so only in the text of their answer.
+    /// Returns whether the peer's version does not support the call. Released versions report this only in the text of their
+    /// response.
     fn is_unknown_call(&self) -> bool {
         matches!(self, Self::Unreachable { source, .. } if source.to_string().contains("knows no call"))
     }

@@ -1,6 +1,7 @@
-//! The messages between controllers in their sent form: every body in the versioned envelope.
+//! The wire format of the messages between controllers. Every body is wrapped in a versioned envelope.
 //!
-//! Read exactly, apart from the answer to a proposal: who went on without an unknown part would have another log.
+//! All messages except the response to a proposal are read strictly, because a member that ignored an unknown part would end up
+//! with a different log.
 
 use api::{NodeId, versioned::Versioned};
 use openraft::{
@@ -31,7 +32,7 @@ pub mod call {
     pub const TRANSFER: &str = "transfer";
     /// Ask the leader to propose a command.
     pub const PROPOSE: &str = "propose";
-    /// Find out whether a program listens there. Without a body; the error of a version before 0.6 tells as much.
+    /// Checks whether a process is listening. It has no body, and the error from a version before 0.6 serves the same purpose.
     pub const PING: &str = "ping";
 }
 
@@ -98,13 +99,13 @@ impl<M: Machine> Versioned for SnapshotRequest<M> {
     const EXACT: bool = true;
 }
 
-/// What is sent in pieces.
+/// The kind of content that is sent in pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
     /// An encoded [`AppendRequest`].
     Append {
-        /// Its CRC-32, which tells it apart from other requests.
+        /// Its CRC-32, which distinguishes it from other requests.
         checksum: u32,
     },
     /// The leader's snapshot file.
@@ -120,11 +121,11 @@ pub enum Content {
 pub struct PieceHeader<M: Machine> {
     /// The leader's vote.
     pub vote: VoteOf<Types<M>>,
-    /// What the piece is a part of.
+    /// The content that the piece belongs to.
     pub content: Content,
     /// The size of the whole content, in bytes.
     pub total: u64,
-    /// Where in it the piece begins.
+    /// The piece's offset in the content.
     pub offset: u64,
 }
 
@@ -184,7 +185,7 @@ pub enum ProposeAnswer<M: Machine> {
     },
     /// Not accepted: the receiver does not lead (any more).
     NotLeader {
-        /// The leader, as far as it knows.
+        /// The leader, if the member knows it.
         leader: Option<NodeId>,
     },
     /// Accepted, but with unknown outcome: no majority confirmed it in time, or the leadership changed.

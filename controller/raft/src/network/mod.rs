@@ -1,7 +1,7 @@
-//! Calls between controllers: openraft's calls as versioned bodies over any [`Peers`].
+//! Carries openraft's calls between controllers as versioned bodies, over any implementation of [`Peers`].
 //!
-//! `messages` defines the bodies, `client` is the calling side, and `pieces` splits up what is large. The answering side is
-//! [`RaftHandle::handle`](super::RaftHandle::handle). Not here: connections, keys and certificates (`transport`).
+//! `messages` defines the bodies, `client` makes the calls, and `pieces` splits large ones.
+//! [`RaftHandle::handle`](super::RaftHandle::handle) is the server side. Connections and certificates are managed by `transport`.
 
 mod client;
 mod messages;

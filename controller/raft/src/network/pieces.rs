@@ -1,8 +1,8 @@
 //! Sends snapshots and large append requests in pieces.
 //!
-//! Each piece has its own time limit, so a transfer may take as long as it needs. The receiver answers with how much it has, so
-//! an interrupted transfer continues where it stopped. The size of the pieces follows the speed of the link: heartbeats use the
-//! same connection, and wait behind the piece that is on its way.
+//! Each piece has its own timeout, so a transfer can take as long as it needs. The receiver reports how much it has, so an
+//! interrupted transfer resumes where it stopped. The piece size adapts to the speed of the link, because heartbeats share the
+//! connection and wait behind the current piece.
 //!
 //! The receiving side is `handle::receiving`.
 
@@ -107,7 +107,7 @@ impl PieceSender {
         Self { pace, transfers }
     }
 
-    /// The most that one call should carry at present, in bytes.
+    /// Returns the current size limit for one call, in bytes.
     pub(super) fn piece_bytes(&self) -> usize {
         self.pace.bytes
     }

@@ -287,7 +287,7 @@ const VICTIM_FROM: &str = "RAFT_TEST_VICTIM_FROM";
 /// Larger than any number that the killed controller proposes.
 const OWN: u64 = 99_999;
 
-/// Not a test by itself: the controller that the next test starts and kills.
+/// Not a real test, but the controller process that the next test starts and kills.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn victim_of_the_next_test() {
     let Some(dir) = std::env::var_os(VICTIM) else {

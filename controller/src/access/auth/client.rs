@@ -1,4 +1,4 @@
-//! Names the program that opened a session, so that people recognise theirs in a list.
+//! Names the browser or program that opened a session, so that users can recognise their sessions in a list.
 
 use http::{HeaderMap, header};
 

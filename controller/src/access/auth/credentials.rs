@@ -28,8 +28,8 @@ pub(super) enum Credentials {
 }
 
 impl Credentials {
-    /// Basic and tokens take precedence over a session; a `Bearer` header without a token counts as none, because `faas-cli`
-    /// sends it.
+    /// Basic credentials and tokens take precedence over a session. An empty `Bearer` header, which `faas-cli` sends, is treated
+    /// as no credentials.
     pub(super) fn read(headers: &HeaderMap) -> Option<Self> {
         if let Some(value) = headers.get(header::AUTHORIZATION) {
             let text = value

@@ -1,10 +1,9 @@
-//! Authentication of users.
+//! Authenticates users by password, token or portal session.
 //!
-//! Here: reading credentials from a request (`credentials`), passwords (`remembered`: argon2id once, then a keyed MAC
-//! in memory), the portal's sessions (`sessions`) with the names of browsers (`client`), and [`Auth`], which combines them with
-//! tokens.
+//! [`Auth`] combines the parts: `credentials` parses the request, `remembered` verifies passwords, `sessions` manages the
+//! portal's sessions, and `client` names the browser.
 //!
-//! Not here: users' permissions (`cluster::access::permissions`), and the permission that each route needs (`http`).
+//! Each route declares the permission it needs, and `cluster::access::permissions` defines which roles have it.
 
 mod client;
 mod credentials;
@@ -60,7 +59,7 @@ pub enum AuthError {
     /// No credentials, or wrong ones.
     #[error("invalid credentials")]
     Invalid,
-    /// The token is right, but does not count at present.
+    /// The token exists, but is not currently valid.
     #[error(transparent)]
     Token(#[from] Unusable),
     /// The session is valid, but the request was made by a page of another origin.
@@ -124,8 +123,8 @@ impl Auth {
         hash.filter(|hash| !hash.is_empty())
     }
 
-    /// Returns the user who sent a request with these headers. For a request that changes something, a session counts
-    /// only if the request comes from the portal's own pages.
+    /// Returns the user who sent a request with these headers. If the request changes something, a session is accepted only from
+    /// the portal's own pages.
     ///
     /// # Errors
     /// [`AuthError`] if the credentials identify no user.
@@ -159,7 +158,7 @@ impl Auth {
                         return;
                     }
                 }
-                // Neither says that the credentials are invalid.
+                // Neither error means that the credentials are invalid.
                 Err(AuthError::Busy | AuthError::NoLeader) => {}
                 Err(_) => return,
             }
@@ -167,8 +166,8 @@ impl Auth {
         }
     }
 
-    /// The error for credentials that are wrong as far as this controller knows: it may have missed a user, a new password or a
-    /// token.
+    /// Returns the error for credentials that this controller does not recognise. Without a leader, it may have missed a new
+    /// user, password or token.
     fn unknown(&self) -> AuthError {
         match self.bramble.raft.leadership().borrow().leader {
             None if !self.bramble.standstill.is_on() => AuthError::NoLeader,
@@ -215,7 +214,7 @@ impl Auth {
         hash.map_err(|_| AuthError::Busy)
     }
 
-    /// The same with this salt, so that equal passwords have equal hashes.
+    /// Hashes a password with a fixed salt, so that equal passwords have equal hashes.
     pub(crate) async fn hash_with_salt(&self, password: String, salt: [u8; 32]) -> Result<String, AuthError> {
         let hash = self
             .passwords
@@ -243,8 +242,9 @@ impl Auth {
         }
     }
 
-    /// Opens a session for a user with the right password, in the browser that sent these headers. It survives changes of the
-    /// leader, and lasts until it is closed or has been unused for a school day; one that begins while nobody can lead ends with that.
+    /// Checks the password and opens a session for the browser that sent these headers. The session survives leader changes, and
+    /// lasts until it is closed or has been idle for a school day. A session opened during a standstill ends when the standstill
+    /// does.
     ///
     /// # Errors
     /// [`AuthError`] if the password is wrong, or there is no leader at the moment.
@@ -264,7 +264,7 @@ impl Auth {
         }
     }
 
-    /// The same for a user who has proved otherwise who they are.
+    /// Opens a session for a user who has already been authenticated.
     pub(crate) async fn open_session(
         &self,
         user: &str,

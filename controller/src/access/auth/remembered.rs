@@ -1,8 +1,8 @@
-//! Checks passwords: with argon2id once, then with a keyed MAC of the credentials in memory.
+//! Verifies passwords with argon2id the first time, and with a cached MAC after that.
 //!
-//! argon2id takes 19 MiB and some hundred milliseconds on a Pi, which is its purpose and far too much for every
-//! request of a script. After one success, the MAC of (user, password, hash) is kept, under a key drawn at start; a
-//! changed password has another hash, so its old MAC no longer fits.
+//! argon2id deliberately takes 19 MiB and several hundred milliseconds on a Pi, which is too slow for every request of a script.
+//! After a successful check, the MAC of user, password and hash is cached under a key generated at startup. Changing the password
+//! changes the hash, which invalidates the MAC.
 
 use std::{
     collections::HashMap,
@@ -83,7 +83,7 @@ impl PasswordCheck {
         Ok([place, turn.map_err(|_| PasswordError::Busy)?])
     }
 
-    /// Has `make` hash a password, or make a key of it, in turn with the checks.
+    /// Runs `make`, which hashes a password or derives a key, in the same queue as the checks.
     ///
     /// # Errors
     /// [`PasswordError::Busy`] if too many checks are under way.
@@ -120,7 +120,7 @@ impl PasswordCheck {
             return Ok(true);
         }
         let (check, user) = (Arc::clone(self), user.to_owned());
-        // Goes on when the client leaves: one that gives up early and tries again would never be let in on a busy Pi.
+        // Keeps running if the client disconnects. Otherwise a client with a short timeout could never sign in on a busy Pi.
         let right = tokio::task::spawn_blocking(move || {
             let _until_done = turn;
             let Some(hash) = hash else {

@@ -1,4 +1,4 @@
-//! Sessions of the portal: opaque random tokens, of which only hashes are in the state.
+//! Manages the portal's sessions. Each is an opaque random token, and the state stores only its hash.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,8 +49,8 @@ impl std::fmt::Debug for SessionToken {
 #[derive(Clone, Debug)]
 pub(super) struct Sessions {
     pub(super) bramble: Bramble,
-    /// Sessions that began during a standstill, with its beginning and their users. Only this controller knows them, and they end with
-    /// it: somebody may have been removed, or given another password, where this controller could not hear of it.
+    /// Sessions opened during a standstill, with the standstill's start time and their user. Only this controller knows them.
+    /// They end with the standstill, because this controller may have missed the removal of a user or a password change.
     pub(super) provisional: Arc<Mutex<BTreeMap<SessionId, (Moment, String)>>>,
 }
 
@@ -89,7 +89,7 @@ impl Sessions {
         self.provisional.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens a session for `user` that lasts as long as the present standstill; `None` if there is none.
+    /// Opens a session that lasts until the current standstill ends. Returns `None` if there is no standstill.
     pub(super) fn open_provisional(&self, user: String) -> Option<SessionToken> {
         let began = self.bramble.standstill.noticed()?.since;
         let token = SessionToken(random());
@@ -102,8 +102,8 @@ impl Sessions {
         Some(token)
     }
 
-    /// The user of the session with this token. Only a leader can tell for sure that there is none; while nobody can lead, what this
-    /// controller knows has to do.
+    /// Returns the user of the session with this token. Only the leader can be sure that a session does not exist, but during a
+    /// standstill this controller relies on its own copy.
     pub(super) fn user(&self, token: &str) -> Result<String, AuthError> {
         // Cloned before the memory is locked: a task that waits to write the state would keep others from both.
         let state = self.bramble.state();
@@ -150,7 +150,7 @@ impl Sessions {
     async fn propose(&self, action: Action) -> Result<Outcome, ProposeError> {
         tokio::select! {
             biased;
-            // Nobody who signs in is kept waiting for what cannot be.
+            // Fail immediately instead of keeping the user waiting for a commit that cannot happen.
             () = self.bramble.standstill.begun() => Err(ProposeError::NoLeader),
             outcome = self.bramble.propose(action) => outcome,
         }

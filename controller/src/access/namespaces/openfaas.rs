@@ -1,4 +1,4 @@
-//! `/system/namespaces` and `/system/namespace/{name}`. Clients write both words before a name.
+//! The OpenFaaS API for namespaces. Clients use both `/system/namespace/` and `/system/namespaces/`.
 
 use api::{ids::DEFAULT_NAMESPACE, openfaas::FunctionNamespace};
 use axum::{
@@ -64,14 +64,13 @@ pub(crate) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// GET: the names. The first one is the default, which clients show first.
+/// Lists the default namespace first, because clients preselect the first entry.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<String>> {
     let mut names: Vec<_> = bramble.state().namespaces().into_keys().collect();
     names.sort_by_key(|name| name != DEFAULT_NAMESPACE);
     Json(names)
 }
 
-/// GET: one namespace.
 async fn show(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,
@@ -106,7 +105,7 @@ fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
     Ok(sent)
 }
 
-/// POST without a name in the path: creates a namespace; 409 if the name exists.
+/// Creates the namespace named in the body. Responds with 409 if it exists.
 async fn create(
     bramble: State<Bramble>,
     who: Extension<SignedIn>,
@@ -115,7 +114,6 @@ async fn create(
     create_named(bramble, who, Path(String::new()), body).await
 }
 
-/// POST: the same.
 async fn create_named(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -132,7 +130,6 @@ async fn create_named(
     Ok(StatusCode::CREATED)
 }
 
-/// PUT: replaces labels and annotations.
 async fn update(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -149,7 +146,6 @@ async fn update(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// DELETE: removes a namespace with its functions and secrets.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

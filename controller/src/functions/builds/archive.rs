@@ -1,4 +1,4 @@
-//! Reads the archive of a build request, as `faas-cli` and the SDKs of OpenFaaS make it. Pure.
+//! Reads the archive of a build request, as created by `faas-cli` and the OpenFaaS SDKs. Pure.
 //!
 //! ```text
 //!   com.openfaas.docker.config   JSON: image, buildArgs, platforms
@@ -37,7 +37,7 @@ struct Config {
     platforms: Option<Vec<String>>,
 }
 
-/// What is to be built.
+/// A parsed build request.
 #[derive(Debug)]
 pub(super) struct BuildRequest {
     /// The image's name, as users write it.
@@ -46,7 +46,7 @@ pub(super) struct BuildRequest {
     /// The requested platforms; none means all of the bramble.
     pub(super) platforms: BTreeSet<Platform>,
     pub(super) dockerfile: Dockerfile,
-    /// The build context as a tar, in pieces: those of the request, as far as possible, since they may be large.
+    /// The build context as a tar archive. Its pieces share the request's memory where possible, because they may be large.
     pub(super) context: Vec<Bytes>,
 }
 
@@ -64,7 +64,7 @@ impl BuildRequest {
     /// Reads `archive`.
     ///
     /// # Errors
-    /// What is wrong with it, for its sender.
+    /// A message that explains the problem to the sender.
     pub(super) fn read(archive: &Bytes) -> Result<Self, String> {
         let (config, mut files) = unpack(archive)?;
         let config: Config = any_case::from_slice(&config)
@@ -99,7 +99,7 @@ impl BuildRequest {
     }
 }
 
-/// The platforms that somebody chose: `faas-cli` asks for `linux/amd64` unless it is told otherwise.
+/// Returns the platforms that the user chose. `linux/amd64` alone means none, because it is the default of `faas-cli`.
 fn wanted(platforms: &[String]) -> Result<BTreeSet<Platform>, String> {
     let platforms = platforms.iter().map(|text| text.trim());
     let platforms: Vec<&str> = platforms.filter(|text| !text.is_empty()).collect();
@@ -139,7 +139,7 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), String> {
                 let target = clean(&target.unwrap_or_default())?;
                 Some(target.trim_start_matches("context/").to_owned())
             }
-            // Devices and the like.
+            // Devices and other special files.
             _ => continue,
         };
         files.push(File {
@@ -182,7 +182,7 @@ fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
             "Dockerfile" => Bytes::from(dockerfile.text.clone()),
             _ => file.content,
         };
-        // Without owner and names: the same files shall find the cache of an earlier build, whoever sends them.
+        // Omit the owner, so that identical files hit the build cache regardless of the sender.
         let mut header = Header::new_gnu();
         header.set_entry_type(file.kind);
         header.set_mode(file.mode);

@@ -1,5 +1,4 @@
-//! Rewrites a Dockerfile that was written for BuildKit, so that Docker's classic builder, which every Docker has, reads it.
-//! Pure.
+//! Rewrites a Dockerfile written for BuildKit so that it works with the classic builder, which every Docker version has. Pure.
 //!
 //! | in the Dockerfile | here |
 //! | --- | --- |
@@ -7,7 +6,7 @@
 //! | `FROM --platform=$TARGETPLATFORM …` | left out: each node builds for itself |
 //! | `$TARGETARCH` and its relatives | build arguments ([`platform_arg`]) |
 //! | `RUN --mount=type=secret` and `ssh` | left out, as BuildKit does where none are given; an error if required |
-//! | `COPY --chmod`, other mounts, `<<EOF` | an error with the cure |
+//! | `COPY --chmod`, other mounts, `<<EOF` | an error with a suggested fix |
 //! | stages that the last one does not need, such as tests | empty: BuildKit does not build them |
 //! | `WORKDIR` after `USER`, `COPY` of several files | adjusted by [`super::directories`] |
 
@@ -23,7 +22,7 @@ use super::{
 /// Longest Dockerfile. Rewriting one takes many times its size in memory.
 const MAX_BYTES: usize = 256 << 10;
 
-/// The arguments that BuildKit sets by itself.
+/// The build arguments that BuildKit sets automatically.
 const PLATFORM_ARGS: [&str; 8] = [
     "TARGETPLATFORM",
     "TARGETOS",
@@ -65,7 +64,7 @@ impl Dockerfile {
     /// Reads and rewrites `text`.
     ///
     /// # Errors
-    /// What cannot be built without BuildKit, with its line and the cure.
+    /// A message with the line that needs BuildKit and a suggested fix.
     pub(super) fn read(text: &str) -> Result<Self, String> {
         if text.len() > MAX_BYTES {
             return Err(format!(
@@ -218,7 +217,7 @@ struct Instruction {
     lines: usize,
 }
 
-/// The instructions of `text`; an error where one is followed by text, which could not be told from instructions.
+/// Splits `text` into instructions. Fails on a here-document, whose lines cannot be distinguished from instructions.
 fn instructions(text: &str) -> Result<Vec<Instruction>, String> {
     let (mut instructions, mut line) = (Vec::new(), 1);
     let mut rest = text.lines();

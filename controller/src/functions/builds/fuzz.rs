@@ -1,4 +1,4 @@
-//! Opens the Dockerfile rewriter to the `fuzz` crate.
+//! Exposes the Dockerfile rewriter to the `fuzz` crate.
 
 use std::collections::BTreeSet;
 

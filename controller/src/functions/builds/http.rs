@@ -1,6 +1,6 @@
-//! `POST /build` and `GET /publickey`: the protocol of OpenFaaS's remote builder (docs/functions/building.md).
+//! Implements the protocol of the OpenFaaS remote builder (docs/functions/building.md).
 //!
-//! A request is made by a user, or signed with the payload secret, which `faas-cli` and the bramble both have.
+//! A request comes from a signed-in user, or is signed with the payload secret that `faas-cli` and the bramble share.
 
 use std::{collections::VecDeque, convert::Infallible};
 
@@ -89,8 +89,8 @@ impl From<Result<String, String>> for BuildResult {
     }
 }
 
-/// POST `/build`: builds an image, and sends its log line by line if the client can read that. Clients show what is in such
-/// an answer only, so all but a missing right is told there.
+/// Builds an image, and streams the log if the client supports that. Clients only display errors that are part of this response
+/// format, so everything except a missing permission is reported in it.
 async fn build_image(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -108,7 +108,7 @@ async fn build_image(
         }
         None => Some(payload_secret(&bramble, &vault)?),
     };
-    // All signed requests count as one user. No user can have an empty name.
+    // All signed requests share one owner. No user can have an empty name.
     let owner = who.as_ref().map_or("", |Extension(who)| &who.user);
     let archive = limits.room.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
@@ -121,7 +121,7 @@ async fn build_image(
             ));
         }
     }
-    // Only now: a request that is slow, or refused, holds up nobody.
+    // Join the queue only now, so that a slow or refused request does not delay others.
     let turn = limits.turns.next(owner).await?;
     let user = who.map(|Extension(who)| who.user);
     let (log, mut lines) = mpsc::channel(LINES);
@@ -186,7 +186,7 @@ async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
     log.into()
 }
 
-/// GET `/publickey`: the key for secrets of a build. `faas-cli` asks for it if a function has some, and shows the answer.
+/// `faas-cli` requests this key if a function has build secrets, and displays the error.
 async fn public_key() -> ApiError {
     ApiError::with_status(StatusCode::NOT_IMPLEMENTED, NO_SECRETS)
 }

@@ -1,13 +1,13 @@
-//! Builds images for users, on the nodes themselves: `faas-cli` takes a bramble for a remote builder.
+//! Builds images on the nodes. To `faas-cli`, the bramble looks like a remote builder.
 //!
 //! ```text
-//!   request ─► http (who may), upload ─► archive ─► dockerfile (pure) ─► the nodes that cluster::functions::images chooses
+//!   request ─► http (checks), upload ──► archive ─► dockerfile (pure) ─► the nodes that cluster::functions::images chooses
 //!   lines of the log ◄─────────────────────────────────────────────────── each builds for its own platform
 //! ```
 //!
-//! The result stays on the nodes that built it, and is known by its name like an image that a user pushed.
+//! The image stays on the nodes that built it, and is registered under its name like an uploaded image.
 //!
-//! Not here: Docker's builder (the agent), how images get to other nodes ([`crate::functions::images`]).
+//! The agent runs Docker's builder, and copies the image to other nodes when they need it.
 
 mod archive;
 mod directories;
@@ -75,8 +75,8 @@ pub(super) struct BuildLimits {
     room: UploadRoom,
 }
 
-/// Has nodes build the image in `archive`, a request of `user` or a signed one, and sends the lines of their log to `log`.
-/// Returns the image's name, under which functions can be deployed from then on.
+/// Builds the image in `archive` on suitable nodes, and sends their log lines to `log`. `user` is `None` for a signed request.
+/// Returns the image name that functions can be deployed with.
 async fn build(
     bramble: &Bramble,
     bulk: &Client,
@@ -115,7 +115,7 @@ async fn build(
         let node = *node;
         let name = bramble.state().node_name(node);
         write_log(log, format!("{name} builds {image} for {platform}")).await;
-        // Lines of several nodes are told apart.
+        // With several nodes, prefix each line with its platform.
         let prefix = match builders.len() {
             1 => String::new(),
             _ => format!("{platform}: "),
@@ -177,11 +177,11 @@ fn is_denial(line: &str) -> bool {
 }
 
 async fn write_log(log: &mpsc::Sender<String>, line: String) {
-    // Nobody reads it any more: the build is about to be dropped.
+    // If the reader is gone, the build is about to be cancelled anyway.
     _ = log.send(line).await;
 }
 
-/// What a node that builds for `platform` has to know.
+/// Returns the build order for a node with this platform.
 fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     let dockerfile = &request.dockerfile;
     let own = dockerfile.platform_args.iter();
@@ -195,7 +195,7 @@ fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     }
 }
 
-/// Has `node` build; dropping what it says cancels the build.
+/// Starts a build on `node`. Dropping the returned stream cancels it.
 fn on_node(
     bulk: Client,
     node: NodeId,

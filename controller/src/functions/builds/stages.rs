@@ -1,5 +1,5 @@
-//! The stages of a Dockerfile, and which of them its image is made from. BuildKit builds no others, such as tests; the
-//! classic builder builds all. Pure.
+//! Finds the stages of a Dockerfile that its image depends on. BuildKit skips the others, such as tests, whereas the classic
+//! builder builds them all. Pure.
 
 use std::{collections::BTreeSet, iter};
 

@@ -1,7 +1,7 @@
 //! Decides whose build runs next.
 //!
-//! One build runs at a time: memory and cards are small, and a second build would only slow the first one down. Users take turns, so
-//! a long list of one user's builds delays another user by one build at most.
+//! Only one build runs at a time, because memory and cards are small and a second build would just slow down the first. Users
+//! take turns, so one user's backlog delays another user by at most one build.
 
 use std::{
     collections::BTreeMap,

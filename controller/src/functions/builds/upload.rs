@@ -1,6 +1,4 @@
-//! Receives requests for builds, each in one piece of memory. All of them together take no more than a small Pi can spare.
-//!
-//! Not here: who may build, and whose turn it is ([`super::http`]).
+//! Receives build requests into memory, within a total that a small Pi can afford.
 
 use std::time::Duration;
 
@@ -21,7 +19,7 @@ const MAX_BYTES: usize = 64 << 20;
 /// Memory for one user's requests, from their arrival until the nodes have them: the longest one, and some ordinary ones beside it.
 const USER_BYTES: usize = MAX_BYTES + (32 << 20);
 
-/// The same for all users: one who uses all of theirs leaves room for the ordinary requests of others.
+/// The memory for all users' requests. It leaves room for ordinary requests even if one user takes their full share.
 const ROOM_BYTES: usize = USER_BYTES + (32 << 20);
 
 /// Time limit for the arrival of a request, on a slow wireless network.

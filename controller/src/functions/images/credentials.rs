@@ -1,7 +1,7 @@
-//! Credentials for registries: secrets in the format that `docker login` writes.
+//! Reads registry credentials from secrets in the format that `docker login` writes.
 //!
-//! Taken from the secrets that the function names, then from the secret [`SECRET`] of its namespace, so that a
-//! function's program need not see them.
+//! The function's own secrets are searched first, then the secret [`SECRET`] in its namespace. The latter keeps the credentials
+//! hidden from the function's code.
 
 use api::{
     FunctionName,

@@ -1,5 +1,5 @@
-//! Asks nodes for their images before a deployment: one may have been built a moment ago, and the leader hears of it with
-//! the node's next report only.
+//! Refreshes the nodes' image lists before a deployment. Otherwise the leader would not learn of a newly built image until the
+//! node's next report.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use transport::{Client, Peer};
 
 use crate::leader::Bramble;
 
-/// How long a deployment waits for the nodes. A busy Pi needs some tenths of a second; the images of one that does not answer
-/// count as they were reported.
+/// How long a deployment waits for the nodes. A busy Pi needs a few tenths of a second. If a node does not respond, its last
+/// report is used.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Makes sure that the leader knows which image a node calls `image` now.

@@ -1,4 +1,4 @@
-//! `/api/v1/images`: lists, receives and removes images.
+//! The routes for listing, uploading and removing images.
 
 use std::sync::Arc;
 
@@ -50,14 +50,13 @@ pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), Api
     Ok(())
 }
 
-/// GET: all images.
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Image>> {
     let state = bramble.state();
     let memory = bramble.memory();
     Json(images::list(&state, &memory.reports))
 }
 
-/// POST: receives an archive of images, as `docker save` makes it, and passes it to a node.
+/// Streams an archive created by `docker save` to a node.
 async fn push(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -98,7 +97,7 @@ struct Named {
     name: String,
 }
 
-/// DELETE: removes an image that Bramble brought, from all nodes.
+/// Removes an image that Bramble installed from all nodes.
 async fn remove(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -140,7 +139,7 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Has `node` load the archive in `body`; returns the images that were in it.
+/// Loads the archive in `body` on `node`, and returns the images it contained.
 async fn load_images(
     bramble: &Bramble,
     bulk: &Client,
@@ -153,7 +152,7 @@ async fn load_images(
     decode(&answer).map_err(|error| ApiError::with_status(StatusCode::BAD_GATEWAY, error.to_string()))
 }
 
-/// Has `node` remove the image that its engine calls `id`, if Bramble brought it there.
+/// Removes the image `id` from `node`, if Bramble installed it there.
 async fn remove_image_on(bramble: &Bramble, bulk: &Client, node: NodeId, id: &str) -> Result<(), ApiError> {
     let request = Request::post(format!("{REMOVE_PATH}?id={id}"))
         .body(transport::Body::empty())

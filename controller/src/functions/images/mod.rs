@@ -1,16 +1,9 @@
-//! The leader's part in handling images: resolving names before replicas are placed, receiving, listing and removing
-//! images.
+//! Manages images on the leader. `cluster::functions::images` makes the decisions.
 //!
-//! ```text
-//!   resolver     the loop that resolves the images of functions
-//!   credentials  credentials for registries: from secrets in `docker login` form
-//!   fresh        asks the nodes what they hold, before a deployment
-//!   push         passes an archive from a user to a node's engine
-//!   http         GET, POST and DELETE /api/v1/images
-//!   node         requests of agents: images in use, credentials, images they removed
-//! ```
-//!
-//! Not here: decisions (`cluster::functions::images`), requests to a registry ([`crate::functions::registry`]), engines (the agent).
+//! - [`resolver`]: the loop that resolves image names before replicas are placed
+//! - [`credentials`]: registry credentials from secrets
+//! - [`fresh`]: refreshes the nodes' image lists before a deployment
+//! - [`http`], [`node`]: the routes for users and for agents
 
 pub(crate) mod credentials;
 pub(super) mod fresh;

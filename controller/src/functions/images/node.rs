@@ -1,4 +1,4 @@
-//! Answers agents' requests about images, over the node-to-node port.
+//! Handles agents' requests about images on the node-to-node port.
 
 use api::{
     FunctionName,

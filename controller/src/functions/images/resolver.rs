@@ -1,7 +1,7 @@
 //! Resolves the images of functions before their replicas are placed.
 //!
-//! Level-triggered: each pass covers all functions whose image is not resolved. What the bramble itself knows costs
-//! nothing and is checked every second; registries are asked at growing intervals.
+//! The loop is level-triggered, so each pass covers every function with an unresolved image. Images known to the bramble are
+//! checked every second, because that is cheap. Registries are queried with backoff.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -54,15 +54,15 @@ struct Attempt {
     next: Option<Instant>,
 }
 
-/// A registry as it is asked: its name, and whether with credentials, which have a limit of their own.
+/// A registry's name and whether credentials are used. Authenticated requests have a separate rate limit.
 type Asked = (String, bool);
 
-/// Registries that asked for a pause, with their names in words and the end of the pause.
+/// The registries that have asked for a pause, with their display name and the end of the pause.
 #[derive(Default)]
 struct Pauses(BTreeMap<Asked, (String, Instant)>);
 
 impl Pauses {
-    /// What the registry would answer at `now`, while its pause lasts.
+    /// Returns the error that the registry would give at `now`, if its pause has not ended.
     fn refusal(&mut self, asked: &Asked, now: Instant) -> Option<RegistryError> {
         self.0.retain(|_, (_, until)| *until > now);
         let (registry, until) = self.0.get(asked)?;

@@ -1,4 +1,4 @@
-//! `/system/functions` and `/system/function/{name}`.
+//! The OpenFaaS API for deploying, listing and removing functions.
 
 use std::sync::Arc;
 
@@ -61,7 +61,6 @@ fn labelled(mut status: FunctionStatus) -> FunctionStatus {
     status
 }
 
-/// GET: every function of a namespace.
 async fn list(
     State(bramble): State<Bramble>,
     Query(query): Asked,
@@ -76,12 +75,11 @@ async fn list(
 /// Whether a client asks for what a function uses.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct UsageQuery {
-    /// `1` or `true`: the answer has what the function uses at present.
+    /// Set to `1` or `true` to include the function's current resource usage.
     #[serde(default)]
     usage: String,
 }
 
-/// GET: one function.
 async fn status(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,
@@ -100,7 +98,6 @@ async fn status(
     Ok(Json(labelled(status)))
 }
 
-/// POST: deploy a new function.
 async fn create(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -111,7 +108,6 @@ async fn create(
     save(&bramble, &bulk, &who, &query, &body, Expect::Absent).await
 }
 
-/// PUT: update an existing function.
 async fn update(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -166,7 +162,6 @@ async fn save(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// DELETE: remove a function and its replicas.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,

@@ -1,4 +1,4 @@
-//! `/system/info`: provider information, which some clients request first.
+//! Reports the version and provider, which some OpenFaaS clients request first.
 
 use api::openfaas::{GatewayInfo, ProviderInfo, VersionInfo};
 use axum::{Json, extract::State};
@@ -14,7 +14,6 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     vec![get("/system/info", ViewInfo, info).doc(Tag::About, "Get the version and architecture")]
 }
 
-/// GET: versions and provider.
 async fn info(State(bramble): State<Bramble>) -> Json<GatewayInfo> {
     let version = VersionInfo {
         commit_message: String::new(),

@@ -1,4 +1,4 @@
-//! Sorts log lines of several replicas by the time at which they were written. Pure: time is passed in.
+//! Sorts the log lines of several replicas by timestamp. Pure: time is passed in.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -36,7 +36,7 @@ impl Ordered {
         self.came.push_back((now, place));
     }
 
-    /// When the next line has waited long enough; `None` if there is none.
+    /// Returns when the next line is due, or `None` if no line is waiting.
     pub(crate) fn due(&self) -> Option<Instant> {
         let (came, _) = self.came.front()?;
         Some(*came + PATIENCE)

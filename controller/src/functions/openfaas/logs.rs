@@ -1,4 +1,4 @@
-//! GET `/system/logs`: log lines of a function's replicas, collected from their nodes (docs/reference/openfaas.md).
+//! Collects the logs of a function's replicas from their nodes (docs/reference/openfaas.md).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -110,8 +110,7 @@ fn is_true(value: &str) -> bool {
     matches!(value, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
 
-/// Streams the lines of all replicas, one JSON object per line, in the order in which they were written as far as the
-/// nodes' clocks agree.
+/// Streams the lines of all replicas as newline-delimited JSON, sorted by the nodes' timestamps.
 async fn logs(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,

@@ -1,4 +1,4 @@
-//! The API of OpenFaaS clients. What they find here, and what differs: docs/reference/openfaas.md.
+//! The OpenFaaS API for functions, secrets and logs. docs/reference/openfaas.md lists the differences from OpenFaaS.
 
 pub(crate) mod functions;
 pub(crate) mod info;

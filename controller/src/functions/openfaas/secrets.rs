@@ -1,4 +1,4 @@
-//! `/system/secrets` (docs/reference/openfaas.md): create, change, list and remove. Values are write-only.
+//! The OpenFaaS API for secrets (docs/reference/openfaas.md). Values can be written, but never read back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +64,7 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// GET: names, never values.
+/// Lists the names. Values are never returned.
 async fn list(
     State(bramble): State<Bramble>,
     Query(query): Query<NamespaceQuery>,
@@ -82,7 +82,6 @@ async fn list(
     Ok(Json(its.map(listing).collect()))
 }
 
-/// GET `/api/v1/secrets`: the secrets of all namespaces, with the functions that use them.
 async fn in_use(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
@@ -107,7 +106,7 @@ async fn in_use(
     Json(listed.collect())
 }
 
-/// POST: create a secret; 409 if the name exists.
+/// Creates a secret. Responds with 409 if it exists.
 async fn create(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -118,7 +117,6 @@ async fn create(
     save(&bramble, &vault, &who, &query, &body, Expect::Absent).await
 }
 
-/// PUT: change the value of an existing secret.
 async fn update(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -174,7 +172,7 @@ async fn save(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// DELETE: also removes a secret that functions use; the answer names them and the consequences.
+/// Removes a secret even if functions use it. The response lists those functions and the consequences.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,

@@ -1,4 +1,4 @@
-//! Parses a registry's requirements: its `WWW-Authenticate`, and the tokens it issues. Pure.
+//! Parses a registry's `WWW-Authenticate` challenges and the tokens it issues. Pure.
 
 use serde::Deserialize;
 use url::Url;

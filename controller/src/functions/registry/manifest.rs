@@ -1,4 +1,4 @@
-//! Parses image manifests, manifest lists and image configurations of registries. Pure.
+//! Parses the manifests, manifest lists and image configurations that registries return. Pure.
 
 use api::Platform;
 use serde::Deserialize;

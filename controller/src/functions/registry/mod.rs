@@ -1,8 +1,7 @@
-//! Resolves image names at registries (OCI distribution, version 2): a few small requests, never a layer.
+//! Resolves image names at registries (OCI distribution, version 2). It makes a few small requests and never downloads a layer.
 //!
-//! Docker Hub counts each GET of a manifest as a download, of which it allows few, but no HEAD. So a name is first
-//! requested by HEAD if the bramble already knows images from registries, and of a list only the list itself is
-//! fetched.
+//! Docker Hub counts every GET of a manifest towards its low pull limit, but not HEAD. If the bramble already knows images from
+//! registries, a name is therefore tried with HEAD first. For a manifest list, only the list is fetched.
 //!
 //! ```text
 //!   manifest    parses manifests, lists of them and image configurations (pure)
@@ -10,7 +9,7 @@
 //!   redirect    where redirects and passwords may go (pure)
 //! ```
 //!
-//! Not here: when to ask and how to use the answer ([`crate::functions::images`]), fetching images (the agent's engine).
+//! [`crate::functions::images`] decides when to look up a name. The agent's engine pulls the images.
 
 mod challenge;
 mod manifest;
@@ -61,7 +60,7 @@ pub(crate) enum RegistryError {
     Unreachable {
         /// The registry.
         registry: String,
-        /// The reason, in a few words.
+        /// A short reason.
         reason: String,
     },
     /// It has no such image.
@@ -182,7 +181,7 @@ impl Visit<'_> {
         })
     }
 
-    /// The digest of the manifest at `path`; `None` if this registry does not tell it without sending the manifest.
+    /// Returns the digest of the manifest at `path`, or `None` if the registry does not report it for a HEAD request.
     async fn digest(&mut self, path: &str) -> Result<Option<String>, RegistryError> {
         match self.ask(&Method::HEAD, path).await {
             Ok(answer) => {

@@ -1,4 +1,4 @@
-//! Decides where a look-up may be redirected to, and where a password may be sent. Pure.
+//! Decides which redirects a lookup may follow, and where a password may be sent. Pure.
 
 use url::{Host, Url};
 

@@ -1,4 +1,4 @@
-//! `/api/v1/functions/{namespace}/{name}/source`: the source code of a function and its versions.
+//! The routes for a function's source code and its versions.
 
 use std::sync::Arc;
 
@@ -64,7 +64,6 @@ fn full_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
     FunctionName::new(name, namespace).map_err(|_| no_source(namespace, name))
 }
 
-/// GET `…/source`: the current source code, and which versions there are.
 async fn show(
     State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,
@@ -73,7 +72,6 @@ async fn show(
     Ok(source.map(Json).ok_or_else(|| no_source(&namespace, &name))?)
 }
 
-/// GET `…/source/{version}`: one version.
 async fn version(
     State(bramble): State<Bramble>,
     Path((namespace, name, version)): Path<(String, String, u64)>,
@@ -89,7 +87,7 @@ struct Since {
     since: Option<u64>,
 }
 
-/// GET `…/source/{version}/changes`: what differs from the version before, or from another one.
+/// Returns the difference from the previous version, or from the version in the query.
 async fn changes(
     State(bramble): State<Bramble>,
     Path((namespace, name, version)): Path<(String, String, u64)>,
@@ -107,7 +105,7 @@ async fn changes(
     })?)
 }
 
-/// PUT `…/source`: saves another version; 409 if somebody else did so since the one that was edited.
+/// Saves a new version. Responds with 409 if another version has been saved since the one that was edited.
 async fn save(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

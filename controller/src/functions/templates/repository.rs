@@ -1,6 +1,6 @@
-//! A git repository that holds one commit: its objects, packed as git sends them.
+//! Builds a git repository with a single commit, packed for transfer.
 //!
-//! The same files give the same ids on every node. Pure.
+//! The same files produce the same object ids on every node. Pure.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -33,7 +33,7 @@ enum Kind {
 struct Objects(BTreeMap<Id, Vec<u8>>);
 
 impl Repository {
-    /// All templates, each in a folder of its own below `template/`.
+    /// Builds the repository with one folder per template below `template/`.
     pub(super) fn of_templates() -> Self {
         let files = TEMPLATES.iter().flat_map(|template| {
             let named = move |(path, text): &(&str, &'static str)| {

@@ -129,7 +129,7 @@ fn invocations() -> Value {
     json!({"get": operation("get", "Invoke a function"), "post": post})
 }
 
-/// Writes a choice of values that each have a description as one list of values, which generators understand.
+/// Rewrites a `oneOf` of documented enum values as a single `enum`, which client generators understand.
 fn list_values(schema: &mut Schema) {
     let choices = schema.get("oneOf").and_then(Value::as_array);
     let all = choices

@@ -1,4 +1,4 @@
-//! One call of the API, as OpenAPI describes it, and what the types of its handler tell of it.
+//! Describes one OpenAPI operation, mostly from the types of its handler.
 
 use api::v1;
 use axum::{
@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use crate::http::{ApiError, V1Error};
 
-/// The description of a call in the making.
+/// Builds the description of one operation.
 #[derive(Debug)]
 pub(crate) struct Operation<'a> {
     schemas: &'a mut SchemaGenerator,
@@ -21,15 +21,15 @@ pub(crate) struct Operation<'a> {
     in_path: Vec<Value>,
     /// Parameters of the query.
     in_query: Vec<Value>,
-    /// What it takes; null where the handler reads a body by itself, and nothing says more.
+    /// The request body. It is null if the handler reads raw bytes and the route has not described them.
     body: Option<Value>,
     status: StatusCode,
-    /// What it answers, by media type; null where the handler makes the answer by itself, and nothing says more.
+    /// The response by media type. It is null if the handler returns a raw response and the route has not described it.
     content: Value,
 }
 
 impl<'a> Operation<'a> {
-    /// The call that this handler answers, as far as its types tell.
+    /// Starts a description from the handler's types.
     pub(super) fn of(describe: Describe, schemas: &'a mut SchemaGenerator) -> Self {
         describe(Self {
             schemas,
@@ -46,7 +46,7 @@ impl<'a> Operation<'a> {
         self.transformed(schema)
     }
 
-    /// A schema as this version of OpenAPI writes it; those that it refers to come later.
+    /// Converts a schema to OpenAPI 3.0. The schemas it refers to are converted later.
     fn transformed(&mut self, mut schema: Schema) -> Value {
         for transform in self.schemas.transforms_mut() {
             transform.transform(&mut schema);
@@ -54,7 +54,7 @@ impl<'a> Operation<'a> {
         schema.to_value()
     }
 
-    /// It takes parameters in its query.
+    /// Adds the fields of `T` as query parameters.
     pub(crate) fn query<T: JsonSchema>(mut self) -> Self {
         let schema = T::json_schema(self.schemas);
         let schema = self.transformed(schema);
@@ -77,20 +77,20 @@ impl<'a> Operation<'a> {
         self
     }
 
-    /// It takes JSON.
+    /// Declares a JSON request body.
     pub(crate) fn json_body<T: JsonSchema>(mut self) -> Self {
         let schema = self.schema::<T>();
         self.body = Some(json!({"required": true, "content": {"application/json": {"schema": schema}}}));
         self
     }
 
-    /// It takes bytes of this media type.
+    /// Declares a binary request body of this media type.
     pub(crate) fn file_body(mut self, kind: &str) -> Self {
         self.body = Some(json!({"required": true, "content": {kind: {"schema": bytes()}}}));
         self
     }
 
-    /// It also works without a body.
+    /// Marks the request body as optional.
     pub(crate) fn optional_body(mut self) -> Self {
         if let Some(body) = &mut self.body {
             body["required"] = json!(false);
@@ -98,38 +98,38 @@ impl<'a> Operation<'a> {
         self
     }
 
-    /// It answers with JSON.
+    /// Declares a JSON response.
     pub(crate) fn returns<T: JsonSchema>(mut self) -> Self {
         let schema = self.schema::<T>();
         self.content = json!({"application/json": {"schema": schema}});
         self
     }
 
-    /// It answers with bytes of this media type.
+    /// Declares a binary response of this media type.
     pub(crate) fn returns_file(mut self, kind: &str) -> Self {
         self.content = json!({kind: {"schema": bytes()}});
         self
     }
 
-    /// It answers with text of this media type.
+    /// Declares a text response of this media type.
     pub(crate) fn returns_text(mut self, kind: &str) -> Self {
         self.content = json!({kind: {"schema": {"type": "string"}}});
         self
     }
 
-    /// It answers with this status, if all is well.
+    /// Sets the status of a successful response.
     pub(crate) fn status(mut self, status: StatusCode) -> Self {
         self.status = status;
         self
     }
 
-    /// It answers with its status alone.
+    /// Declares a response without a body.
     pub(crate) fn returns_nothing(mut self) -> Self {
         self.content = json!({});
         self
     }
 
-    /// The description, for a call of `path` that does what `summary` says.
+    /// Returns the finished operation.
     pub(super) fn finish(self, path: &str, summary: &str) -> Map<String, Value> {
         let names = path.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
         let mut types = self.in_path.into_iter();
@@ -162,7 +162,7 @@ fn bytes() -> Value {
     json!({"type": "string", "format": "binary"})
 }
 
-/// Answers that say no: text, and JSON for most calls below `/api/v1/`.
+/// Describes an error response, which is plain text, or JSON for most routes below `/api/v1/`.
 pub(super) fn error_response(schemas: &mut SchemaGenerator, description: &str) -> Value {
     let error = schemas.subschema_for::<v1::Error>();
     json!({"description": description, "content": {
@@ -171,22 +171,22 @@ pub(super) fn error_response(schemas: &mut SchemaGenerator, description: &str) -
     }})
 }
 
-/// Adds what is known to a description.
+/// Adds details to a description.
 pub(crate) type Describe = for<'a> fn(Operation<'a>) -> Operation<'a>;
 
-/// A handler whose types describe its call. `T` are its parameters, as for [`axum::handler::Handler`].
+/// A handler whose types describe its operation. `T` are its parameters, as for [`axum::handler::Handler`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not described by its types",
     note = "derive `schemars::JsonSchema` for its JSON request and response types, or see `controller/src/http/openapi/operation.rs`"
 )]
 pub(crate) trait Described<T> {
-    /// Adds what the types tell.
+    /// Adds the handler's parameters and response to the description.
     fn describe(operation: Operation<'_>) -> Operation<'_>;
 }
 
 /// A parameter of a handler.
 pub(crate) trait HandlerParameter {
-    /// Adds what it tells; most concern the server alone.
+    /// Adds this parameter to the description. Most parameters are invisible to clients and add nothing.
     fn describe(operation: Operation<'_>) -> Operation<'_> {
         operation
     }
@@ -235,9 +235,9 @@ impl HandlerParameter for Body {
     }
 }
 
-/// What a handler returns.
+/// The return type of a handler.
 pub(crate) trait HandlerOutput {
-    /// Adds what it tells.
+    /// Adds this response to the description.
     fn describe(operation: Operation<'_>) -> Operation<'_> {
         operation
     }

@@ -1,5 +1,5 @@
-//! What is answered during a standstill: who reads gets what this controller knows, and how old that is; who wants to change something
-//! is told why that cannot be.
+//! Handles requests during a standstill. Reads return this controller's data and its age, and changes are refused with an
+//! explanation.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ impl LeaderlessPaths {
     }
 }
 
-/// Passes requests on; during a standstill, only those that work then.
+/// Middleware that refuses changes during a standstill, and marks all responses as stale.
 pub(crate) async fn refuse_changes(
     State((bramble, paths)): State<(Bramble, LeaderlessPaths)>,
     request: Request,

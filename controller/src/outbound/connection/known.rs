@@ -1,4 +1,4 @@
-//! Trust in certificates that a user has supplied.
+//! Verifies servers against certificates that a user has supplied.
 //!
 //! The recipe in Mosquitto's manual produces a version 1 certificate, which names its host only in the subject. `rustls-webpki`
 //! rejects such certificates, so they are checked here.

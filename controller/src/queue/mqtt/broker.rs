@@ -1,4 +1,4 @@
-//! The broker that secrets name, and connections to it.
+//! Parses the MQTT broker's address and connects to it.
 
 use std::{io, mem::take, time::Duration};
 
@@ -213,7 +213,7 @@ impl Connection {
         self.send(&request).await
     }
 
-    /// Tells the broker that it can forget a message, unless that has QoS 0.
+    /// Acknowledges a message, unless it has QoS 0.
     pub(super) async fn acknowledge(&mut self, number: u16) -> Result<(), String> {
         match number {
             0 => Ok(()),

@@ -1,4 +1,4 @@
-//! Messages whose calls are being queued, and that the broker has not been told to forget yet.
+//! Holds unacknowledged MQTT messages while their calls are being queued.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -21,7 +21,8 @@ const FUNCTIONS_AT_ONCE: usize = 4;
 /// Pause before a call that could not be stored is tried again.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// The same while other calls are being stored, and for how long. After that, the namespace must not hold up the others any longer.
+/// The retry pause while the intake is busy, and how long to keep retrying. After that, the namespace must not delay the others
+/// any longer.
 const RETRY_BUSY: Duration = Duration::from_millis(100);
 const BUSY_LIMIT: Duration = Duration::from_secs(30);
 
@@ -78,7 +79,7 @@ impl<'a> Inbox<'a> {
         self.pending.push_back(queued.boxed());
     }
 
-    /// Waits until the oldest message can be acknowledged; `None` if there is none.
+    /// Waits until the oldest message can be acknowledged. Returns `None` if the inbox is empty.
     pub(super) async fn next(&mut self) -> Option<Receipt> {
         self.pending.next().await
     }

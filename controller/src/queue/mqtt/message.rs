@@ -1,4 +1,4 @@
-//! A message from the broker: its PUBLISH packet, and the headers that a function gets for it.
+//! Parses MQTT PUBLISH packets, and converts a message's properties to request headers.
 //!
 //! `rumqttc` is not used for this packet. It misreads one with three or more subscription identifiers, and cannot skip one that is
 //! too long.

@@ -1,10 +1,10 @@
-//! Queues calls for MQTT messages. The leader subscribes, at the broker that a secret names, to the topics of all functions.
+//! Queues calls for MQTT messages. The leader subscribes to the topics of all functions, at the broker configured in a secret.
 //!
-//! Every leader has the same client id, so that the broker keeps messages while another one is elected. A message is
-//! acknowledged once its calls are queued.
+//! Every leader uses the same client id, so that the broker keeps messages during an election. A message is acknowledged once its
+//! calls are queued.
 //!
 //! `cluster::queue::topics` decides what to subscribe to and which functions a message runs. `broker` connects, `packets` and `message`
-//! know the protocol, and `inbox` queues the calls.
+//! implement the protocol, and `inbox` queues the calls.
 
 mod broker;
 mod inbox;
@@ -42,7 +42,7 @@ use broker::{Broker, Connection};
 use inbox::{Inbox, Receipt};
 use packets::Received;
 
-/// How often the session is told that time has passed, and the broker's secrets are read.
+/// How often the session's timers advance and the broker's secrets are read again.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Pause before connecting again after a failure.
@@ -68,7 +68,7 @@ fn with_session<T>(queue: &Queue, with: impl FnOnce(&mut Session, &cluster::Stat
     with(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
 }
 
-/// What outlasts a connection.
+/// The state that is kept between connections.
 struct Client<'a> {
     queue: &'a Queue,
     stop: &'a CancellationToken,
@@ -137,7 +137,7 @@ impl Client<'_> {
         let mut inbox = Inbox::new(queue, take(&mut self.unacknowledged));
         let ended = self.exchange(&broker, &mut connection, &mut inbox).await;
         queue.triggers().is_connected = false;
-        // What is not acknowledged comes again, and would run its functions twice.
+        // The broker resends unacknowledged messages, which would run their functions twice.
         while let Ok(Some(receipt)) = timeout(DRAIN, inbox.next()).await {
             if ended.is_err() || connection.acknowledge(receipt.0).await.is_err() {
                 self.unacknowledged.insert(receipt);
@@ -273,7 +273,6 @@ get("/api/v1/mqtt", ChangeNodes, show).doc(Tag::Settings, "Get the connection st
 ]
 }
 
-/// GET `/api/v1/mqtt`: the broker, and whether its messages arrive.
 async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
     Json(match broker(&queue) {
         Ok(None) => Mqtt::default(),

@@ -1,4 +1,4 @@
-//! The two versions of MQTT as one: what this client says, and what it understands of a broker's answers.
+//! Encodes and decodes packets behind one interface for MQTT 5 and 3.1.1.
 
 use bytes::BytesMut;
 use rumqttc::{
@@ -18,8 +18,8 @@ const KEEPS_SECONDS: u32 = 24 * 3600;
 /// Messages that the broker sends before the first of them is acknowledged.
 pub(super) const AT_ONCE: u16 = 64;
 
-/// Longest packet that the broker is to send: the body of a call, its topic, and what the sender says about it.
-/// In version 3.1.1, brokers cannot be told: the rest of a longer packet is skipped.
+/// The largest packet that the broker may send, including the topic and properties. MQTT 3.1.1 cannot announce a limit, so the
+/// rest of a larger packet is skipped.
 pub(super) const MAX_PACKET_BYTES: usize = MAX_BODY_BYTES + (128 << 10);
 
 /// The packet type of a message.
@@ -49,7 +49,7 @@ pub(super) enum Version {
     Three,
 }
 
-/// What a broker sends.
+/// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Received {
     /// The client may stay.
@@ -66,7 +66,7 @@ pub(super) enum Received {
     Other,
 }
 
-/// What a broker says about a connection that it accepts.
+/// The properties of a connection that the broker has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Welcome {
     /// Whether it still had this client's session.

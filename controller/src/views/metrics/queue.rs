@@ -1,4 +1,4 @@
-//! Queued calls by function, with the names of OpenFaaS's queue worker.
+//! Writes per-function queue metrics, using the names of the OpenFaaS queue worker.
 
 use std::collections::BTreeMap;
 

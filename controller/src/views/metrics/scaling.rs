@@ -1,4 +1,4 @@
-//! How functions are scaled.
+//! Writes metrics about the scaling of functions.
 
 use api::text::metrics::Metrics;
 use cluster::{

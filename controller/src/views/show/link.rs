@@ -1,4 +1,4 @@
-//! `/api/v1/show-link`: the projector's read-only link. A bramble has at most one; its code is all that a visitor needs.
+//! Manages the projector's read-only link. A bramble has at most one, and visitors need only its code.
 
 use axum::{Extension, Json, extract::State};
 use cluster::{SettingsAction, access::permissions::Permission::Teach};
@@ -32,13 +32,11 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
     ]
 }
 
-/// GET `/api/v1/show-link`.
 async fn show(State(bramble): State<Bramble>) -> Json<ShowLink> {
     let code = bramble.state().show_code().map(str::to_owned);
     Json(ShowLink { code })
 }
 
-/// POST `/api/v1/show-link`: makes a link, in place of the one before.
 async fn create(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -51,7 +49,7 @@ async fn create(
     Ok(Json(ShowLink { code }))
 }
 
-/// DELETE `/api/v1/show-link`: withdraws the link, which ends its streams.
+/// Revokes the link, which also ends its streams.
 async fn revoke(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

@@ -1,10 +1,10 @@
-//! The projector: the bramble on one screen, for a whole class.
+//! The projector, which shows the bramble on one screen for a whole class.
 //!
-//! - `scene`, pure: all that it shows
-//! - `link`: its read-only link, which needs no sign-in
-//! - `plugs`: pulling the plug of a virtual Pi, in the demo
+//! - `scene`: the data that it shows (pure)
+//! - `link`: its read-only link, which works without signing in
+//! - `plugs`: unplugs virtual Pis in the demo
 //!
-//! Not here: the stream of scenes (`live`, `http::events`), the page (`web`).
+//! `live` and `events` stream the scenes, and `web` serves the page.
 
 pub(crate) mod link;
 pub(crate) mod plugs;

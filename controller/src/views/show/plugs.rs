@@ -1,4 +1,4 @@
-//! `/api/v1/plugs`: pulls the plug of a virtual Pi, or puts it back in. Only the demo gives its controllers [`Plugs`].
+//! Unplugs a virtual Pi or plugs it back in. Only the demo provides [`Plugs`].
 
 use std::{fmt::Debug, io, sync::Arc};
 
@@ -45,7 +45,7 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
     ]
 }
 
-/// PUT `/api/v1/plugs`. Works without a leader, too: that is when plugs have to go back in.
+/// This works without a leader, because that is exactly when a Pi needs to be plugged back in.
 async fn set(
     State(bramble): State<Bramble>,
     plugs: Option<Extension<Arc<dyn Plugs>>>,

@@ -1,4 +1,5 @@
-//! All that the projector shows. Whoever has the read-only link gets exactly this: no addresses, settings, source code or codes.
+//! The data that the projector shows. It is visible to anyone with the read-only link, so it contains no addresses, settings,
+//! source code or codes.
 
 use std::collections::BTreeMap;
 
