@@ -6,7 +6,7 @@
 //!            queued calls with their requests                 restore: read whole, then `BackupAction::Restore`
 //! ```
 //!
-//! [`file`] defines the format, [`make`] creates a backup, [`restore`] restores one, and [`stick`] serves nodes that have a USB
+//! [`mod@file`] defines the format, [`make`] creates a backup, [`restore`] restores one, and [`stick`] serves nodes that have a USB
 //! stick.
 
 mod file;
