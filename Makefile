@@ -3,7 +3,7 @@
 CARGO ?= cargo
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DENY = scripts/tool cargo-deny --locked
-CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-appliance
+CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-appliance check-docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench dist image boot-test screenshot plot clean
@@ -46,7 +46,7 @@ soak: ## Simulate whole nodes with random faults (HISTORIES=100, SEED=…, NODES
 fuzz: ## Fuzz our parsers for five minutes each (TARGET=…, TIME=… in seconds; INPUT=… replays one file)
 	FUZZ_SECONDS="$(TIME)" FUZZ_INPUT="$(INPUT)" scripts/fuzz $(TARGET)
 
-check: $(CHECKS) ## Check formatting, lints, dependencies, licences and scripts
+check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts and documentation
 
 check-format:
 	$(CARGO) fmt --all --check
@@ -73,6 +73,11 @@ check-scripts:
 check-appliance:
 	scripts/check-pi-gen
 	scripts/check-units
+
+# Building an example selects the same features as the tests do, so the gate compiles nothing twice.
+check-docs:
+	$(CARGO) build --locked --workspace --bins --example process_engine
+	scripts/check-docs
 
 bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit
 	scripts/bench
