@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::FunctionName;
+use api::{FunctionName, Message, MessageId, message};
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header::HOST};
 use http1::{
@@ -14,7 +14,7 @@ use http1::{
 use crate::{
     Body,
     counters::CLIENT_LEFT,
-    headers::{INTERNAL, REFUSED},
+    headers::{I18N, INTERNAL, REFUSED},
 };
 
 /// A response to an invocation; in a box, since it is handed up through a dozen functions.
@@ -25,11 +25,32 @@ const RETRY_AFTER: Name = Name::new("retry-after");
 
 /// The message for OpenFaaS's cron connector, whose calls are not forwarded.
 pub const RUNS_BY_ITSELF: &str =
-    "not called: a bramble runs functions by their schedules itself, and needs no cron connector\n";
+    "not invoked: Bramble runs scheduled functions itself and does not need the cron connector\n";
 
 /// A plain-text response.
 pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     (*plain(status, text.into())).into()
+}
+
+/// Returns a plain-text response with the message as its body and the message id in a header.
+pub fn message_response(status: StatusCode, message: &Message) -> Response<Body> {
+    (*with_id(plain(status, message.to_string().into()), message)).into()
+}
+
+/// Like [`message_response`], but ends the body with a line break.
+pub fn line_response(status: StatusCode, message: &Message) -> Response<Body> {
+    (*with_id(plain(status, format!("{message}\n").into()), message)).into()
+}
+
+fn with_id(mut answer: Answer, message: &Message) -> Answer {
+    if let Some(id) = message.id().and_then(MessageId::to_header) {
+        answer.headers.append(I18N, id.as_str());
+    }
+    answer
+}
+
+fn platform_error(status: StatusCode, message: &Message) -> Answer {
+    with_id(platform_response(status, format!("{message}\n")), message)
 }
 
 fn plain(status: StatusCode, text: Bytes) -> Answer {
@@ -63,23 +84,35 @@ pub(crate) fn unknown_function(function: &str) -> Answer {
     let function = function
         .parse()
         .map_or_else(|_| function.to_owned(), |name: FunctionName| name.to_string());
-    let text = format!("error finding function {function}: there is no function of this name\n");
-    platform_response(StatusCode::NOT_FOUND, text)
+    let text = message!(
+        "gateway.function-not-found",
+        "error finding function {function}: the function does not exist",
+        function
+    );
+    platform_error(StatusCode::NOT_FOUND, &text)
 }
 
 /// This node has not received any routes from a controller yet.
 pub(crate) fn nothing_known_yet() -> Answer {
-    platform_response(
+    platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
-        "this node does not know the functions yet: no controller leads; more than half of the controllers have to be on\n",
+        &message!(
+            "gateway.routes-not-loaded",
+            "this node has no list of functions yet because there is no leader; more than half of the \
+             controllers must be running"
+        ),
     )
 }
 
 /// The function is not in this node's routes, but these may be out of date.
 pub(crate) fn routes_unconfirmed() -> Answer {
-    let mut answer = platform_response(
+    let mut answer = platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
-        "this node does not know the function, and cannot get the current list from the leader: check the name, or try again in a moment\n",
+        &message!(
+            "gateway.routes-unconfirmed",
+            "this node does not know the function and cannot get the current list from the leader; check \
+             the name, or try again in a moment"
+        ),
     );
     answer.headers.append(RETRY_AFTER, "2");
     answer
@@ -101,9 +134,12 @@ pub fn refuse_bad_host<B>(request: &Request<B>) -> Option<Response<Body>> {
 
 /// Functions do not support this method.
 pub(crate) fn method_not_allowed() -> Answer {
-    let mut answer = platform_response(
+    let mut answer = platform_error(
         StatusCode::METHOD_NOT_ALLOWED,
-        "functions do not accept this method\n",
+        &message!(
+            "gateway.method-not-allowed",
+            "functions do not accept this method"
+        ),
     );
     answer
         .headers
@@ -113,17 +149,23 @@ pub(crate) fn method_not_allowed() -> Answer {
 
 /// With what a hop puts in front of it, the path is longer than any can be.
 pub(crate) fn path_too_long() -> Answer {
-    platform_response(
+    platform_error(
         StatusCode::URI_TOO_LONG,
-        "the path and query are too long: send that much in the body\n",
+        &message!(
+            "gateway.path-too-long",
+            "the path and query are too long; send the data in the body instead"
+        ),
     )
 }
 
 /// Functions cannot be service workers.
 pub(crate) fn no_service_worker() -> Answer {
-    platform_response(
+    platform_error(
         StatusCode::FORBIDDEN,
-        "a function cannot be a service worker of this address\n",
+        &message!(
+            "gateway.service-worker",
+            "a function cannot be registered as a service worker for this address"
+        ),
     )
 }
 
@@ -135,68 +177,103 @@ pub(crate) fn runs_by_itself() -> Answer {
 /// No replica became ready in time.
 pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
-    let text = format!("no replica of {function} became ready within {seconds} s\n");
-    platform_response(StatusCode::SERVICE_UNAVAILABLE, text)
+    let text = message!(
+        "gateway.no-replica",
+        "no replica of {function} became ready within {seconds} s",
+        function,
+        seconds
+    );
+    platform_error(StatusCode::SERVICE_UNAVAILABLE, &text)
 }
 
 /// No replica is going to be ready soon.
-pub(crate) fn cannot_run(function: &str, reason: &str) -> Answer {
-    let text = format!("{function} cannot run. {reason}\n");
-    let mut answer = platform_response(StatusCode::SERVICE_UNAVAILABLE, text);
+pub(crate) fn cannot_run(function: &str, reason: &Message) -> Answer {
+    let text = message!(
+        "gateway.cannot-run",
+        "{function} cannot run. {reason}",
+        function,
+        reason
+    );
+    let mut answer = platform_error(StatusCode::SERVICE_UNAVAILABLE, &text);
     answer.headers.append(RETRY_AFTER, "30");
     answer
 }
 
 /// The function has as many invocations here as it may have.
 pub(crate) fn too_many(function: &str, most: u32) -> Answer {
-    come_back(format!(
-        "{most} invocations of {function} are under way already: try again in a moment\n"
+    come_back(&message!(
+        "gateway.too-many-calls",
+        [
+            "one invocation of {function} is already in progress; try again in a moment",
+            "{count} invocations of {function} are already in progress; try again in a moment"
+        ],
+        function,
+        count = most
     ))
 }
 
 /// All replicas stayed busy until the time limit.
 pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
-    come_back(format!(
-        "every replica of {function} was busy for {seconds} s: try again later\n"
+    come_back(&message!(
+        "gateway.all-busy",
+        "every replica of {function} was busy for {seconds} s; try again later",
+        function,
+        seconds
     ))
 }
 
-fn come_back(text: String) -> Answer {
-    let mut answer = platform_response(StatusCode::TOO_MANY_REQUESTS, text);
+fn come_back(text: &Message) -> Answer {
+    let mut answer = platform_error(StatusCode::TOO_MANY_REQUESTS, text);
     answer.headers.append(RETRY_AFTER, "2");
     answer
 }
 
 /// No replica could be reached. The message matches OpenFaaS.
 pub(crate) fn unreachable(function: &str) -> Answer {
-    platform_response(
+    platform_error(
         StatusCode::INTERNAL_SERVER_ERROR,
-        format!("Can't reach service for: {function}.\n"),
+        &message!(
+            "gateway.unreachable",
+            "Can't reach service for: {function}.",
+            function
+        ),
     )
 }
 
 /// The replica broke off before it answered. The call may have had an effect.
 pub(crate) fn broken(function: &str) -> Answer {
-    let text = format!("{function} broke off before it answered: its logs may say why\n");
-    platform_response(StatusCode::BAD_GATEWAY, text)
+    let text = message!(
+        "gateway.connection-closed",
+        "{function} closed the connection before responding; check its logs",
+        function
+    );
+    platform_error(StatusCode::BAD_GATEWAY, &text)
 }
 
 /// The function's response has a transfer coding that the gateway cannot pass on.
 pub(crate) fn unsupported_coding() -> Answer {
-    platform_response(
+    platform_error(
         StatusCode::BAD_GATEWAY,
-        "the function's response has a Transfer-Encoding other than chunked: use Content-Encoding for compression\n",
+        &message!(
+            "gateway.unsupported-coding",
+            "the function's response has a Transfer-Encoding other than chunked; use Content-Encoding for \
+             compression"
+        ),
     )
 }
 
 /// The function did not respond in time.
 pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
-    let text = format!(
-        "{function} did not begin to answer within {seconds} s: its variable exec_timeout gives it more time\n"
+    let text = message!(
+        "gateway.timed-out",
+        "{function} did not start responding within {seconds} s; set its exec_timeout variable to \
+         allow more time",
+        function,
+        seconds
     );
-    platform_response(StatusCode::GATEWAY_TIMEOUT, text)
+    platform_error(StatusCode::GATEWAY_TIMEOUT, &text)
 }
 
 /// For another gateway: the request was not processed here, try elsewhere.

@@ -127,8 +127,8 @@ impl Inner {
                 if Some(id) != routes.leader {
                     sleep(PAUSE).await;
                 }
-                let body = timeout(ANSWER_LIMIT, self.ask_node(id, ROUTES_PATH, MAX_LATEST_BYTES)).await;
-                decode::<LatestRoutes>(&body.ok()??).ok()
+                let response = timeout(ANSWER_LIMIT, self.ask_node(id, ROUTES_PATH, MAX_LATEST_BYTES)).await;
+                decode::<LatestRoutes>(response.ok()??.body()).ok()
             });
         }
         while let Some(answer) = asked.next().await {

@@ -14,7 +14,7 @@ use crate::{
     answers::{self, Answer},
     counters::LocalCall,
     gateway::Inner,
-    headers::{self, REFUSED},
+    headers::{self, I18N, REFUSED},
     local::{HEAD_LIMIT, Local, LocalError, connect},
     path,
     request::{AttemptError, Outgoing},
@@ -74,12 +74,16 @@ impl Inner {
         let sent = sent.inspect_err(|error| {
             debug!(
                 error = error as &dyn std::error::Error,
-                "a replica did not answer"
+                "a replica did not respond"
             );
         });
         let mut answer = match sent {
             Ok(answer) => answer,
-            Err(LocalError::Encoded) => answers::unsupported_coding(),
+            Err(LocalError::Encoded) => {
+                let mut answer = answers::unsupported_coding();
+                self.name_node(&mut answer.headers);
+                return Ok(answer);
+            }
             Err(LocalError::Refused { .. }) => return Err(AttemptError::Refused),
             Err(LocalError::Broken(_)) => return Err(AttemptError::Broken),
         };
@@ -102,7 +106,7 @@ impl Inner {
         if let Some(protocol) = protocol {
             headers::put_upgrade(headers, &protocol);
         }
-        headers.remove(&[REFUSED]);
+        headers.remove(&[REFUSED, I18N]);
         self.name_node(headers);
     }
 }

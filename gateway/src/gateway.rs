@@ -128,7 +128,7 @@ impl Gateway {
         self.change(|maker| {
             let revision = routes.revision;
             if !maker.set_routes(routes) {
-                warn!(%revision, "refused routes that are older than the known ones");
+                warn!(%revision, "ignored routes that are older than the current ones");
             }
         });
     }

@@ -25,6 +25,8 @@ pub(crate) const NODE: Name = Name::new("x-bramble-node");
 pub(crate) const REFUSED: Name = Name::new("x-bramble-refused");
 /// Set on responses of the platform instead of the function.
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
+/// The message id of an error response from the platform. Functions cannot set it.
+pub(crate) const I18N: Name = Name::new(api::message::HEADER);
 
 /// Set by OpenFaaS's connectors, with their names.
 const CONNECTOR: Name = Name::new("x-connector");

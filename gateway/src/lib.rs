@@ -49,7 +49,7 @@ mod threads;
 mod tunnel;
 mod waiting;
 
-pub use answers::{RUNS_BY_ITSELF, refuse_bad_host, text_response};
+pub use answers::{RUNS_BY_ITSELF, line_response, message_response, refuse_bad_host, text_response};
 pub use body::Body;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};

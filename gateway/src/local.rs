@@ -28,7 +28,7 @@ pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LocalError {
     /// It refused the connection: the call was not processed.
-    #[error("the replica at {address} takes no connection")]
+    #[error("the replica at {address} is not accepting connections")]
     Refused {
         /// Its address.
         address: SocketAddr,
@@ -37,7 +37,7 @@ pub(crate) enum LocalError {
         source: io::Error,
     },
     /// The response was invalid, incomplete or missing.
-    #[error("the replica broke off")]
+    #[error("the replica closed the connection")]
     Broken(#[source] BoxError),
     /// The response has a transfer coding that cannot be passed on.
     #[error("the replica used an unsupported transfer coding")]

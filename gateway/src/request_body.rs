@@ -247,7 +247,7 @@ impl Body for RequestBody {
         };
         let mut state = reader.state.lock().expect("no panic while held");
         if state.reader != reader.number {
-            return Poll::Ready(Some(Err("the request was made again elsewhere".into())));
+            return Poll::Ready(Some(Err("the request was retried on another replica".into())));
         }
         state.next(&mut reader.position, context)
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use api::{NodeId, sync::PROBLEM_PREFIX};
+use api::{Message, MessageId, NodeId, sync::PROBLEM_PREFIX};
 use bytes::Bytes;
-use http::{Request, StatusCode};
+use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::{
     sync::{Mutex, watch},
@@ -26,7 +26,7 @@ const MAX_PROBLEM_BYTES: usize = 64 << 10;
 
 /// Why a function cannot run, if so, and when the leader was asked. Only one of the calls that wait asks at a time.
 #[derive(Debug, Default)]
-pub(crate) struct Problem(Mutex<Option<(Instant, Option<Bytes>)>>);
+pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 
 /// Notifies a waiting call when the routes change.
 pub(crate) struct RouteChanges {
@@ -80,8 +80,8 @@ impl Inner {
                 (!changed).then(|| answers::no_replica(&name, entry.wait_limit(self.config.wait_limit)))
             }
             problem = self.problem(entry, &mut question) => {
-                let words = String::from_utf8_lossy(&problem);
-                Some(answers::cannot_run(entry.function.name(), &words))
+
+                Some(answers::cannot_run(entry.function.name(), &problem))
             }
         };
         news.question = question;
@@ -89,14 +89,14 @@ impl Inner {
     }
 
     /// Waits until the leader reports why the function cannot run.
-    async fn problem(&self, entry: &Entry, question: &mut Question) -> Bytes {
+    async fn problem(&self, entry: &Entry, question: &mut Question) -> Message {
         loop {
             sleep_until(question.at).await;
             let mut said = entry.counts.problem.0.lock().await;
             if said.as_ref().is_none_or(|(asked, _)| *asked < question.at) {
                 let asked = Instant::now();
                 let path = format!("{PROBLEM_PREFIX}{}", entry.function);
-                let answer = timeout(ANSWER_LIMIT, self.ask_leader(&path, MAX_PROBLEM_BYTES)).await;
+                let answer = timeout(ANSWER_LIMIT, self.ask_leader(&path)).await;
                 *said = Some((asked, answer.ok().flatten()));
             }
             if let Some((_, Some(problem))) = &*said {
@@ -107,20 +107,23 @@ impl Inner {
         }
     }
 
-    /// Sends `GET path` to the leader, and returns the body if the status is 200.
-    async fn ask_leader(&self, path: &str, max_bytes: usize) -> Option<Bytes> {
+    /// Sends `GET path` to the leader, and returns the message in the response if the status is 200.
+    async fn ask_leader(&self, path: &str) -> Option<Message> {
         let leader = self.table.load().routes.leader?;
-        self.ask_node(leader, path, max_bytes).await
+        let response = self.ask_node(leader, path, MAX_PROBLEM_BYTES).await?;
+        let id = response.headers().get(api::message::HEADER);
+        let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
+        Some(Message::from_parts(String::from_utf8_lossy(response.body()), id))
     }
 
-    /// Sends `GET path` to a node, and returns the body if the status is 200.
-    pub(crate) async fn ask_node(&self, id: NodeId, path: &str, max_bytes: usize) -> Option<Bytes> {
+    /// Sends `GET path` to a node, and returns the response if the status is 200.
+    pub(crate) async fn ask_node(&self, id: NodeId, path: &str, max_bytes: usize) -> Option<Response<Bytes>> {
         let address = *self.table.load().routes.nodes.get(&id)?;
         let peer = Peer { id, address };
         let request = Request::get(path).body(transport::Body::from(Bytes::new()));
         let answer = self.client.request(peer, request.ok()?).await.ok()?;
-        let is_answer = answer.status() == StatusCode::OK;
-        let body = Limited::new(answer.into_body(), max_bytes).collect().await;
-        Some(body.ok().filter(|_| is_answer)?.to_bytes())
+        let (head, body) = answer.into_parts();
+        let body = Limited::new(body, max_bytes).collect().await.ok()?;
+        (head.status == StatusCode::OK).then(|| Response::from_parts(head, body.to_bytes()))
     }
 }

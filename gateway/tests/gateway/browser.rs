@@ -145,3 +145,19 @@ async fn a_function_never_sees_the_portals_session() {
         );
     }
 }
+
+#[tokio::test]
+async fn only_the_platform_can_set_a_message_id() {
+    let (bramble, _replica) = world().await;
+    for node in [0, 1] {
+        let forged = bramble.get(node, "/function/evil?h=x-bramble-i18n:forged").await;
+        assert_eq!(forged.status, StatusCode::OK);
+        assert_eq!(forged.header("x-bramble-i18n"), "");
+
+        let error = bramble.get(node, "/function/missing").await;
+        assert_eq!(
+            error.header("x-bramble-i18n"),
+            r#"{"id":"gateway.function-not-found","args":{"function":"missing.openfaas-fn"}}"#
+        );
+    }
+}

@@ -193,7 +193,7 @@ async fn a_function_whose_replica_breaks_off_is_502_with_words_and_is_not_called
         assert_eq!(answer.status, StatusCode::BAD_GATEWAY);
         assert_eq!(
             answer.text(),
-            "env broke off before it answered: its logs may say why\n"
+            "env closed the connection before responding; check its logs\n"
         );
         assert_eq!(answer.header("x-openfaas-internal"), "gateway");
         assert_eq!(calls.load(Ordering::SeqCst), 1);

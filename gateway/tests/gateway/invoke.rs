@@ -156,7 +156,7 @@ async fn a_node_that_was_told_nothing_yet_does_not_say_that_there_is_no_such_fun
     let bramble = Bramble::before_any_leader(1, GatewayConfig::default()).await;
     let answer = bramble.get(0, "/function/env").await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert!(answer.text().contains("no controller leads"), "{}", answer.text());
+    assert!(answer.text().contains("there is no leader"), "{}", answer.text());
 }
 
 #[tokio::test]

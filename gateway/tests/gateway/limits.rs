@@ -174,7 +174,7 @@ async fn a_function_with_too_many_calls_is_429_at_once_and_others_do_not_notice(
     assert_eq!(answer.header("retry-after"), "2");
     assert_eq!(
         answer.text(),
-        "3 invocations of env are under way already: try again in a moment\n"
+        "3 invocations of env are already in progress; try again in a moment\n"
     );
     assert_eq!(bramble.get(0, "/function/other/name").await.text(), "quick");
     calls.iter().for_each(JoinHandle::abort);
