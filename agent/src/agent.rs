@@ -58,7 +58,7 @@ fn loopback_of(node: NodeId) -> IpAddr {
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// The state directory cannot be used.
-    #[error("failed to use {} as this node's directory", path.display())]
+    #[error("failed to use {} as this node's state directory", path.display())]
     StateDir {
         /// The directory.
         path: PathBuf,

@@ -30,6 +30,7 @@
 
 mod agent;
 pub mod backup;
+mod bounded;
 mod config;
 pub mod discovery;
 pub mod engine;

@@ -15,7 +15,7 @@ use std::{
 
 use agent::updates::{KeptVersions, Program, UpdateKey};
 use anyhow::{Context, Result};
-use api::updates::Version;
+use api::{message, updates::Version};
 use serde::{Deserialize, Serialize};
 
 /// The environment variable through which the original program passes [`Launched`] to the chosen one.
@@ -60,7 +60,11 @@ pub(crate) fn newest(state: &Path, key: Option<PathBuf>) -> Result<Program> {
         };
         let launched = serde_json::to_string(&launched).context("failed to describe the program")?;
         let failed = become_program(&chosen.program, |command| command.env(LAUNCHED, launched));
-        let problem = format!("cannot be started: {failed}");
+        let problem = message!(
+            "updates.trial-not-started",
+            "could not be started: {error}",
+            error = failed
+        );
         if kept.give_up(chosen.version, problem).is_err() {
             break;
         }

@@ -20,7 +20,9 @@ use std::{
 };
 
 use api::{
+    Message,
     backup::{BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport},
+    message,
     updates::Version,
     versioned::encode,
 };
@@ -53,7 +55,12 @@ const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 const WAITING: usize = 4;
 
 /// The problem reported for a stick that cannot be mounted, or whose files belong to system users.
-const NO_FILES: &str = "it cannot be used as it is: format it on a computer, as FAT32 or exFAT";
+fn unusable() -> Message {
+    message!(
+        "backup.stick-unusable",
+        "it has no usable file system; format it as FAT32 or exFAT on a computer"
+    )
+}
 
 /// A backup that the leader offers.
 struct Offer {
@@ -174,22 +181,23 @@ impl Sticks {
             // The leader was lost: the next one has a backup, too.
             Err(None) => return UNTIL_OFFERED,
         };
+        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
         let report = StickReport {
             name: latest.as_ref().unwrap_or(&header).name.clone(),
             saved,
             problem,
-            problem_i18n: None,
+            problem_i18n: problem_i18n.flatten(),
         };
-        info!(device, ?report, "looked after a USB stick");
+        info!(device, ?report, "finished with a USB stick");
         self.tell(&report).await;
         pause
     }
 
     /// Saves a backup to a stick. Returns the stick's latest backup if the new one is identical. The error describes
     /// the stick's problem, or is `None` if the download was interrupted.
-    async fn save(&self, device: &str, offer: Offer) -> Result<Option<Header>, Option<String>> {
+    async fn save(&self, device: &str, offer: Offer) -> Result<Option<Header>, Option<Message>> {
         let loan = self.lender.borrow(device).await;
-        let loan = loan.ok_or_else(|| Some(NO_FILES.to_owned()))?;
+        let loan = loan.ok_or_else(|| Some(unusable()))?;
         let (give, take) = mpsc::channel(WAITING);
         let (folder, header) = (loan.folder(), offer.header);
         let saving = spawn_blocking(move || folder::save(&folder, &header, pieces(take)));
@@ -209,8 +217,11 @@ impl Sticks {
         drop(give);
         let saved = saving.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         if !loan.give_back().await {
-            let words = "the system does not let go of it: shut this Pi down before you take it out";
-            return Err(Some(words.to_owned()));
+            let problem = message!(
+                "backup.stick-busy",
+                "it could not be unmounted; shut this Pi down before you remove it"
+            );
+            return Err(Some(problem));
         }
         saved.map_err(|error| problem(&error))
     }
@@ -268,20 +279,27 @@ fn is_name(name: &str) -> bool {
 }
 
 /// Describes a stick's problem and its fix. Returns `None` if the download was interrupted.
-fn problem(error: &io::Error) -> Option<String> {
+fn problem(error: &io::Error) -> Option<Message> {
     match error.kind() {
         io::ErrorKind::ConnectionAborted => None,
-        io::ErrorKind::StorageFull => {
-            Some("it is full: remove files from it, or take another one".to_owned())
-        }
-        io::ErrorKind::AlreadyExists => {
-            Some("today's is from before the passphrase was set: rename it, or take another stick".to_owned())
-        }
-        io::ErrorKind::PermissionDenied => Some(NO_FILES.to_owned()),
-        io::ErrorKind::ReadOnlyFilesystem => {
-            Some("it cannot be written to: look for a switch on it, or take another one".to_owned())
-        }
-        _ => Some(format!("it fails ({error}): take another one")),
+        io::ErrorKind::StorageFull => Some(message!(
+            "backup.stick-full",
+            "it is full; delete files from it, or use another stick"
+        )),
+        io::ErrorKind::AlreadyExists => Some(message!(
+            "backup.stick-file-exists",
+            "today's backup on it was made before the passphrase was set; rename that file, or use another stick"
+        )),
+        io::ErrorKind::PermissionDenied => Some(unusable()),
+        io::ErrorKind::ReadOnlyFilesystem => Some(message!(
+            "backup.stick-read-only",
+            "it is read-only; check its write-protect switch, or use another stick"
+        )),
+        _ => Some(message!(
+            "backup.stick-failed",
+            "writing to it failed ({error}); use another stick",
+            error
+        )),
     }
 }
 

@@ -34,7 +34,7 @@ impl Sticks {
         let sticks = self.clone();
         // Spawned so that the status light is reset even if the controller disconnects.
         let kept = spawn(async move { sticks.keep_update().await }).await;
-        told(kept.unwrap_or_else(|error| Err(UpdateError::Broken(error.to_string()))))
+        told(kept.unwrap_or_else(|error| Err(UpdateError::Broken(error.to_string().into()))))
     }
 
     async fn keep_update(&self) -> Result<Version, UpdateError> {

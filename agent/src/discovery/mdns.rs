@@ -115,7 +115,7 @@ impl Mdns {
         if let Some(announcement) = &self.said
             && let Err(error) = self.say(announcement)
         {
-            debug!(%error, "cannot be announced under another name");
+            debug!(%error, "failed to announce this node under a new name");
         }
     }
 
@@ -148,7 +148,7 @@ impl Mdns {
                 && self.renamed.is_none()
                 && let Err(error) = self.say(announcement)
             {
-                debug!(%error, "cannot be announced again");
+                debug!(%error, "failed to announce this node again");
             }
         }
     }
@@ -176,7 +176,7 @@ impl Mdns {
             return None;
         }
         if self.in_sight.len() >= MAX_IN_SIGHT && !self.in_sight.contains_key(&node) {
-            debug!(%node, "too many nodes in sight");
+            debug!(%node, "too many nodes discovered");
             return None;
         }
         self.in_sight.insert(node, sighting.clone());
@@ -232,7 +232,7 @@ impl Discovery for Mdns {
                 Err(_) => match self.daemon.browse(SERVICE) {
                     Ok(browser) => self.browser = browser,
                     Err(error) => {
-                        debug!(%error, "multicast DNS has ended");
+                        debug!(%error, "multicast DNS has stopped");
                         std::future::pending::<()>().await;
                     }
                 },

@@ -61,6 +61,6 @@ pub trait Discovery: Send {
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     /// Multicast DNS does not work on this machine.
-    #[error("multicast DNS does not work here; name other nodes with `peers` in bramble.toml instead")]
+    #[error("multicast DNS is unavailable; list the other nodes under `peers` in bramble.toml instead")]
     Mdns(#[source] mdns_sd::Error),
 }

@@ -178,7 +178,7 @@ impl Place {
         let why = match addresses {
             Ok(addresses) if !addresses.is_empty() => {
                 if nowhere >= MISSES {
-                    info!(peer = place, "the name of this peer resolves now");
+                    info!(peer = place, "the peer's name now resolves");
                 }
                 return 0;
             }
@@ -189,7 +189,8 @@ impl Place {
             warn!(
                 peer = place,
                 why,
-                "the name of this peer does not resolve; the lookup is repeated: compare `peers` in bramble.toml with the name of that Pi"
+                "the peer's name does not resolve; retrying. Check that `peers` in bramble.toml matches that \
+                 Pi's name"
             );
         }
         nowhere.saturating_add(1)
@@ -220,7 +221,7 @@ async fn ask(key: &NodeKey, address: SocketAddr) -> Option<Sighting> {
     match timeout(LOOK_LIMIT, look(key, address)).await {
         Ok(Ok(sighting)) => Some(sighting),
         Ok(Err(error)) => {
-            debug!(%address, %error, "nobody of ours is there");
+            debug!(%address, %error, "no Bramble node at this address");
             None
         }
         Err(_) => None,

@@ -164,8 +164,8 @@ impl SharedFakeEngine {
     fn reach(&self) -> Result<MutexGuard<'_, FakeEngine>, EngineError> {
         if *self.0.unreachable.lock().expect("no panic while held") {
             return Err(EngineError::Unreachable {
-                what: "the fake engine does not answer".to_owned(),
-                source: "as the test wants it".into(),
+                what: "the fake engine is not responding".into(),
+                source: "simulated outage".into(),
             });
         }
         Ok(self.lock())

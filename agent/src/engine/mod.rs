@@ -20,11 +20,12 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, Memory, Platform, ReplicaId, Timestamp, images::HeldImage, namespaces::Egress,
-    sync::DesiredReplica,
+    FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage, images::HeldImage,
+    message, namespaces::Egress, sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
 
+use crate::images::builtin::BuiltinError;
 pub use docker::{LeftoversError, remove_leftovers};
 pub use step::Step;
 
@@ -128,7 +129,7 @@ pub struct EngineFacts {
     /// Platforms that it runs, where it supports fewer than the board; empty where it does not restrict them.
     pub platforms: Vec<Platform>,
     /// Problems and missing features, each with its fix.
-    pub warnings: BTreeSet<String>,
+    pub warnings: BTreeSet<Message>,
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
     pub gateway: Option<IpAddr>,
@@ -137,7 +138,7 @@ pub struct EngineFacts {
 }
 
 /// Takes descriptions of a start's progress: `fetching image: 45 %`.
-pub type Progress = Arc<dyn Fn(String) + Send + Sync>;
+pub type Progress = Arc<dyn Fn(Message) + Send + Sync>;
 
 /// Selects lines of a replica's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -175,29 +176,44 @@ pub enum EngineError {
     #[error("{what}")]
     Unreachable {
         /// The engine, and what would help.
-        what: String,
+        what: Message,
         /// The cause.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
     /// The deployment needs something that this node cannot provide. The message includes the fix.
     #[error("{0}")]
-    Refused(String),
+    Refused(Message),
     /// Something failed.
-    #[error("failed to {doing}")]
+    #[error("{what}")]
     Failed {
-        /// The failed action: `start the container`.
-        doing: String,
+        /// What failed, such as `failed to start the container`.
+        what: Message,
         /// The cause.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
 }
 
-impl EngineError {
-    /// The error with all its causes, as one sentence.
-    pub fn in_words(&self) -> String {
-        api::text::with_causes(self)
+/// The error, followed by its causes.
+impl ToMessage for EngineError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Refused(reason) => reason.clone(),
+            Self::Unreachable { what, source } | Self::Failed { what, source } => {
+                Message::join(": ", [what.clone(), api::text::with_causes(&**source).into()])
+            }
+        }
+    }
+}
+
+impl From<BuiltinError> for EngineError {
+    fn from(error: BuiltinError) -> Self {
+        Self::Refused(message!(
+            "engine.built-ins-unavailable",
+            "the built-in functions are unavailable: {error}",
+            error
+        ))
     }
 }
 
@@ -291,9 +307,9 @@ mod tests {
     #[test]
     fn an_error_is_one_sentence_with_its_causes() {
         let error = EngineError::Failed {
-            doing: "start the container".to_owned(),
+            what: "failed to start the container".into(),
             source: "no such network".into(),
         };
-        assert_eq!(error.in_words(), "failed to start the container: no such network");
+        assert_eq!(error.message(), "failed to start the container: no such network");
     }
 }

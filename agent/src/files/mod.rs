@@ -24,7 +24,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Message, NodeId,
     versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
@@ -77,8 +77,14 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// Returns the versions in a response.
     fn versions(answer: &Self::Answer) -> Self::Versions;
 
-    /// Describes the first file that is missing or outdated, such as `the secret api-key`.
-    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<String>;
+    /// Returns the reason to show when no controller responds.
+    fn unavailable() -> Message;
+
+    /// Returns the reason to show when the files cannot be written to `path`.
+    fn unwritable(path: &Path) -> Message;
+
+    /// Returns the reason to show if a file is missing or outdated.
+    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<Message>;
 
     /// Writes `answer` to `directory`. The directory exists and must not be replaced, because replicas have it mounted.
     fn write(directory: &Path, answer: &Self::Answer) -> io::Result<()>;
@@ -160,12 +166,10 @@ impl<K: Kind> FunctionFiles<K> {
             return Ok(());
         }
         let answer = timeout(ANSWER_LIMIT, self.ask(function)).await;
-        let answer = answer.ok().flatten().ok_or_else(|| {
-            EngineError::Refused(format!(
-                "its {} cannot be fetched: no controller answers; trying again",
-                K::NAME
-            ))
-        })?;
+        let answer = answer
+            .ok()
+            .flatten()
+            .ok_or_else(|| EngineError::Refused(K::unavailable()))?;
         let versions = K::versions(&answer);
         let directory = self.0.home.join(function.to_string());
         let written = tokio::task::spawn_blocking(move || {
@@ -174,15 +178,13 @@ impl<K: Kind> FunctionFiles<K> {
         });
         let written = written.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         written.map_err(|source| EngineError::Failed {
-            doing: format!("keep {} in {}", K::NAME, self.0.home.display()),
+            what: K::unwritable(&self.0.home),
             source: source.into(),
         })?;
         let missing = K::missing(wanted, &versions);
         have.insert(function.clone(), versions);
         match missing {
-            Some(what) => Err(EngineError::Refused(format!(
-                "{what} has not reached this Pi yet; trying again"
-            ))),
+            Some(reason) => Err(EngineError::Refused(reason)),
             None => Ok(()),
         }
     }

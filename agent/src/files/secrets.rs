@@ -13,7 +13,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Message, NodeId, message,
     secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsAnswer, SecretsRequest, check_name},
     sync::DesiredReplica,
     text::replace,
@@ -64,8 +64,10 @@ impl Secrets {
             .iter()
             .find(|name| !desired.secrets.contains_key(*name))
         {
-            return Err(EngineError::Refused(format!(
-                "the secret {gone} was removed; create it again, or deploy the function without it"
+            return Err(EngineError::Refused(message!(
+                "replicas.secret-removed",
+                "the secret {name} was removed; create it again, or deploy the function without it",
+                name = gone
             )));
         }
         self.fetch(&desired.spec.name, &desired.secrets).await
@@ -93,11 +95,32 @@ impl Kind for SecretFiles {
             .collect()
     }
 
-    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<String> {
+    fn unavailable() -> Message {
+        message!(
+            "replicas.secrets-unavailable",
+            "its secrets cannot be fetched because no controller is responding; retrying"
+        )
+    }
+
+    fn unwritable(path: &Path) -> Message {
+        message!(
+            "replicas.secrets-unwritable",
+            "failed to store secrets in {path}",
+            path = path.display()
+        )
+    }
+
+    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<Message> {
         let is_missing =
             |(name, version): &(&String, &u64)| there.get(*name).is_none_or(|there| there < version);
         let missing = wanted.iter().find(is_missing);
-        missing.map(|(name, _)| format!("the secret {name}"))
+        missing.map(|(name, _)| {
+            message!(
+                "replicas.secret-pending",
+                "the secret {name} has not reached this Pi yet; retrying",
+                name
+            )
+        })
     }
 
     /// Each file is whole at any moment.

@@ -16,7 +16,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Message, NodeId, message,
     source::{MAX_SOURCE_BYTES, SOURCE_PATH, SourceAnswer, SourceRequest, folders, is_file_name},
     sync::DesiredReplica,
     text::replace,
@@ -90,8 +90,28 @@ impl Kind for SourceFiles {
         answer.version
     }
 
-    fn missing(wanted: &u64, there: &u64) -> Option<String> {
-        (there < wanted).then(|| "the latest source code".to_owned())
+    fn unavailable() -> Message {
+        message!(
+            "replicas.source-unavailable",
+            "its source code cannot be fetched because no controller is responding; retrying"
+        )
+    }
+
+    fn unwritable(path: &Path) -> Message {
+        message!(
+            "replicas.source-unwritable",
+            "failed to store source code in {path}",
+            path = path.display()
+        )
+    }
+
+    fn missing(wanted: &u64, there: &u64) -> Option<Message> {
+        (there < wanted).then(|| {
+            message!(
+                "replicas.source-pending",
+                "the latest source code has not reached this Pi yet; retrying"
+            )
+        })
     }
 
     fn write(directory: &Path, answer: &SourceAnswer) -> io::Result<()> {
@@ -134,7 +154,7 @@ fn remove(directory: &Path) -> io::Result<()> {
 
 fn write_file(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     if !is_file_name(name) {
-        return Err(io::Error::other(format!("`{name}` is no name of a file")));
+        return Err(io::Error::other(format!("`{name}` is not a valid file name")));
     }
     for folder in folders(name) {
         open_folder(&directory.join(folder))?;

@@ -33,7 +33,7 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
         };
         let cleaned = make_room(image_store, &used.ids, disk).await;
         if !cleaned.images.is_empty() {
-            info!(images = ?cleaned.images, bytes = cleaned.freed_bytes, "removed images to make room");
+            info!(images = ?cleaned.images, bytes = cleaned.freed_bytes, "removed images to free space");
             sources.cleaned(&cleaned).await;
         }
     }
@@ -62,7 +62,7 @@ pub async fn make_room(
                 cleaned.images.push(name.clone());
                 cleaned.freed_bytes = cleaned.freed_bytes.saturating_add(image.size_bytes);
             }
-            Err(words) => warn!(id = image.id, words, "an image could not be removed"),
+            Err(error) => warn!(id = image.id, %error, "failed to remove an image"),
         }
     }
     cleaned

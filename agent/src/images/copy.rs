@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use api::{NodeId, text::hex};
+use api::{Message, NodeId, message, text::hex};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use sha2::{Digest, Sha256};
@@ -69,7 +69,7 @@ pub enum Refused {
     /// Its archive starts with different bytes.
     Differs,
     /// It cannot be reached, or its engine fails.
-    Failed(String),
+    Failed(Message),
 }
 
 /// The nodes that hold one image.
@@ -100,9 +100,9 @@ pub struct Copied {
 pub enum CopyError<E> {
     /// No node sent it.
     #[error("{0}")]
-    GaveUp(String),
+    GaveUp(Message),
     /// The engine rejected it.
-    #[error("the engine refused it")]
+    #[error("the engine rejected the archive")]
     Engine(#[source] E),
 }
 
@@ -112,7 +112,7 @@ enum Ended {
     Differs,
     /// The engine accepts no more; it reports the reason.
     Closed,
-    GaveUp(String),
+    GaveUp(Message),
 }
 
 /// Copies an image from one of `holders` into an engine: `load` takes the archive as it arrives. `progress` is given
@@ -138,17 +138,21 @@ where
         let (fed, loaded) = tokio::join!(feed(holders, give, &mut copied, progress), load(Box::pin(taken)));
         match (fed, loaded) {
             (Ok(()), Ok(loaded)) => return Ok((loaded, copied)),
-            (Err(Ended::Differs), _) => info!("no node can continue the archive: starting over"),
+            (Err(Ended::Differs), _) => info!("no node can resume the transfer; starting again"),
             (Err(Ended::GaveUp(words)), _) => return Err(CopyError::GaveUp(words)),
             (Ok(()) | Err(Ended::Closed), Err(error)) => return Err(CopyError::Engine(error)),
             (Err(Ended::Closed), Ok(_)) => {
-                return Err(CopyError::GaveUp("the engine ended early".to_owned()));
+                return Err(CopyError::GaveUp(message!(
+                    "images.copy-engine-stopped",
+                    "the engine stopped reading before the end of the archive"
+                )));
             }
         }
     }
-    Err(CopyError::GaveUp(
-        "the nodes that hold it send different bytes each time".to_owned(),
-    ))
+    Err(CopyError::GaveUp(message!(
+        "images.copy-inconsistent",
+        "the nodes that have it send different data each time"
+    )))
 }
 
 /// Sends the whole archive into `give`, from any node that has it. An error is passed to the receiver, so that the
@@ -162,7 +166,7 @@ async fn feed(
     let ended = feed_all(holders, &give, copied, progress).await;
     if ended.is_err() {
         // The receiver is gone if the engine finished first.
-        _ = give.send(Err("the archive broke off".into())).await;
+        _ = give.send(Err("the archive is incomplete".into())).await;
     }
     ended
 }
@@ -181,12 +185,16 @@ async fn feed_all(
     loop {
         let all = holders.now();
         let why = match all.get(turn % all.len().max(1)) {
-            None => "no node that is up holds it".to_owned(),
+            None => message!("images.copy-no-holder", "no running node has it"),
             Some(holder) => {
                 let prefix = hex(&hash.clone().finalize());
                 match holders.open(*holder, sent, &prefix).await {
                     Ok(part) if !copied.content.is_empty() && part.content != copied.content => {
-                        format!("{} holds another image under this id", part.node)
+                        message!(
+                            "images.copy-other-image",
+                            "{node} has a different image with this id",
+                            node = part.node
+                        )
                     }
                     Ok(mut part) => {
                         copied.content.clone_from(&part.content);
@@ -204,8 +212,21 @@ async fn feed_all(
                                     give.send(Ok(piece)).await.map_err(|_| Ended::Closed)?;
                                     teller.tell(&part.node, sent, part.size_bytes);
                                 }
-                                Ok(Some(Err(error))) => break format!("{} broke off: {error}", part.node),
-                                Err(_) => break format!("{} stopped sending", part.node),
+                                Ok(Some(Err(error))) => {
+                                    break message!(
+                                        "images.copy-interrupted",
+                                        "the transfer from {node} was interrupted: {error}",
+                                        node = part.node,
+                                        error
+                                    );
+                                }
+                                Err(_) => {
+                                    break message!(
+                                        "images.copy-stalled",
+                                        "{node} stopped sending",
+                                        node = part.node
+                                    );
+                                }
                             }
                         }
                     }
@@ -215,7 +236,7 @@ async fn feed_all(
                         continue;
                     }
                     Err(Refused::Differs) => return Err(Ended::Differs),
-                    Err(Refused::NotHeld) => "the node no longer holds it".to_owned(),
+                    Err(Refused::NotHeld) => message!("images.copy-gone", "the node no longer has it"),
                     Err(Refused::Failed(why)) => why,
                 }
             }
@@ -228,7 +249,7 @@ async fn feed_all(
         if failures >= MAX_FAILURES {
             return Err(Ended::GaveUp(why));
         }
-        info!(why, at = sent, "copying an image was interrupted");
+        info!(%why, at = sent, "copying an image was interrupted");
         sleep(PAUSE.0.saturating_mul(1 << failures.min(16)).min(PAUSE.1)).await;
     }
 }
@@ -424,11 +445,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn it_is_given_up_in_words_when_nobody_gives_it() {
-        let gone = Does::Refuses(Refused::Failed("pi-1 cannot be reached".to_owned()));
+        let gone = Does::Refuses(Refused::Failed("pi-1 cannot be reached".into()));
         let refused = copied(&fakes(&[(1, &[gone])])).await.unwrap_err();
         assert_eq!(refused.to_string(), "pi-1 cannot be reached");
         let nobody = copied(&fakes(&[])).await.unwrap_err();
-        assert_eq!(nobody.to_string(), "no node that is up holds it");
+        assert_eq!(nobody.to_string(), "no running node has it");
     }
 
     #[tokio::test(start_paused = true)]

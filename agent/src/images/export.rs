@@ -12,10 +12,10 @@ use super::Bytestream;
 #[derive(Debug, thiserror::Error)]
 pub enum ResumeError {
     /// The archive differs from the bytes already received, so the transfer must restart.
-    #[error("the archive begins differently now")]
+    #[error("the start of the archive has changed")]
     Differs,
     /// The engine failed.
-    #[error("the engine cannot give the image")]
+    #[error("the engine cannot export the image")]
     Engine(#[source] BoxError),
 }
 

@@ -3,14 +3,15 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    NodeId, Platform,
+    Message, NodeId, Platform, ToMessage,
     builds::BUILD_PATH,
     images::{EXPORT_PATH, HELD_PATH, Holdings, LOAD_PATH, REMOVE_PATH},
+    message,
     versioned::{Versioned, encode},
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use gateway::{Body, Gateway, text_response};
+use gateway::{Body, Gateway, message_response, text_response};
 use http::{Request, Response, StatusCode, header};
 use http_body_util::{Full, StreamBody};
 use tokio::{
@@ -95,8 +96,11 @@ impl ImagePort {
             return Ok(self.list().await);
         }
         let (Some(image_store), Some(builder)) = (self.image_store.as_deref(), &self.builder) else {
-            let text = "this node does not run Docker and stores no images";
-            return Ok(text_response(StatusCode::CONFLICT, text));
+            let text = message!(
+                "images.node-without-docker",
+                "this node does not run Docker and stores no images"
+            );
+            return Ok(message_response(StatusCode::CONFLICT, &text));
         };
         let query = request.uri().query().unwrap_or_default();
         if path == EXPORT_PATH {
@@ -106,7 +110,7 @@ impl ImagePort {
             let id = value(query, "id").unwrap_or_default();
             return Ok(match image_store.remove(id).await {
                 Ok(()) => text_response(StatusCode::OK, ""),
-                Err(text) => text_response(StatusCode::CONFLICT, format!("{}: {text}", self.gateway.name())),
+                Err(error) => self.error_response(StatusCode::CONFLICT, error),
             });
         }
         let builds = path == BUILD_PATH;
@@ -125,8 +129,16 @@ impl ImagePort {
                 version: images.version,
                 images: Some(images.held.clone()),
             }),
-            None => text_response(StatusCode::SERVICE_UNAVAILABLE, "the engine does not answer"),
+            None => message_response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                &message!("engine.not-responding", "the engine is not responding"),
+            ),
         }
+    }
+
+    /// Returns an error response that starts with this node's name.
+    fn error_response(&self, status: StatusCode, error: Message) -> Response<Body> {
+        message_response(status, &Message::join(": ", [self.gateway.name().into(), error]))
     }
 
     async fn load(
@@ -141,13 +153,13 @@ impl ImagePort {
                 json(&loaded)
             }
             Err(error) => {
-                warn!(%error, "refused an archive of images");
+                warn!(%error, "rejected an image archive");
                 let status = match error {
                     LoadError::Archive(_) => StatusCode::BAD_REQUEST,
                     LoadError::NoRoom(_) => StatusCode::INSUFFICIENT_STORAGE,
                     LoadError::Engine(_) => StatusCode::BAD_GATEWAY,
                 };
-                text_response(status, format!("{}: {error}", self.gateway.name()))
+                self.error_response(status, error.message())
             }
         }
     }
@@ -158,7 +170,7 @@ impl ImagePort {
         let (Some(platform), Some(offset)) = (platform, offset) else {
             return text_response(
                 StatusCode::BAD_REQUEST,
-                "the request does not name an image and an offset",
+                "the request must specify an image and an offset",
             );
         };
         let need = NeededImage {
@@ -172,17 +184,22 @@ impl ImagePort {
             content: None,
         };
         let Ok(Ok(turn)) = timeout(TURN, self.turns.clone().acquire_owned()).await else {
-            return text_response(StatusCode::SERVICE_UNAVAILABLE, "other nodes are being served");
+            return text_response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this node is busy serving other nodes",
+            );
         };
         let (held, archive) = match image_store.export(&need).await {
             Ok(Some(export)) => export,
-            Ok(None) => return text_response(StatusCode::NOT_FOUND, "this node does not hold it"),
-            Err(error) => return text_response(StatusCode::BAD_GATEWAY, error),
+            Ok(None) => return text_response(StatusCode::NOT_FOUND, "this node does not have the image"),
+            Err(error) => return message_response(StatusCode::BAD_GATEWAY, &error),
         };
         let archive = resume(archive, offset, value(query, "prefix").unwrap_or_default());
         let archive = match archive.await {
             Ok(archive) => archive,
-            Err(ResumeError::Differs) => return text_response(StatusCode::CONFLICT, "it begins differently"),
+            Err(ResumeError::Differs) => {
+                return text_response(StatusCode::CONFLICT, "the start of the archive does not match");
+            }
             Err(ResumeError::Engine(error)) => {
                 return text_response(StatusCode::BAD_GATEWAY, error.to_string());
             }
@@ -244,7 +261,7 @@ fn pumped(mut archive: Bytestream, turn: OwnedSemaphorePermit) -> Bytestream {
             Some(Ok(piece)) if piece.is_empty() => Some((Ok(piece), (take, true))),
             Some(piece) => Some((piece, (take, done))),
             None if done => None,
-            None => Some((Err("the node gave up".into()), (take, true))),
+            None => Some((Err("the node cancelled the transfer".into()), (take, true))),
         }
     }))
 }

@@ -7,11 +7,12 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId,
+    FunctionName, Message, MessageId, NodeId,
     images::{
         CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, EXPORT_PATH, RegistryCredentials,
         USED_PATH, UsedImages,
     },
+    message,
     versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
@@ -158,8 +159,12 @@ impl Holders for Peers {
     }
 
     async fn open(&self, holder: NodeId, offset: u64, prefix: &str) -> Result<ArchivePart, Refused> {
-        let failed = |what: String| Refused::Failed(what);
-        let gone = || failed("the node that holds it is out of reach".to_owned());
+        let gone = || {
+            Refused::Failed(message!(
+                "images.copy-unreachable",
+                "the node that has it is unreachable"
+            ))
+        };
         let inner = self.inner.as_ref().ok_or_else(gone)?;
         let address = inner
             .gateway
@@ -176,7 +181,7 @@ impl Holders for Peers {
         );
         let request = Request::get(path)
             .body(Body::empty())
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| Refused::Failed(error.to_string().into()))?;
         let peer = Peer { id: holder, address };
         let answer = inner.bulk.request(peer, request).await.map_err(|_| gone())?;
         let header = |name: &str| {
@@ -197,12 +202,19 @@ impl Holders for Peers {
             StatusCode::NOT_FOUND => Err(Refused::NotHeld),
             StatusCode::CONFLICT => Err(Refused::Differs),
             status => {
+                let id = answer.headers().get(message::HEADER);
+                let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
                 let bytes = Limited::new(answer.into_body(), MAX_BYTES).collect().await;
                 let words = bytes.map_or_else(
                     |_| String::new(),
                     |bytes| String::from_utf8_lossy(&bytes.to_bytes()).into_owned(),
                 );
-                Err(failed(format!("a node does not give it ({status}): {words}")))
+                Err(Refused::Failed(message!(
+                    "images.copy-refused",
+                    "a node could not send it ({status}): {error}",
+                    status,
+                    error = Message::from_parts(words, id)
+                )))
             }
         }
     }

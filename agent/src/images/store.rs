@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, fmt::Debug};
 
 use api::{
+    Message, ToMessage,
     builds::BuildNews,
     images::{HeldImage, Loaded},
 };
@@ -17,16 +18,16 @@ use super::{
 /// An engine's image storage. Errors are messages for users.
 pub trait ImageStore: Debug + Send + Sync {
     /// Finds the image and exports it as an archive without names. Returns `None` if this node does not have it.
-    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, String>>;
+    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, Message>>;
 
     /// Imports all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     fn import(&self, length: Option<u64>, archive: Bytestream) -> BoxFuture<'_, Result<Loaded, LoadError>>;
 
     /// Removes an image with all its names. Refuses to remove images that Bramble did not add.
-    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>>;
+    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), Message>>;
 
     /// Lists all images, and the ones that containers use.
-    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, String>>;
+    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, Message>>;
 
     /// Measures the disk that holds the images. Returns `None` if it is on another machine.
     fn disk(&self) -> BoxFuture<'_, Option<Disk>>;
@@ -56,11 +57,18 @@ pub struct Inventory {
 pub enum LoadError {
     /// The archive is not valid.
     #[error("{0}")]
-    Archive(String),
+    Archive(Message),
     /// The disk is full.
     #[error("{0}")]
-    NoRoom(String),
+    NoRoom(Message),
     /// The engine failed.
     #[error("{0}")]
-    Engine(String),
+    Engine(Message),
+}
+
+impl ToMessage for LoadError {
+    fn message(&self) -> Message {
+        let (Self::Archive(message) | Self::NoRoom(message) | Self::Engine(message)) = self;
+        message.clone()
+    }
 }

@@ -83,7 +83,7 @@ impl Counts {
         }
         let totals = versioned::encode_checked(&totals);
         if let Err(error) = replace(&self.file, 0o600, |file| file.write_all(&totals)) {
-            warn!(%error, file = %self.file.display(), "failed to keep the latest counts of invocations");
+            warn!(%error, file = %self.file.display(), "failed to save the latest invocation counts");
         }
     }
 }
@@ -94,11 +94,11 @@ fn take(file: &Path) -> Totals {
         return Totals::default();
     };
     if let Err(error) = fs::remove_file(file) {
-        warn!(%error, file = %file.display(), "failed to remove old counts of invocations; they are passed over");
+        warn!(%error, file = %file.display(), "failed to remove old invocation counts; ignoring them");
         return Totals::default();
     }
     versioned::decode(&kept).unwrap_or_else(|error| {
-        warn!(%error, "the latest counts of invocations are lost");
+        warn!(%error, "the latest invocation counts were lost");
         Totals::default()
     })
 }

@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
-    Generation, NodeId, NodeVitals,
+    Generation, Message, NodeId, NodeVitals,
     images::Holdings,
     sync::{Orders, SYNC_PATH, SyncAnswer, SyncRequest},
     totals::Totals,
@@ -23,6 +23,7 @@ use tracing::{info, warn};
 use transport::{Body, Client, Peer, REMOVED};
 
 use crate::{
+    bounded,
     config::AgentConfig,
     files::sources,
     images::listing::ImageList,
@@ -89,15 +90,15 @@ enum Exchange {
 
 #[derive(Debug, thiserror::Error)]
 enum ExchangeError {
-    #[error("no answer within {ANSWER_LIMIT:?}")]
+    #[error("no response within {ANSWER_LIMIT:?}")]
     Late,
     #[error(transparent)]
     Client(#[from] transport::ClientError),
-    #[error("the answer has status {0}")]
+    #[error("the response has status {0}")]
     Status(StatusCode),
-    #[error("it says that this node was removed from the bramble")]
+    #[error("the controller reports that this node was removed from the bramble")]
     Removed,
-    #[error("the answer broke off")]
+    #[error("the response was interrupted")]
     Broken(#[source] Box<dyn std::error::Error + Send + std::marker::Sync>),
     #[error(transparent)]
     Unreadable(#[from] versioned::DecodeError),
@@ -193,7 +194,10 @@ impl Sync {
         let epoch = self.gateway.routes().revision.epoch;
         match answer {
             Ok(SyncAnswer::Orders(orders)) if orders.generation.epoch < epoch => {
-                self.complain(peer, "it leads the bramble as it was before it was recovered");
+                self.complain(
+                    peer,
+                    "the controller still leads the bramble from before the recovery",
+                );
                 self.missed = Some(peer.id);
                 self.try_next()
             }
@@ -201,7 +205,7 @@ impl Sync {
                 self.informed = Some(peer.id);
                 (self.leader, self.missed) = (Some(peer), None);
                 if std::mem::take(&mut self.cut_off) {
-                    info!(leader = %peer.id, "the leader answers again");
+                    info!(leader = %peer.id, "the leader is responding again");
                 }
                 self.outputs.light.told(orders.light.clone());
                 let ended = orders.dissolved.is_some() || orders.power.is_some();
@@ -240,7 +244,7 @@ impl Sync {
             Err(ExchangeError::Removed) if self.is_member(peer) => {
                 warn!(
                     by = %peer.id,
-                    "this node was removed from the bramble: it stops its replicas, and stays out until it is admitted again"
+                    "this node was removed from the bramble; stopping its replicas and waiting to be admitted again"
                 );
                 self.outputs.light.stage(Stage::Waiting);
                 self.outputs.orders.stop_all();
@@ -329,13 +333,15 @@ impl Sync {
     }
 
     /// Combines the machine's vitals with the warnings from the controller and the engine.
-    fn vitals(&self, warnings: BTreeSet<String>) -> NodeVitals {
+    fn vitals(&self, warnings: BTreeSet<Message>) -> NodeVitals {
+        // Messages are ordered by their text, so the ids line up with the set of texts.
+        let (warnings, warnings_i18n) = warnings.into_iter().map(bounded::into_parts).unzip();
         let mut vitals = self.inputs.vitals.borrow().clone();
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);
         NodeVitals {
             warnings,
-            warnings_i18n: Vec::new(),
+            warnings_i18n,
             ..vitals
         }
     }
@@ -350,7 +356,7 @@ impl Sync {
 
     fn complain(&mut self, peer: Peer, words: &str) {
         if !std::mem::replace(&mut self.cut_off, true) {
-            warn!(controller = %peer.id, address = %peer.address, error = words, "no orders; this node keeps its replicas running");
+            warn!(controller = %peer.id, address = %peer.address, error = words, "cannot sync with the leader; this node keeps its replicas running");
         }
     }
 
@@ -389,11 +395,11 @@ impl Sync {
         let replicas = desired.len();
         match self.outputs.orders.submit(orders.generation, desired) {
             Ok(()) => {
-                info!(generation = %orders.generation, replicas, "new orders");
+                info!(generation = %orders.generation, replicas, "received new orders");
                 true
             }
             Err(error) => {
-                warn!(%error, "refused orders");
+                warn!(%error, "rejected orders");
                 false
             }
         }

@@ -6,7 +6,7 @@
 use std::{cmp::Reverse, fs, io::Write as _, path::Path, sync::Arc, time::Duration};
 
 use api::{
-    Memory, NodeVitals,
+    Memory, NodeVitals, message,
     node::Shortage,
     sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
     text::replace,
@@ -142,12 +142,12 @@ fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
         let speed = hardware::measure_card(&config.state_dir, || began.elapsed());
         match speed {
             Ok(speed) => {
-                info!(p50 = ?speed.p50, p99 = ?speed.p99, "measured the write speed of the card");
+                info!(p50 = ?speed.p50, p99 = ?speed.p99, "measured the card's write speed");
                 keep(&file, card, &speed);
                 Some(speed)
             }
             Err(error) => {
-                warn!(%error, "failed to measure the write speed of the card; tried again at the next start");
+                warn!(%error, "failed to measure the card's write speed; retrying at the next start");
                 None
             }
         }
@@ -173,7 +173,7 @@ fn keep(file: &Path, card: Option<String>, speed: &CardSpeed) {
         p99_us: micros(speed.p99),
     };
     if let Err(error) = replace(file, 0o600, |file| file.write_all(&encode_checked(&kept))) {
-        warn!(%error, file = %file.display(), "failed to store the write speed of the card");
+        warn!(%error, file = %file.display(), "failed to save the card's write speed");
     }
 }
 
@@ -224,7 +224,7 @@ async fn run_blocking<T: Send + 'static>(
     match done.await {
         Ok((health_monitor, found)) => (health_monitor, Some(found)),
         Err(error) => {
-            warn!(%error, "failed to read the state of this machine; starting over");
+            warn!(%error, "failed to read this machine's state; restarting the health monitor");
             (HealthMonitor::new(config), None)
         }
     }
@@ -294,17 +294,7 @@ fn in_report(warning: hardware::Warning) -> Warning {
 
 /// The warning that a node takes no new replicas, if it takes none.
 fn takes_none(shortage: Shortage) -> Option<Warning> {
-    (shortage == Shortage::Lasting).then(|| Warning {
-        code: MEMORY_SHORT.to_owned(),
-        severity: Severity::Warning,
-        sentence:
-            "This Pi is short of memory: it takes no new replicas until some has been free for a minute."
-                .to_owned(),
-        sentence_i18n: None,
-        cure: "Remove functions, set their `limits.memory`, or add another Pi to the bramble.".to_owned(),
-        cure_i18n: None,
-        light: None,
-    })
+    (shortage == Shortage::Lasting).then(|| Warning::new(MEMORY_SHORT, Severity::Warning, message!("nodes.memory-short", "This Pi is short of memory. It accepts no new replicas until memory has been available for a minute."), message!("nodes.memory-short-fix", "Remove functions, set their `limits.memory`, or add another Pi to the bramble.")))
 }
 
 #[cfg(test)]

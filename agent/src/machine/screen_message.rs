@@ -28,7 +28,7 @@ impl ScreenMessage {
         if let Err(error) = done
             && error.kind() != io::ErrorKind::NotFound
         {
-            warn!(file = %file.display(), %error, "the message on the screen cannot be changed");
+            warn!(file = %file.display(), %error, "failed to update the message on the screen");
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Memory, ReplicaId};
+use api::{Memory, Message, ReplicaId, message};
 
 use super::Known;
 use crate::{
@@ -13,7 +13,12 @@ use crate::{
 };
 
 /// The reason that a replica shows meanwhile.
-pub(super) const WAITS: &str = "waits for the memory of replicas that are about to stop";
+pub(super) fn reason() -> Message {
+    message!(
+        "replicas.waiting-for-memory",
+        "waiting for stopping replicas to free their memory"
+    )
+}
 
 /// Returns the desired replicas that must not start yet, given the node's total `room` for replicas.
 ///

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{spec::Probe, sync::Phase};
+use api::{Message, message, spec::Probe, sync::Phase};
 
 use super::{Question, RETRY};
 use crate::{
@@ -36,7 +36,7 @@ struct Checkpoint {
     at: Now,
     deaths: u32,
     restarts: u32,
-    trouble: String,
+    trouble: Message,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ pub(super) struct History {
     /// Failures in a row of each probe.
     unready: u32,
     liveness_failures: u32,
-    last_miss: String,
+    last_miss: Message,
     /// Whether this run's exit was already counted, or was caused by the agent.
     end_counted: bool,
     /// A start succeeded, and the engine has not been listed since.
@@ -58,7 +58,7 @@ pub(super) struct History {
     wakes: bool,
     deaths: u32,
     restarts: u32,
-    trouble: String,
+    trouble: Message,
     checkpoint: Option<Checkpoint>,
     /// Outages of the engine since it was last ready.
     outages: u32,
@@ -128,7 +128,14 @@ impl History {
                 self.expected = false;
                 match is_excused {
                     true => self.went_down(actual),
-                    false => self.died("was removed by hand and is created again".to_owned(), actual, now),
+                    false => self.died(
+                        message!(
+                            "replicas.removed-manually",
+                            "it was removed manually and is being recreated"
+                        ),
+                        actual,
+                        now,
+                    ),
                 }
             }
             self.silent();
@@ -196,7 +203,7 @@ impl History {
         actual.routable = false;
     }
 
-    fn died(&mut self, trouble: String, actual: &mut Actual, now: Now) {
+    fn died(&mut self, trouble: Message, actual: &mut Actual, now: Now) {
         self.keep_checkpoint(now);
         self.trouble = trouble;
         self.went_down(actual);
@@ -222,7 +229,7 @@ impl History {
         &mut self,
         actual: &mut Actual,
         question: Question,
-        answer: Result<(), String>,
+        answer: Result<(), Message>,
         (ready, alive): &(Probe, Probe),
         now: Now,
     ) {
@@ -261,9 +268,14 @@ impl History {
                 if self.liveness_failures >= alive.failures && !actual.must_restart {
                     self.keep_checkpoint(now);
                     actual.must_restart = true;
-                    self.trouble = format!(
-                        "stopped answering ({} times in a row) and was restarted; the last time: {}",
-                        self.liveness_failures, self.last_miss
+                    self.trouble = message!(
+                        "replicas.unresponsive",
+                        [
+                            "it failed a health check and was restarted: {error}",
+                            "it failed {count} health checks in a row and was restarted; last error: {error}"
+                        ],
+                        error = self.last_miss,
+                        count = self.liveness_failures
                     );
                 }
             }
@@ -274,7 +286,7 @@ impl History {
         &mut self,
         actual: &mut Actual,
         step: &Step,
-        result: Result<(), String>,
+        result: Result<(), Message>,
         now: Now,
     ) {
         let is_excused = std::mem::take(&mut self.step_excused);
@@ -311,7 +323,7 @@ impl History {
     }
 
     /// The replica's phase, and the reason for it.
-    pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, String) {
+    pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, Message) {
         let is_stopped = actual
             .seen
             .as_ref()
@@ -320,10 +332,10 @@ impl History {
         if (self.ready_since.is_some() || wakes) && !actual.must_restart {
             // One that sleeps, too: the next call wakes it.
             let text = match is_stopped && !self.wakes {
-                true => "sleeps, and was stopped to free its memory",
-                false => "",
+                true => message!("replicas.unloaded", "asleep, and stopped to free its memory"),
+                false => Message::default(),
             };
-            return (Phase::Ready, text.to_owned());
+            return (Phase::Ready, text);
         }
         if self.deaths > 0 || actual.must_restart {
             return (Phase::Failing, self.trouble.clone());
@@ -336,7 +348,7 @@ impl History {
                     state: State::Frozen { .. },
                     ..
                 }),
-            ) => (Phase::Frozen, String::new()),
+            ) => (Phase::Frozen, Message::default()),
             (
                 _,
                 Some(Seen {
@@ -346,14 +358,14 @@ impl History {
             ) => {
                 let silence = now.saturating_sub(self.run_since);
                 if silence < NOT_WORTH_A_WORD || self.last_miss.is_empty() {
-                    (Phase::Starting, String::new())
+                    (Phase::Starting, Message::default())
                 } else if silence < PATIENCE {
                     (Phase::Starting, self.last_miss.clone())
                 } else {
                     (Phase::Failing, reasons::silence(PATIENCE, &self.last_miss))
                 }
             }
-            _ => (Phase::Starting, String::new()),
+            _ => (Phase::Starting, Message::default()),
         }
     }
 }

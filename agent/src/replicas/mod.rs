@@ -33,13 +33,14 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, Memory, ReplicaId,
+    FunctionName, Generation, Memory, Message, ReplicaId,
     node::memory_for_replicas,
     spec::Probe,
     sync::{DesiredReplica, Phase, ReplicaReport},
 };
 
 use crate::{
+    bounded,
     engine::{Seen, State, egress},
     replicas::plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
 };
@@ -47,7 +48,7 @@ use history::History;
 
 /// The orders are older than those that this agent already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("orders of generation {given} are older than generation {known}, which this node has")]
+#[error("the orders have generation {given}, but this node already has generation {known}")]
 pub struct OlderGeneration {
     /// Generation of the orders.
     pub given: Generation,
@@ -237,7 +238,7 @@ impl Replicas {
         replica: ReplicaId,
         run: &str,
         question: Question,
-        answer: Result<(), String>,
+        answer: Result<(), Message>,
         now: Now,
     ) {
         if answer.is_err() && !self.looked {
@@ -278,7 +279,7 @@ impl Replicas {
         for step in &steps {
             let known = self.known.entry(step.replica()).or_default();
             known.actual.busy = Some(match step {
-                Step::Start { .. } => Busy::Starting(String::new()),
+                Step::Start { .. } => Busy::Starting(Message::default()),
                 _ => Busy::Changing,
             });
             if matches!(step, Step::Start { .. }) {
@@ -289,7 +290,7 @@ impl Replicas {
     }
 
     /// Records the progress of a start, such as `fetching image: 45 %`.
-    pub fn progress(&mut self, replica: ReplicaId, text: String) {
+    pub fn progress(&mut self, replica: ReplicaId, text: Message) {
         if let Some(known) = self.known.get_mut(&replica)
             && matches!(known.actual.busy, Some(Busy::Starting(_)))
         {
@@ -298,7 +299,7 @@ impl Replicas {
     }
 
     /// Records the result of a step.
-    pub fn ended(&mut self, step: &Step, result: Result<(), String>, now: Now) {
+    pub fn ended(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
         let Some(known) = self.known.get_mut(&step.replica()) else {
             return;
         };
@@ -392,15 +393,16 @@ impl Replicas {
             let (phase, reason) = if wanted {
                 known.history.phase(&known.actual, now)
             } else {
-                (Phase::Draining, String::new())
+                (Phase::Draining, Message::default())
             };
+            let (reason, reason_i18n) = bounded::into_parts(reason);
             report.insert(
                 *replica,
                 ReplicaReport {
                     function,
                     phase,
                     reason,
-                    reason_i18n: None,
+                    reason_i18n,
                     restarts: known.history.restarts(),
                     address: known.address(),
                     usage: None,
@@ -427,7 +429,7 @@ impl Replicas {
                 .get_mut(&replica)
                 .filter(|its| its.phase == Phase::Starting)
             {
-                its.reason = admission::WAITS.to_owned();
+                (its.reason, its.reason_i18n) = admission::reason().into_parts();
             }
         }
         Some(report)

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{Generation, ReplicaId, sync::DesiredReplica};
+use api::{Generation, Message, ReplicaId, sync::DesiredReplica};
 
 pub use crate::engine::Step;
 use crate::engine::{Seen, State};
@@ -54,7 +54,7 @@ pub struct Actual {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Busy {
     /// It is being started; the text describes the progress.
-    Starting(String),
+    Starting(Message),
     /// It is being stopped, paused or resumed.
     Changing,
     /// A step has finished, and the engine has not been listed since.

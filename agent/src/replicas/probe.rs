@@ -5,7 +5,7 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
-use api::spec::Probe;
+use api::{Message, message, spec::Probe};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -30,7 +30,7 @@ pub enum Answer {
     /// A response with this status.
     Status(u16),
     /// No response, for the given reason.
-    Silence(String),
+    Silence(Message),
 }
 
 /// Sends one probe.
@@ -38,12 +38,28 @@ pub async fn ask(address: SocketAddr, probe: &Probe) -> Answer {
     let path = path(probe);
     let limit = Duration::from_millis(probe.timeout_ms);
     match timeout(limit, get(address, path)).await {
-        Ok(Ok(status)) => Answer::Status(status),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-            Answer::Silence("nothing listens on its port".to_owned())
-        }
-        Ok(Err(error)) => Answer::Silence(format!("GET {path} failed: {error}")),
-        Err(_) => Answer::Silence(format!("no answer to GET {path} within {} ms", probe.timeout_ms)),
+        Ok(Ok(Some(status))) => Answer::Status(status),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Answer::Silence(message!(
+            "replicas.not-listening",
+            "nothing is listening on its port"
+        )),
+        Ok(Ok(None)) => Answer::Silence(message!(
+            "replicas.probe-not-http",
+            "the response to GET {path} is not HTTP",
+            path
+        )),
+        Ok(Err(error)) => Answer::Silence(message!(
+            "replicas.probe-failed",
+            "GET {path} failed: {error}",
+            path,
+            error
+        )),
+        Err(_) => Answer::Silence(message!(
+            "replicas.probe-timed-out",
+            "no response to GET {path} within {time} ms",
+            path,
+            time = probe.timeout_ms
+        )),
     }
 }
 
@@ -51,7 +67,7 @@ fn path(probe: &Probe) -> &str {
     probe.path.as_deref().unwrap_or(DEFAULT_PATH)
 }
 
-async fn get(address: SocketAddr, path: &str) -> io::Result<u16> {
+async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: {USER_AGENT}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
@@ -62,8 +78,10 @@ async fn get(address: SocketAddr, path: &str) -> io::Result<u16> {
     let status = std::str::from_utf8(&head)
         .ok()
         .filter(|head| head.starts_with("HTTP/1."))
-        .and_then(|head| head.get(9..12)?.parse().ok())
-        .ok_or_else(|| io::Error::other("its answer is not HTTP"))?;
+        .and_then(|head| head.get(9..12)?.parse().ok());
+    if status.is_none() {
+        return Ok(None);
+    }
     // Reads to the end, so that the function does not see an aborted response.
     let mut rest = [0; 1024];
     let mut read = 0;
@@ -87,14 +105,19 @@ pub async fn judge(
     answer: Answer,
     probe: &Probe,
     has_lock_file: impl Future<Output = bool>,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let is_default = probe.path.is_none();
     match answer {
         Answer::Silence(words) => Err(words),
         Answer::Status(200..=399) => Ok(()),
         Answer::Status(404 | 405 | 501) if is_default => Ok(()),
         Answer::Status(_) if is_default && has_lock_file.await => Ok(()),
-        Answer::Status(status) => Err(format!("answers GET {} with {status}", path(probe))),
+        Answer::Status(status) => Err(message!(
+            "replicas.probe-status",
+            "GET {path} returned {status}",
+            path = path(probe),
+            status
+        )),
     }
 }
 
@@ -131,7 +154,7 @@ mod tests {
         let answer = judge(Answer::Status(500), &Probe::default(), async { true }).await;
         assert_eq!(answer, Ok(()));
         let answer = judge(Answer::Status(500), &Probe::default(), async { false }).await;
-        assert_eq!(answer.unwrap_err(), "answers GET /_/health with 500");
+        assert_eq!(answer.unwrap_err(), "GET /_/health returned 500");
     }
 
     #[tokio::test]
@@ -144,12 +167,12 @@ mod tests {
         };
         assert_eq!(
             ask(address, &quick).await,
-            Answer::Silence("no answer to GET /_/health within 50 ms".to_owned())
+            Answer::Silence("no response to GET /_/health within 50 ms".into())
         );
         drop(listener);
         assert_eq!(
             ask(address, &quick).await,
-            Answer::Silence("nothing listens on its port".to_owned())
+            Answer::Silence("nothing is listening on its port".into())
         );
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::words::duration;
+use api::{Message, message, words::duration};
 
 use crate::engine::Ending;
 
@@ -10,55 +10,103 @@ use crate::engine::Ending;
 const SHORT_LIFE: Duration = Duration::from_secs(10);
 
 /// Explains why a replica exited after running for `life`. `deaths` is its number of consecutive exits.
-pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> String {
-    let times = if deaths > 1 {
-        format!(" ({deaths} times)")
-    } else {
-        String::new()
-    };
-    let when = if life < SHORT_LIFE {
-        "right after its start".to_owned()
-    } else {
-        format!("after {}", duration(life))
-    };
+pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
+    let is_early = life < SHORT_LIFE;
     let what = match (ending.out_of_memory, ending.memory_limit, ending.code) {
-        (true, Some(limit), _) => {
-            return format!("was killed because it used more than its {limit}{times}; raise limits.memory");
+        (true, Some(limit), _) => message!(
+            "replicas.over-memory-limit",
+            "it was killed because it used more than its {limit}",
+            limit
+        ),
+        (true, None, _) => message!(
+            "replicas.out-of-memory",
+            "it was killed because the Pi ran out of memory"
+        ),
+        (false, _, code @ 129..=192) => {
+            let signal = signal(code - 128);
+            match is_early {
+                true => message!(
+                    "replicas.signalled-at-start",
+                    "it was terminated by {signal} right after starting",
+                    signal
+                ),
+                false => message!(
+                    "replicas.signalled",
+                    "it was terminated by {signal} after {time}",
+                    signal,
+                    time = duration(life)
+                ),
+            }
         }
-        (true, None, _) => {
-            return format!(
-                "was killed because the Pi ran out of memory{times}; set limits.memory, or requests.memory to what it really needs"
-            );
-        }
-        (false, _, 0) => {
-            format!("ends by itself {when}{times}; a function has to keep answering HTTP on port 8080")
-        }
-        (false, _, code @ 129..=192) => format!("was ended by {} {when}{times}", signal(code - 128)),
-        (false, _, code) => format!("exits with code {code} {when}{times}"),
+        (false, _, code) => match is_early {
+            true => message!(
+                "replicas.exited-at-start",
+                "it exited with code {code} right after starting",
+                code
+            ),
+            false => message!(
+                "replicas.exited",
+                "it exited with code {code} after {time}",
+                code,
+                time = duration(life)
+            ),
+        },
     };
-    match ending.last_words.trim() {
-        "" => what,
-        words => format!("{what}; last words: {words}"),
+    let mut parts = vec![match deaths {
+        0 | 1 => what,
+        count => message!("replicas.repeated", "{what} ({count} times)", what, count),
+    }];
+    parts.extend(advice(ending));
+    let output = ending.last_words.trim();
+    if !ending.out_of_memory && !output.is_empty() {
+        parts.push(message!("replicas.last-output", "last output: {output}", output));
     }
+    Message::join("; ", parts)
+}
+
+/// Returns how to prevent this kind of exit, if there is a known fix.
+fn advice(ending: &Ending) -> Option<Message> {
+    Some(match (ending.out_of_memory, ending.memory_limit, ending.code) {
+        (true, Some(_), _) => message!("replicas.raise-memory-limit", "raise limits.memory"),
+        (true, None, _) => message!(
+            "replicas.set-memory-limit",
+            "set limits.memory, or set requests.memory to what it actually needs"
+        ),
+        (false, _, 0) => message!(
+            "replicas.keep-serving",
+            "a function must keep serving HTTP on port 8080"
+        ),
+        (false, _, _) => return None,
+    })
 }
 
 /// Describes a replica that has not answered for `time`; `last` is the last error.
-pub(crate) fn silence(time: Duration, last: &str) -> String {
-    format!("has not answered for {} s: {last}", time.as_secs())
+pub(crate) fn silence(time: Duration, error: &Message) -> Message {
+    message!(
+        "replicas.not-ready",
+        "it has not been ready for {seconds} s: {error}",
+        seconds = time.as_secs(),
+        error
+    )
 }
 
-fn signal(number: i32) -> String {
+fn signal(number: i32) -> Message {
     let name = match number {
         2 => "SIGINT",
-        4 => "SIGILL, as programs for another processor are",
+        4 => {
+            return message!(
+                "replicas.illegal-instruction",
+                "signal 4 (SIGILL, typical of a program built for a different processor)"
+            );
+        }
         6 => "SIGABRT",
         7 => "SIGBUS",
         9 => "SIGKILL",
         11 => "SIGSEGV",
         15 => "SIGTERM",
-        _ => return format!("signal {number}"),
+        _ => return message!("replicas.signal", "signal {number}", number),
     };
-    format!("signal {number} ({name})")
+    message!("replicas.named-signal", "signal {number} ({name})", number, name)
 }
 
 #[cfg(test)]
@@ -75,7 +123,7 @@ mod tests {
         };
         assert_eq!(
             death(&ending, Duration::from_millis(300), 5),
-            "exits with code 1 right after its start (5 times); last words: no such file: handler.py"
+            "it exited with code 1 right after starting (5 times); last output: no such file: handler.py"
         );
     }
 
@@ -89,7 +137,7 @@ mod tests {
         };
         assert_eq!(
             death(&ending, Duration::from_secs(3), 1),
-            "was killed because it used more than its 64 MiB; raise limits.memory"
+            "it was killed because it used more than its 64 MiB; raise limits.memory"
         );
     }
 
@@ -98,7 +146,7 @@ mod tests {
         let text = death(&Ending::default(), Duration::from_secs(400), 1);
         assert_eq!(
             text,
-            "ends by itself after 6 min; a function has to keep answering HTTP on port 8080"
+            "it exited with code 0 after 6 min; a function must keep serving HTTP on port 8080"
         );
     }
 
@@ -109,6 +157,9 @@ mod tests {
             ..Ending::default()
         };
         let text = death(&ending, Duration::from_secs(1), 1);
-        assert_eq!(text, "was ended by signal 11 (SIGSEGV) right after its start");
+        assert_eq!(
+            text,
+            "it was terminated by signal 11 (SIGSEGV) right after starting"
+        );
     }
 }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use api::{ReplicaId, spec::Probe};
+use api::{Message, ReplicaId, ToMessage, message, spec::Probe};
 use gateway::Gateway;
 use tokio::{
     sync::{mpsc, watch},
@@ -46,9 +46,6 @@ const LOOK_LIMIT: Duration = Duration::from_secs(30);
 /// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
 const REOPEN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
-/// Reported by a node whose replicas reach more than their namespaces allow.
-const OPEN: &str = "Functions here reach the whole network, also those that should not: this Pi can only prevent that with Docker";
-
 /// Results that wait to be processed.
 const RESULTS: usize = 256;
 
@@ -59,7 +56,7 @@ pub(crate) enum TaskEvent {
     Progress {
         task: u64,
         replica: ReplicaId,
-        text: String,
+        text: Message,
     },
     /// A step has finished.
     Ended {
@@ -72,7 +69,7 @@ pub(crate) enum TaskEvent {
         replica: ReplicaId,
         run: String,
         question: Question,
-        answer: Result<(), String>,
+        answer: Result<(), Message>,
     },
 }
 
@@ -97,7 +94,7 @@ pub(crate) struct Reconciler<E> {
     source_code: SourceCode,
     engine_facts: Option<EngineFacts>,
     /// The last logged engine error. Repeats are not logged, to limit writes to the SD card.
-    logged_error: Option<String>,
+    logged_error: Option<Message>,
     pause: Duration,
     event_sender: mpsc::Sender<TaskEvent>,
     events: mpsc::Receiver<TaskEvent>,
@@ -187,9 +184,9 @@ impl<E: Engine> Reconciler<E> {
                 true
             }
             Err(error) => {
-                let text = error.in_words();
+                let text = error.message();
                 if self.logged_error.as_ref() != Some(&text) {
-                    warn!(error = text, "the engine does not answer");
+                    warn!(error = %text, "the engine is not responding");
                     self.logged_error = Some(text.clone());
                 }
                 self.replicas.lock().lost_sight();
@@ -214,10 +211,11 @@ impl<E: Engine> Reconciler<E> {
         let seen = timeout(LOOK_LIMIT, self.engine.list())
             .await
             .unwrap_or_else(|_| {
-                Err(EngineError::Unreachable {
-                    what: "the engine takes too long to list the replicas".to_owned(),
-                    source: format!("no answer within {} s", LOOK_LIMIT.as_secs()).into(),
-                })
+                Err(EngineError::Refused(message!(
+                    "engine.list-timed-out",
+                    "the engine did not list the replicas within {seconds} s",
+                    seconds = LOOK_LIMIT.as_secs()
+                )))
             })?;
         let now = self.replicas.now();
         self.replicas.lock().observe(seen, now);
@@ -343,8 +341,8 @@ impl<E: Engine> Reconciler<E> {
                     return false;
                 }
                 let result = result.map_err(|error| {
-                    let text = error.in_words();
-                    warn!(replica = %step.replica(), step = step.name(), error = text, "a step failed");
+                    let text = error.message();
+                    warn!(replica = %step.replica(), step = step.name(), error = %text, "a step failed");
                     text
                 });
                 replicas.ended(&step, result, now);
@@ -400,7 +398,11 @@ impl<E: Engine> Reconciler<E> {
         drop(replicas);
         let mut engine_facts = self.engine_facts.clone();
         if let Some(facts) = engine_facts.as_mut().filter(|facts| facts.is_open && are_closed) {
-            facts.warnings.insert(OPEN.to_owned());
+            facts.warnings.insert(message!(
+                "engine.network-unrestricted",
+                "Functions on this Pi can reach the whole network, even if their access is restricted: \
+                 restrictions need Docker"
+            ));
         }
         // The replicas may still be running while the engine is unreachable.
         if knows && addresses != self.addresses {

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeVitals, ReplicaId};
+use api::{NodeVitals, ReplicaId, ToMessage};
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::{Notify, watch},
@@ -201,7 +201,7 @@ async fn freeze_until_called(
         }
     }
     if let Err(error) = &worked {
-        warn!(%replica, error = error.in_words(), "failed to have a replica sleep");
+        warn!(%replica, error = %error.message(), "failed to put a replica to sleep");
     }
     let mut pause = AGAIN.0;
     report.mark_unchanged();
@@ -221,7 +221,7 @@ async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
         .run(&Step::Thaw { replica }, &(Arc::new(|_| {}) as _))
         .await;
     if let Err(error) = &thawed {
-        warn!(%replica, error = error.in_words(), "failed to resume a replica");
+        warn!(%replica, error = %error.message(), "failed to resume a replica");
     }
     thawed.is_ok()
 }

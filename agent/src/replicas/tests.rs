@@ -94,7 +94,7 @@ impl World {
         let Some((_, run)) = self.replicas.running().remove(&replica) else {
             return;
         };
-        let answer = answer.map_err(str::to_owned);
+        let answer = answer.map_err(Message::from);
         self.replicas
             .answered(replica, &run, Question::Both, answer, self.now);
     }
@@ -316,7 +316,7 @@ fn a_start_that_nobody_wants_any_more_is_given_up() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.replicas.steps(world.now).len(), 1);
-    world.replicas.progress(R1, "fetching image: 45 %".to_owned());
+    world.replicas.progress(R1, "fetching image: 45 %".into());
     assert_eq!(world.report(R1).reason, "fetching image: 45 %");
     assert!(world.replicas.steps(world.now).is_empty());
     world.order(&[]);
@@ -352,7 +352,7 @@ fn a_dead_replica_is_started_again_with_growing_pauses() {
     let reason = world.report(R1).reason;
     assert_eq!(
         reason,
-        "exits with code 1 right after its start (8 times); last words: Traceback: no module named handler"
+        "it exited with code 1 right after starting (8 times); last output: Traceback: no module named handler"
     );
 }
 
@@ -375,7 +375,7 @@ fn a_healthy_while_makes_the_next_death_the_first() {
         world
             .report(R1)
             .reason
-            .starts_with("exits with code 1 after 1 min")
+            .starts_with("it exited with code 1 after 1 min")
     );
 }
 
@@ -386,7 +386,7 @@ fn a_failed_start_is_told_and_tried_again_later() {
     let steps = world.replicas.steps(world.now);
     world
         .replicas
-        .ended(&steps[0], Err("there is no image `nope`".to_owned()), world.now);
+        .ended(&steps[0], Err("there is no image `nope`".into()), world.now);
     world.look();
     assert_eq!(
         (world.phase(R1), world.report(R1).reason.as_str()),
@@ -412,7 +412,7 @@ fn what_a_failed_start_cleared_away_was_removed_by_nobody_else() {
     });
     world
         .replicas
-        .ended(&steps[0], Err("no such program".to_owned()), world.now);
+        .ended(&steps[0], Err("no such program".into()), world.now);
     world.look();
     let report = world.report(R1);
     assert_eq!(
@@ -434,7 +434,7 @@ fn a_replica_that_stops_answering_is_started_afresh() {
         world
             .report(R1)
             .reason
-            .contains("stopped answering (3 times in a row)")
+            .contains("failed 3 health checks in a row")
     );
     assert!(matches!(&world.pass()[..], [Step::Stop { grace, .. }] if *grace == s(10)));
     assert!(world.pass().is_empty());
@@ -458,7 +458,7 @@ fn a_slow_start_is_no_illness_but_is_told() {
     assert_eq!(report.phase, Phase::Failing);
     assert_eq!(
         report.reason,
-        "has not answered for 60 s: nothing listens on port 8080"
+        "it has not been ready for 60 s: nothing listens on port 8080"
     );
     world.answer(R1, Ok(()));
     assert_eq!(world.phase(R1), Phase::Ready);
@@ -486,7 +486,7 @@ fn a_replica_removed_by_hand_is_made_again() {
         grace: s(0),
     });
     world.look();
-    assert!(world.report(R1).reason.contains("removed by hand"));
+    assert!(world.report(R1).reason.contains("removed manually"));
     world.wait(s(1));
     assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
 }

@@ -17,6 +17,7 @@ use std::{
 };
 
 use api::{
+    Message, ToMessage, message,
     text::hex,
     updates::{Manifest, Version},
 };
@@ -47,37 +48,25 @@ const KEY_PREFIX: [u8; 12] = [
 
 /// The reason why an update was rejected, including the fix.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum UpdateError {
     /// There is no key to verify the update with.
-    #[error("this Pi has no key for updates ({0}): install the new version as a package, or flash its card")]
-    NoKey(String),
+    NoKey(Message),
     /// Something else was sent.
-    #[error("this is no update of Bramble: choose a file such as bramble-0.6.0.update")]
     NotAnUpdate,
     /// It has no signature.
-    #[error("the update is not signed: `make dist` signs it with the key that BRAMBLE_SIGNING_KEY names")]
     Unsigned,
     /// The signature does not fit.
-    #[error(
-        "the update was altered, or signed with another key than this Pi's: get it from whoever made the card or the package"
-    )]
     Signature,
     /// A program in it is not the signed one, or missing.
-    #[error("the update is incomplete, or was altered: copy or download it again")]
     Damaged,
     /// There is nothing in it for this node.
-    #[error("the update has no programs for this kind of machine, {0}: make it by `make dist` without ARCH")]
     OtherMachine(&'static str),
     /// The new program fails to report its version.
-    #[error("its program does not run here: {0}")]
     Unusable(String),
     /// It is longer than any update.
-    #[error("the file is longer than an update may be, {} MB", super::MAX_FILE_BYTES >> 20)]
     TooLong,
     /// The card is too full.
-    #[error(
-        "there is no room on the card: {needed_mb} MB are needed, and {free_mb} MB are free; remove images"
-    )]
     NoRoom {
         /// Megabytes for the file and the programs in it.
         needed_mb: u64,
@@ -85,28 +74,94 @@ pub enum UpdateError {
         free_mb: u64,
     },
     /// The USB stick with it is gone.
-    #[error("the USB stick with the update was taken out: plug it in again, and wait some seconds")]
     Unplugged,
     /// It does not arrive.
-    #[error("the file did not arrive: {0}")]
-    Broken(String),
+    Broken(Message),
     /// The card reports an error.
-    #[error("the card cannot be used: {0}")]
     Card(#[from] io::Error),
+}
+
+impl ToMessage for UpdateError {
+    fn message(&self) -> Message {
+        match self {
+            Self::NoKey(reason) => message!(
+                "updates.no-key",
+                "this Pi has no key to verify updates ({reason}); install the new version as a package, or \
+                 reflash its card",
+                reason
+            ),
+            Self::NotAnUpdate => message!(
+                "updates.not-an-update",
+                "this is not a Bramble update; choose a file such as bramble-0.6.0.update"
+            ),
+            Self::Unsigned => message!(
+                "updates.unsigned",
+                "the update is not signed; `make dist` signs it with the key in BRAMBLE_SIGNING_KEY"
+            ),
+            Self::Signature => message!(
+                "updates.bad-signature",
+                "the update was altered, or signed with a key that this Pi does not trust; get it from the \
+                 same source as the card image or package"
+            ),
+            Self::Damaged => message!(
+                "updates.damaged",
+                "the update is incomplete or was altered; copy or download it again"
+            ),
+            Self::OtherMachine(machine) => message!(
+                "updates.wrong-architecture",
+                "the update has no programs for this architecture ({machine}); build it with `make dist` \
+                 without setting ARCH",
+                machine
+            ),
+            Self::Unusable(error) => message!(
+                "updates.program-unusable",
+                "the new program does not run on this Pi: {error}",
+                error
+            ),
+            Self::TooLong => message!(
+                "updates.file-too-large",
+                "the file is larger than {size} MB, the limit for an update",
+                size = super::MAX_FILE_BYTES >> 20
+            ),
+            Self::NoRoom { needed_mb, free_mb } => message!(
+                "updates.no-space",
+                "not enough space on the card: {needed_mb} MB are needed, but only {free_mb} MB are free; \
+                 remove some images",
+                needed_mb,
+                free_mb
+            ),
+            Self::Unplugged => message!(
+                "updates.stick-unplugged",
+                "the USB stick with the update was removed; plug it in again and wait a few seconds"
+            ),
+            Self::Broken(reason) => message!(
+                "updates.transfer-failed",
+                "the file could not be transferred: {reason}",
+                reason
+            ),
+            Self::Card(error) => message!("updates.card-error", "failed to access the card: {error}", error),
+        }
+    }
 }
 
 /// The public key with which a node checks updates.
 #[derive(Clone, Debug)]
-pub struct UpdateKey(Result<[u8; 32], String>);
+pub struct UpdateKey(Result<[u8; 32], Message>);
 
 impl UpdateKey {
     /// Reads a public key as openssl writes it (PEM). Without a valid one, all updates are refused.
     pub fn read(path: &Path) -> Self {
-        let key = fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
+        let key = fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into());
         Self(key.and_then(|pem| {
             let der = SubjectPublicKeyInfoDer::from_pem_slice(&pem).ok();
             let key = der.and_then(|der| der.strip_prefix(&KEY_PREFIX)?.try_into().ok());
-            key.ok_or_else(|| format!("{} is no public key by Ed25519", path.display()))
+            key.ok_or_else(|| {
+                message!(
+                    "updates.key-invalid",
+                    "{path} is not an Ed25519 public key",
+                    path = path.display()
+                )
+            })
         }))
     }
 
@@ -292,9 +347,9 @@ mod tests {
     #[test]
     fn what_is_unsigned_altered_or_signed_by_another_key_is_refused_with_the_remedy() {
         let update = || UpdateFile::new("0.6.0", "#!/bin/sh\n");
-        assert!(refused(b"hello").contains("no update of Bramble"));
+        assert!(refused(b"hello").contains("not a Bramble update"));
         assert!(refused(&update().unsigned().pack()).contains("BRAMBLE_SIGNING_KEY"));
-        assert!(refused(&update().signed_by_another().pack()).contains("another key"));
+        assert!(refused(&update().signed_by_another().pack()).contains("a key that this Pi does not trust"));
         assert!(refused(&update().with_version_altered("0.7.0").pack()).contains("was altered"));
         assert!(refused(&update().with_program_altered().pack()).contains("was altered"));
     }

@@ -24,6 +24,7 @@ use std::{
 };
 
 use api::{
+    Message, MessageId, message,
     text::replace,
     updates::Version,
     versioned::{Versioned, decode, encode_checked},
@@ -59,6 +60,9 @@ struct Trial {
     /// The reason why the version was abandoned, phrased to follow its name in a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    problem_i18n: Option<MessageId>,
 }
 
 impl Versioned for Trial {
@@ -132,11 +136,16 @@ impl KeptVersions {
     }
 
     /// Counts a start, if the version is on trial.
-    fn begin(&self, version: Version, trial: &Trial) -> Result<(), String> {
+    fn begin(&self, version: Version, trial: &Trial) -> Result<(), Message> {
         if !trial.is_good && trial.starts >= MAX_STARTS {
-            return Err(format!("ended {MAX_STARTS} times before it had proved itself"));
+            return Err(message!(
+                "updates.trial-crashed",
+                "exited {count} times during its trial period",
+                count = MAX_STARTS
+            ));
         }
-        verify(&self.of(version), version, &self.key).map_err(|error| format!("was refused: {error}"))?;
+        verify(&self.of(version), version, &self.key)
+            .map_err(|error| message!("updates.trial-rejected", "was rejected: {error}", error))?;
         if trial.is_good {
             return Ok(());
         }
@@ -144,18 +153,31 @@ impl KeptVersions {
             starts: trial.starts + 1,
             ..trial.clone()
         };
-        save(&self.of(version), &counted).map_err(|error| format!("cannot be tried: {error}"))
+        save(&self.of(version), &counted).map_err(|error| {
+            message!(
+                "updates.trial-not-recorded",
+                "could not start its trial period: {error}",
+                error
+            )
+        })
     }
 
     /// Abandons a version. The problem is phrased to follow the version's name in a sentence.
     ///
     /// # Errors
     /// Fails if the decision cannot be saved.
-    pub fn give_up(&self, version: Version, problem: String) -> io::Result<()> {
-        warn!("version {version} is left, because it {problem}");
+    pub fn give_up(&self, version: Version, problem: Message) -> io::Result<()> {
+        warn!("rolling back version {version} because it {problem}");
         let trial = self.trials().remove(&version).unwrap_or_default();
-        let problem = Some(problem);
-        save(&self.of(version), &Trial { problem, ..trial })
+        let (problem, problem_i18n) = problem.into_parts();
+        save(
+            &self.of(version),
+            &Trial {
+                problem: Some(problem),
+                problem_i18n,
+                ..trial
+            },
+        )
     }
 
     /// Marks a version as proven, and removes earlier ones.
@@ -185,9 +207,10 @@ impl KeptVersions {
     }
 
     /// Why `version` is not started any more since the update with this number brought it.
-    pub(super) fn problem(&self, version: Version, update: u64) -> Option<String> {
+    pub(super) fn problem(&self, version: Version, update: u64) -> Option<Message> {
         let trial = self.trials().remove(&version)?;
-        trial.problem.filter(|_| trial.update == update)
+        let problem = trial.problem.filter(|_| trial.update == update)?;
+        Some(Message::from_parts(problem, trial.problem_i18n))
     }
 
     /// The place for the update file of `version`.

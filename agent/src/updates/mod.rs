@@ -26,7 +26,7 @@ use std::{
 };
 
 use api::{
-    NodeId,
+    Message, NodeId, message,
     sensors::{CONTROLLER_STOPPED, Warning},
     updates::{UPDATE_PATH, UpdateOrder, UpdateReport, Version},
 };
@@ -42,6 +42,7 @@ use tracing::{info, warn};
 use transport::{Body, Client, Peer};
 
 use crate::{
+    bounded,
     images::data_of,
     leader::channels::{LeaderNotice, SyncTrigger, UpdateStatus},
     replicas::handles::Report,
@@ -169,9 +170,11 @@ impl Updates {
             return;
         }
         let version = self.0.program.version;
-        let problem = format!(
-            "did not come up within {} minutes: it heard no leader, or its engine or its controller did not run",
-            PATIENCE.as_secs() / 60
+        let problem = message!(
+            "updates.trial-timed-out",
+            "did not become healthy within {minutes} minutes: it could not reach a leader, or its engine \
+             or controller did not start",
+            minutes = PATIENCE.as_secs() / 60
         );
         // If that cannot be saved, its starts are counted all the same.
         _ = self.write(move |kept| Ok(kept.give_up(version, problem)?)).await;
@@ -248,11 +251,11 @@ impl Updates {
             let version = self.0.program.version;
             match self.write(move |kept| Ok(kept.prove(version)?)).await {
                 Ok(()) => {
-                    info!("version {version} has proved itself, and stays");
+                    info!("version {version} passed its trial period");
                     self.0.has_proved.store(true, SeqCst);
                     channels.set_status(|status| status.before = None);
                 }
-                Err(error) => warn!(%error, "cannot note that this version has proved itself"),
+                Err(error) => warn!(%error, "failed to record that this version passed its trial period"),
             }
         }
     }
@@ -264,23 +267,38 @@ impl Updates {
         if version <= own {
             return;
         }
-        let report = |words: String, failed| {
+        let report = |status: Message, failed| {
+            // The leader puts this node's name in front of the text.
+            let (words, words_i18n) = bounded::into_parts(status);
             let report = UpdateReport {
                 number,
                 words,
-                words_i18n: None,
+                words_i18n,
                 failed,
             };
             channels.set_status(|status| status.report = Some(report));
         };
         if let Some(problem) = self.0.kept.problem(version, number) {
             return report(
-                format!("went back to {own}, because version {version} {problem}"),
+                message!(
+                    "updates.node-rolled-back",
+                    "rolled back to {own} because version {version} {problem}",
+                    own,
+                    version,
+                    problem
+                ),
                 true,
             );
         }
-        info!("updates itself to version {version}");
-        report(format!("gets version {version}"), false);
+        info!("updating to version {version}");
+        report(
+            message!(
+                "updates.node-downloading",
+                "is downloading version {version}",
+                version
+            ),
+            false,
+        );
         loop {
             let install = || self.write(move |kept| kept.install(version, number));
             let mut outcome = match self.0.kept.file(version).exists() {
@@ -305,12 +323,18 @@ impl Updates {
             match outcome {
                 Ok(()) => return self.start_another(),
                 Err(error @ UpdateError::Broken(_)) => {
-                    report(format!("waits, because {error}"), false);
+                    report(
+                        message!("updates.node-waiting", "is waiting because {error}", error),
+                        false,
+                    );
                     sleep(AGAIN).await;
                 }
                 Err(error) => {
-                    warn!(%error, "cannot update itself");
-                    return report(format!("cannot update itself: {error}"), true);
+                    warn!(%error, "failed to update");
+                    return report(
+                        message!("updates.node-failed", "could not be updated: {error}", error),
+                        true,
+                    );
                 }
             }
         }
@@ -324,7 +348,10 @@ impl Updates {
         bulk: &Client,
         gateway: &Gateway,
     ) -> Result<(), UpdateError> {
-        let mut last = UpdateError::Broken("no Pi that is on has it; bring the update once more".to_owned());
+        let mut last = UpdateError::Broken(message!(
+            "updates.no-holder",
+            "no running Pi has it; upload the update again"
+        ));
         for holder in holders {
             let Some(address) = gateway.routes().nodes.get(holder).copied() else {
                 continue;

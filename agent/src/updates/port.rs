@@ -2,10 +2,13 @@
 
 use std::{io, path::Path, time::Duration};
 
-use api::updates::{UPDATE_PATH, Version};
+use api::{
+    ToMessage, message,
+    updates::{UPDATE_PATH, Version},
+};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use gateway::{Body, text_response};
+use gateway::{Body, message_response, text_response};
 use http::{Method, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -36,10 +39,10 @@ impl Updates {
         match version {
             Some(version) => match File::open(self.0.kept.file(version)).await {
                 Ok(file) => give(file).await,
-                Err(_) => text_response(StatusCode::NOT_FOUND, "this node does not have it"),
+                Err(_) => text_response(StatusCode::NOT_FOUND, "this node does not have the update"),
             },
             None if request.method() != Method::POST || !from_controller => {
-                text_response(StatusCode::FORBIDDEN, "only a controller may bring an update")
+                text_response(StatusCode::FORBIDDEN, "only a controller may send an update")
             }
             None => {
                 let length = request.headers().get(header::CONTENT_LENGTH);
@@ -51,7 +54,7 @@ impl Updates {
 
     /// Stores a copy of the update file at `path`.
     pub(crate) async fn copy(&self, path: &Path) -> Result<Version, UpdateError> {
-        let unreadable = |error: io::Error| UpdateError::Broken(error.to_string());
+        let unreadable = |error: io::Error| UpdateError::Broken(error.to_string().into());
         let file = File::open(path).await.map_err(unreadable)?;
         let length = file.metadata().await.map_err(unreadable)?.len();
         let pieces = ReaderStream::new(file).map_err(BoxError::from);
@@ -70,7 +73,7 @@ impl Updates {
         };
         let version = received.await;
         match &version {
-            Ok(version) => info!("has the update to version {version}"),
+            Ok(version) => info!("received the update to version {version}"),
             Err(_) => _ = remove_file(&path).await,
         }
         version
@@ -83,10 +86,13 @@ async fn receive(mut file: Bytestream, path: &Path) -> Result<(), UpdateError> {
     let mut length = 0;
     loop {
         let Ok(piece) = timeout(STALL, file.next()).await else {
-            return Err(UpdateError::Broken("nothing came for a minute".to_owned()));
+            return Err(UpdateError::Broken(message!(
+                "updates.transfer-stalled",
+                "no data arrived for a minute"
+            )));
         };
         let Some(piece) = piece else { break };
-        let piece = piece.map_err(|error| UpdateError::Broken(error.to_string()))?;
+        let piece = piece.map_err(|error| UpdateError::Broken(error.to_string().into()))?;
         length += piece.len();
         if length > MAX_FILE_BYTES {
             return Err(UpdateError::TooLong);
@@ -113,7 +119,7 @@ async fn give(file: File) -> Response<Body> {
 pub(crate) fn told(kept: Result<Version, UpdateError>) -> Response<Body> {
     match kept {
         Ok(version) => text_response(StatusCode::OK, version.to_string()),
-        Err(error) => text_response(status(&error), error.to_string()),
+        Err(error) => message_response(status(&error), &error.message()),
     }
 }
 

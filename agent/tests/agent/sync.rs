@@ -355,9 +355,11 @@ async fn a_node_whose_functions_reach_more_than_they_may_says_so() {
     });
     let warns = |request: &SyncRequest| {
         let mut warnings = request.vitals.warnings.iter();
-        warnings.any(|warning| warning.contains("with Docker"))
+        warnings.any(|warning| warning.contains("restrictions need Docker"))
     };
-    world.leader.hears("it warns", warns).await;
+    let request = world.leader.hears("it warns", warns).await;
+    let id = request.vitals.warnings_i18n[0].as_ref().unwrap();
+    assert_eq!(id.id, "engine.network-unrestricted");
 }
 
 #[tokio::test]
@@ -454,8 +456,10 @@ async fn a_death_is_told_in_words_and_mended() {
     );
     world.engine.notify();
     let request = world.leader.hears_phase(R1, Phase::Failing).await;
-    let reason = &request.replicas.unwrap()[&R1].reason;
-    assert!(reason.contains("exits with code 3"), "{reason}");
+    let report = &request.replicas.unwrap()[&R1];
+    assert!(report.reason.contains("exited with code 3"), "{report:?}");
+    let id = serde_json::to_string(&report.reason_i18n).unwrap();
+    assert!(id.contains("replicas.exited"), "{id}");
     let request = world.leader.hears_phase(R1, Phase::Ready).await;
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 1);
 }
@@ -545,10 +549,7 @@ async fn an_engine_that_does_not_answer_is_told_and_nothing_is_concluded() {
         .hears("replicas are not known", |r| r.replicas.is_none())
         .await;
     let warnings: Vec<_> = request.vitals.warnings.iter().map(String::as_str).collect();
-    assert_eq!(
-        warnings,
-        ["the fake engine does not answer: as the test wants it"]
-    );
+    assert_eq!(warnings, ["the fake engine is not responding: simulated outage"]);
     world.engine.set_reachable(true);
     let request = world.leader.hears_phase(R1, Phase::Ready).await;
     assert!(request.vitals.warnings.is_empty());

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::message;
 use bollard::{API_DEFAULT_VERSION, Docker, errors::Error};
 
 use crate::engine::EngineError;
@@ -48,8 +49,11 @@ pub async fn connect(place: Option<&str>) -> Result<Docker, EngineError> {
 pub(super) fn unreachable(place: &str, source: Error) -> EngineError {
     let place = place.trim_start_matches("unix://");
     EngineError::Unreachable {
-        what: format!(
-            "Docker does not answer at {place}: is it installed and running? This node waits for it"
+        what: message!(
+            "engine.docker-unreachable",
+            "Docker is not responding at {place}; check that it is installed and running. This node keeps \
+             retrying",
+            place
         ),
         source: Box::new(source),
     }
@@ -97,7 +101,7 @@ pub(super) fn said(error: &Error) -> Option<&str> {
 pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineError {
     let Some(said) = said(&error) else {
         return EngineError::Failed {
-            doing: format!("fetch image `{image}`"),
+            what: message!("engine.pull-image", "failed to pull image `{image}`", image),
             source: Box::new(error),
         };
     };
@@ -108,22 +112,41 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
         "does not match the specified platform",
         "no match for platform",
     ]) {
-        format!(
-            "image `{image}` is not made for this kind of Pi ({platform}); build it for several platforms"
+        message!(
+            "images.pull-wrong-platform",
+            "image `{image}` is not built for this kind of Pi ({platform}); build it for multiple platforms",
+            image,
+            platform
         )
     } else if any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
-        format!("there is no image `{image}`, or it is private; check its name and tag")
+        message!(
+            "images.pull-not-found",
+            "image `{image}` does not exist or is private; check its name and tag",
+            image
+        )
     } else if any(&["toomanyrequests", "too many requests", "rate limit"]) {
-        format!("the registry of image `{image}` allows no more downloads for now; it is tried again")
+        message!(
+            "images.pull-rate-limited",
+            "the registry's download limit for image `{image}` has been reached; retrying",
+            image
+        )
     } else if any(&[
         "denied",
         "unauthorized",
         "authentication required",
         "403 forbidden",
     ]) {
-        format!("the registry refuses image `{image}`: it is private, or its name is wrong")
+        message!(
+            "images.pull-denied",
+            "the registry denied access to image `{image}`: it is private, or its name is wrong",
+            image
+        )
     } else if any(&["no space left"]) {
-        format!("there is no room for image `{image}`: this Pi's card is full")
+        message!(
+            "images.card-full",
+            "there is no space for image `{image}`: this Pi's card is full",
+            image
+        )
     } else if any(&[
         "dial tcp",
         "no such host",
@@ -137,11 +160,20 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
         "connection reset",
         ": eof",
     ]) {
-        format!(
-            "image `{image}` is not on this node, and its registry cannot be reached; is this node on the Internet? ({said})"
+        message!(
+            "images.pull-offline",
+            "image `{image}` is not on this node, and its registry is unreachable; check that this node \
+             has Internet access ({error})",
+            image,
+            error = said
         )
     } else {
-        format!("image `{image}` cannot be fetched: {said}")
+        message!(
+            "images.pull-failed",
+            "failed to pull image `{image}`: {error}",
+            image,
+            error = said
+        )
     };
     EngineError::Refused(text)
 }
@@ -151,34 +183,47 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
     let known = said(&error).and_then(|said| {
         let lower = said.to_lowercase();
         if lower.contains("exec format error") {
-            Some(format!(
-                "image `{image}` is made for another processor than this Pi's ({platform})"
+            Some(message!(
+                "engine.wrong-processor",
+                "image `{image}` is built for a different processor; this Pi needs {platform}",
+                image,
+                platform
             ))
         } else if lower.contains("executable file not found") || lower.contains("no such file or directory") {
-            Some(format!(
-                "image `{image}` does not contain the program that it starts: {}",
-                last_part(said)
+            Some(message!(
+                "engine.program-missing",
+                "image `{image}` does not contain the program that it starts: {error}",
+                image,
+                error = last_part(said)
             ))
         } else if lower.contains("permission denied") && lower.contains("exec") {
-            Some(format!(
-                "the program that image `{image}` starts is not executable: {}",
-                last_part(said)
+            Some(message!(
+                "engine.program-not-executable",
+                "the program that image `{image}` starts is not executable: {error}",
+                image,
+                error = last_part(said)
             ))
         } else if lower.contains("no command specified") {
-            Some(format!(
-                "image `{image}` names no program to start: it needs a CMD or an ENTRYPOINT"
+            Some(message!(
+                "engine.no-command",
+                "image `{image}` does not specify a program to start; add a CMD or an ENTRYPOINT",
+                image
             ))
         } else if lower.contains("minimum memory limit") {
-            Some(format!("limits.memory is too small for Docker: {said}"))
+            Some(message!(
+                "engine.memory-limit-too-small",
+                "limits.memory is too small for Docker: {error}",
+                error = said
+            ))
         } else if lower.contains("no space left") {
-            Some("this Pi's card is full".to_owned())
+            Some(message!("engine.card-full", "this Pi's card is full"))
         } else {
             None
         }
     });
     known.map_or_else(
         || EngineError::Failed {
-            doing: "start the container".to_owned(),
+            what: message!("engine.start-container", "failed to start the container"),
             source: Box::new(error),
         },
         EngineError::Refused,
@@ -194,6 +239,8 @@ fn last_part(said: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use api::ToMessage;
+
     use super::*;
 
     fn refused(message: &str) -> Error {
@@ -208,19 +255,19 @@ mod tests {
         let cases = [
             (
                 "manifest for nope:latest not found: manifest unknown: manifest unknown",
-                "there is no image `x`",
+                "image `x` does not exist",
             ),
             (
                 "Get \"https://registry-1.docker.io/v2/\": dial tcp: lookup registry-1.docker.io: no such host",
-                "is this node on the Internet?",
+                "check that this node has Internet access",
             ),
             (
                 "no matching manifest for linux/arm/v7 in the manifest list entries",
-                "not made for this kind of Pi (linux/arm64)",
+                "not built for this kind of Pi (linux/arm64)",
             ),
             (
                 "toomanyrequests: You have reached your pull rate limit",
-                "tried again",
+                "retrying",
             ),
             (
                 "write /var/lib/docker/tmp/x: no space left on device",
@@ -229,19 +276,19 @@ mod tests {
             // With containerd's image store.
             (
                 "failed to resolve reference \"x\": x: not found",
-                "there is no image `x`",
+                "image `x` does not exist",
             ),
             (
                 "failed to resolve reference \"x\": unexpected status from HEAD request to https://x: 429 Too Many Requests",
-                "tried again",
+                "retrying",
             ),
             (
                 "failed to resolve reference \"x\": unexpected status from HEAD request to https://x: 403 Forbidden",
-                "refuses image `x`",
+                "denied access to image `x`",
             ),
         ];
         for (message, words) in cases {
-            let text = pull_failed("x", "linux/arm64", refused(message)).in_words();
+            let text = pull_failed("x", "linux/arm64", refused(message)).message();
             assert!(text.contains(words), "{message}: {text}");
         }
     }
@@ -249,12 +296,12 @@ mod tests {
     #[test]
     fn a_failed_start_is_told_by_what_it_is_about() {
         let message = "OCI runtime create failed: container_linux.go:380: starting container process caused: exec: \"nope\": executable file not found in $PATH: unknown";
-        let text = start_failed("x", "linux/arm64", refused(message)).in_words();
+        let text = start_failed("x", "linux/arm64", refused(message)).message();
         assert_eq!(
             text,
             "image `x` does not contain the program that it starts: \"nope\": executable file not found in $PATH"
         );
-        let text = start_failed("x", "linux/arm64", refused("something new")).in_words();
+        let text = start_failed("x", "linux/arm64", refused("something new")).message();
         assert!(
             text.starts_with("failed to start the container") && text.contains("something new"),
             "{text}"

@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{Devices, devices::ANNOTATION};
+use api::{Devices, devices::ANNOTATION, message};
 use bollard::models::{ContainerCreateBody, DeviceMapping};
 
 use crate::engine::EngineError;
@@ -34,8 +34,12 @@ pub(super) struct DeviceFile {
 pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Vec<DeviceFile>, EngineError> {
     let refused = asked.without(allowed);
     if !refused.is_empty() {
-        return Err(EngineError::Refused(format!(
-            "the function asks for {refused} by its annotation {ANNOTATION}, which is not allowed on this node; an admin allows it with `bramble nodes devices`"
+        return Err(EngineError::Refused(message!(
+            "devices.not-allowed-here",
+            "the function requests {devices} in its {annotation} annotation, which is not allowed on this \
+             node; an admin can allow it with `bramble nodes devices`",
+            devices = refused,
+            annotation = ANNOTATION
         )));
     }
     let mut given = Vec::new();
@@ -48,16 +52,18 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {
                     return Err(EngineError::Failed {
-                        doing: format!("look at /dev/{name}"),
+                        what: message!("devices.inspect-failed", "failed to inspect /dev/{name}", name),
                         source: Box::new(error),
                     });
                 }
             }
         }
         if given.len() == before {
-            return Err(EngineError::Refused(format!(
-                "the function asks for {device}, and this node has none at this moment; plug it in, or switch it on in \
-                 config.txt"
+            return Err(EngineError::Refused(message!(
+                "devices.not-connected",
+                "the function requests {device}, but this node currently has no such device; plug it in, or \
+                 enable it in config.txt",
+                device
             )));
         }
     }
@@ -93,6 +99,8 @@ pub(super) fn give(body: &mut ContainerCreateBody, given: &[DeviceFile]) {
 
 #[cfg(test)]
 mod tests {
+    use api::ToMessage;
+
     use super::*;
 
     fn tree(names: &[&str]) -> tempfile::TempDir {
@@ -111,7 +119,8 @@ mod tests {
     fn refusal(root: &Path, asked: &str, allowed: &str) -> String {
         find(root, &devices(asked), &devices(allowed))
             .unwrap_err()
-            .in_words()
+            .message()
+            .into()
     }
 
     #[test]
@@ -141,11 +150,14 @@ mod tests {
         let root = tree(&["gpiochip0"]);
         let words = refusal(root.path(), "gpio,i2c", "i2c");
         assert!(
-            words.contains("asks for gpio by its annotation bramble.devices"),
+            words.contains("requests gpio in its bramble.devices annotation"),
             "{words}"
         );
         let words = refusal(root.path(), "gpio,i2c", "gpio,i2c");
-        assert!(words.contains("asks for i2c, and this node has none"), "{words}");
+        assert!(
+            words.contains("requests i2c, but this node currently has no such device"),
+            "{words}"
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use std::{fs, io, net::IpAddr, process::Stdio, time::Duration};
 
-use api::NodeId;
+use api::{Message, NodeId, message};
 use if_addrs::IfAddr;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 
@@ -41,7 +41,7 @@ impl Firewall {
     ///
     /// # Errors
     /// Returns the cause of the failure and its fix.
-    pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), String> {
+    pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), Message> {
         let listed = list().await?;
         let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
         if let Some((set, since)) = &self.known
@@ -57,9 +57,10 @@ impl Firewall {
         let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
         let jumps = if rules.is_empty() { 0 } else { hooks(&listed).len() };
         if now.len() != rules.len() + jumps {
-            return Err(
-                "somebody else changes this node's firewall at this moment; it is tried again".to_owned(),
-            );
+            return Err(message!(
+                "engine.firewall-busy",
+                "another program is changing this node's firewall; retrying"
+            ));
         }
         self.known = Some((rules, now));
         Ok(())
@@ -88,32 +89,32 @@ impl Surroundings {
     ///
     /// # Errors
     /// Why it does not, and what would help.
-    pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), String> {
+    pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
         let is_here = |interface: &String| self.networks.iter().any(|(name, _)| name == interface);
         if !interfaces.into_iter().any(is_here) {
-            return Err(
-                "Docker's networks are elsewhere: it has to run on this machine itself, and as root"
-                    .to_owned(),
-            );
+            return Err(message!(
+                "engine.docker-not-local",
+                "Docker's networks are not on this machine; run Docker locally and as root"
+            ));
         }
         let are_filtered = fs::read_to_string(BRIDGES_ARE_FILTERED);
         if !are_filtered.is_ok_and(|value| value.trim() == "1") {
-            return Err(
-                "the kernel hides from the firewall what containers send each other; \
-                 run `modprobe br_netfilter` and `sysctl net.bridge.bridge-nf-call-iptables=1` as root"
-                    .to_owned(),
-            );
+            return Err(message!(
+                "engine.bridges-unfiltered",
+                "traffic between containers bypasses the firewall; run `modprobe br_netfilter` and `sysctl \
+                 net.bridge.bridge-nf-call-iptables=1` as root"
+            ));
         }
         Ok(())
     }
 }
 
-async fn list() -> Result<String, String> {
+async fn list() -> Result<String, Message> {
     run("iptables-save", &["-t", "filter"], "").await
 }
 
 /// Runs a program on `input`; returns what it prints.
-async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, String> {
+async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
     let talk = async {
         let mut child = Command::new(program)
             .args(arguments)
@@ -134,10 +135,17 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, S
     match output {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         // This includes the error for not being root.
-        Ok(output) => Err(last_output::of(&output.stderr)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(format!("there is no program {program}; install iptables"))
-        }
-        Err(error) => Err(format!("{program} failed: {error}")),
+        Ok(output) => Err(last_output::of(&output.stderr).into()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(message!(
+            "engine.iptables-missing",
+            "{program} was not found; install iptables",
+            program
+        )),
+        Err(error) => Err(message!(
+            "engine.iptables-failed",
+            "{program} failed: {error}",
+            program,
+            error
+        )),
     }
 }

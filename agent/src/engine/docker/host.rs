@@ -20,7 +20,8 @@ use crate::engine::EngineError;
 /// A node's containers could not be removed.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "containers of this node may be left in Docker: docker ps --all --filter label={label}={node} shows them",
+    "Docker may still have containers of this node; list them with `docker ps --all --filter \
+     label={label}={node}`",
     label = labels::NODE
 )]
 pub struct LeftoversError {
@@ -106,7 +107,7 @@ fn label_filter(node: NodeId) -> HashMap<&'static str, Vec<String>> {
 
 fn failed(doing: &'static str) -> impl FnOnce(Error) -> EngineError {
     move |error| EngineError::Failed {
-        doing: doing.to_owned(),
+        what: format!("failed to {doing}").into(),
         source: Box::new(error),
     }
 }

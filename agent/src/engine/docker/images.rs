@@ -34,10 +34,10 @@ use crate::{
     engine::{EngineError, Progress},
     images::{
         Sources,
-        builtin::{self, Archive, BuiltinError, Builtins, Programs},
+        builtin::{self, Archive, Builtins, Programs},
     },
 };
-use api::{Platform, sync::DesiredReplica};
+use api::{Platform, ToMessage, message, sync::DesiredReplica};
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
@@ -125,13 +125,16 @@ impl Images {
             Err(error) => return Err(error),
         };
         let Some(function) = builtins.function(name) else {
-            let there_are = builtins.names();
-            return Err(EngineError::Refused(format!(
-                "unknown built-in function `{image}`; known functions are {there_are}"
+            let known = builtins.names();
+            return Err(EngineError::Refused(message!(
+                "images.no-such-built-in",
+                "unknown built-in function `{image}`; known functions are {known}",
+                image,
+                known
             )));
         };
         let program = self.programs.get(function.needs).await;
-        let program = program.map_err(|error| EngineError::Refused(error.to_string()))?;
+        let program = program.map_err(|error| EngineError::Refused(error.message()))?;
         let labels = builtins.labels(program.as_deref());
         let is_made = |found: &Option<ImageInspect>| {
             let found = found.as_ref().and_then(|f| f.config.as_ref()?.labels.as_ref());
@@ -144,9 +147,12 @@ impl Images {
         if is_made(&inspect(docker, image).await?) {
             return Ok(());
         }
-        progress("making the built-in images".to_owned());
+        progress(message!(
+            "images.creating-built-ins",
+            "creating the built-in images"
+        ));
         let failed = |source: Box<dyn std::error::Error + Send + Sync>| EngineError::Failed {
-            doing: "make the built-in images".to_owned(),
+            what: message!("engine.create-built-ins", "failed to create the built-in images"),
             source,
         };
         let archive = {
@@ -176,18 +182,11 @@ impl Images {
             let directory = self.builtin_dir.clone();
             blocking(move || Builtins::load(&directory)).await.map(Arc::new)
         };
-        let refused = |error: BuiltinError| {
-            let error = EngineError::Failed {
-                doing: "use the built-in functions".to_owned(),
-                source: Box::new(error),
-            };
-            EngineError::Refused(error.in_words())
-        };
         self.builtins
             .get_or_try_init(load)
             .await
             .cloned()
-            .map_err(refused)
+            .map_err(EngineError::from)
     }
 }
 
@@ -224,15 +223,15 @@ pub(super) async fn inspect(docker: &Docker, image: &str) -> Result<Option<Image
         Ok(found) => Ok(Some(found)),
         Err(error) if status(&error) == Some(404) => Ok(None),
         Err(error) => Err(EngineError::Failed {
-            doing: format!("look for image `{image}`"),
+            what: message!("engine.inspect-image", "failed to inspect image `{image}`", image),
             source: Box::new(error),
         }),
     }
 }
 
 async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress) -> Result<(), EngineError> {
-    progress("fetching image".to_owned());
-    info!(image, "fetching");
+    progress(message!("images.pulling", "pulling the image"));
+    info!(image, "pulling an image");
     // Without a tag Docker would fetch every tag there is.
     let (name, tag) = match image.rsplit_once(':') {
         _ if image.contains('@') => (image, ""),
@@ -248,7 +247,11 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
     while let Some(message) = pulling.next().await {
         let message = message.map_err(|error| pull_failed(image, platform, error))?;
         if let Some(percent) = meter.add(message, Instant::now()) {
-            progress(format!("fetching image: {percent} %"));
+            progress(message!(
+                "images.pulling-percent",
+                "pulling the image: {percent}%",
+                percent
+            ));
         }
     }
     Ok(())

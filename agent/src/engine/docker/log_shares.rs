@@ -151,8 +151,8 @@ impl LogShares {
         Some(Written {
             time: crate::engine::ago(Duration::ZERO).to_rfc3339(),
             text: format!(
-                "bramble: output is being slowed down, because the namespace {namespace} logs more than its share of {} per second. \
-                 Print less, or ask an admin for a larger share.",
+                "bramble: output is being throttled because the namespace {namespace} logs more than its \
+                 share of {} per second. Print less, or ask an admin for a larger share.",
                 Resource::Logs.amount(account.rate)
             ),
         })

@@ -41,8 +41,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, Generation, Memory, NodeId, Platform, ReplicaId, images::HeldImage, namespaces::Egress,
-    node::memory_for_replicas, sync::DesiredReplica,
+    FunctionName, Generation, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
+    namespaces::Egress, node::memory_for_replicas, sync::DesiredReplica,
 };
 use bollard::{
     Docker,
@@ -171,13 +171,13 @@ impl DockerEngine {
     }
 
     /// Describes an error; a lost connection is noted as lost.
-    fn failed(&self, doing: &str, error: Error) -> EngineError {
+    fn failed(&self, what: Message, error: Error) -> EngineError {
         if is_gone(&error) {
             *self.open.lock().expect("no panic while held") = None;
             return unreachable(&client::place(self.config.place.as_deref()), error);
         }
         EngineError::Failed {
-            doing: doing.to_owned(),
+            what,
             source: Box::new(error),
         }
     }
@@ -198,10 +198,12 @@ impl DockerEngine {
             .all(true)
             .filters(&filters)
             .build();
-        docker
-            .list_containers(Some(options))
-            .await
-            .map_err(|error| self.failed("list the containers", error))
+        docker.list_containers(Some(options)).await.map_err(|error| {
+            self.failed(
+                message!("engine.list-containers", "failed to list the containers"),
+                error,
+            )
+        })
     }
 
     /// Removes objects that carry this node's label and are no replica of this bramble: the remains after a node moves
@@ -231,8 +233,12 @@ impl DockerEngine {
             .force(true)
             .v(true)
             .build();
-        ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409])
-            .map_err(|error| self.failed("remove the container", error))
+        ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409]).map_err(|error| {
+            self.failed(
+                message!("engine.remove-container", "failed to remove the container"),
+                error,
+            )
+        })
     }
 
     async fn start(
@@ -265,7 +271,7 @@ impl DockerEngine {
             .images
             .ensure(&open.docker, desired, &open.platforms, progress)
             .await?;
-        progress(String::new());
+        progress(Message::default());
         let _turn = self.starting.acquire().await.expect("never closed");
         let labels = Labels::new(replica, desired, generation);
         // Recreates the network if it was removed.
@@ -297,10 +303,12 @@ impl DockerEngine {
         let name = create::container_name(replica, spec.name.name(), self.config.node);
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let refused = |error: Error| match status(&error) {
-            Some(409) => EngineError::Refused(format!(
-                "a container that is not this node's has the name {name}; remove or rename it"
+            Some(409) => EngineError::Refused(message!(
+                "engine.name-taken",
+                "the name {name} is used by a container that does not belong to this node; remove or rename it",
+                name
             )),
-            _ if is_gone(&error) => self.failed("", error),
+            _ if is_gone(&error) => self.failed(Message::default(), error),
             _ => start_failed(&spec.image, &open.platform, error),
         };
         let id = open
@@ -339,12 +347,13 @@ impl DockerEngine {
         }
         let node = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
         match images::pages::largest(&open.docker, &self.config.image_store, container, image).await {
-            Some(largest) if largest < node => Err(EngineError::Refused(format!(
-                "the program of image {} is linked for memory pages of {} KiB, and this node has pages of {} KiB; \
-                 link it with -z max-page-size=65536, or start the node with a kernel of smaller pages",
-                desired.spec.image,
-                largest / 1024,
-                node / 1024
+            Some(largest) if largest < node => Err(EngineError::Refused(message!(
+                "engine.page-size",
+                "the program in image {image} is linked for {linked} KiB memory pages, but this node uses \
+                 {actual} KiB pages; link it with -z max-page-size=65536, or boot a kernel with smaller pages",
+                image = desired.spec.image,
+                linked = largest / 1024,
+                actual = node / 1024
             ))),
             _ => Ok(()),
         }
@@ -377,8 +386,12 @@ impl DockerEngine {
             self.log_shares.detach(id);
             let stopped = docker.stop_container(id, Some(options)).await;
             self.log_shares.forget(id);
-            ignore_statuses(stopped, &[304, 404])
-                .map_err(|error| self.failed("stop the container", error))?;
+            ignore_statuses(stopped, &[304, 404]).map_err(|error| {
+                self.failed(
+                    message!("engine.stop-container", "failed to stop the container"),
+                    error,
+                )
+            })?;
         }
         Ok(())
     }
@@ -406,7 +419,12 @@ impl DockerEngine {
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
                 let ending = self.endings.of(&open.docker, &id).await;
-                let mut ending = ending.map_err(|error| self.failed("look at the container", error))?;
+                let mut ending = ending.map_err(|error| {
+                    self.failed(
+                        message!("engine.inspect-container", "failed to inspect the container"),
+                        error,
+                    )
+                })?;
                 // A limit that is not the function's own.
                 ending
                     .memory_limit
@@ -442,7 +460,12 @@ impl DockerEngine {
 impl Engine for DockerEngine {
     async fn open(&self) -> Result<EngineFacts, EngineError> {
         let docker = connect(self.config.place.as_deref()).await?;
-        let failed = |error| self.failed("read the capabilities of Docker", error);
+        let failed = |error| {
+            self.failed(
+                message!("engine.read-capabilities", "failed to read Docker's capabilities"),
+                error,
+            )
+        };
         let version = docker.version().await.map_err(failed)?;
         let info = docker.info().await.map_err(failed)?;
         let platform = Platform::new(
@@ -464,18 +487,27 @@ impl Engine for DockerEngine {
         };
         let mut warnings = BTreeSet::new();
         if info.memory_limit == Some(false) {
-            warnings.insert(
-                "limits.memory has no effect: this kernel does not limit memory; add cgroup_enable=memory to cmdline.txt and restart"
-                    .to_owned(),
-            );
+            warnings.insert(message!(
+                "engine.no-memory-limits",
+                "limits.memory has no effect: this kernel does not limit memory; add cgroup_enable=memory to \
+                 cmdline.txt and restart"
+            ));
         }
         if !can.cpu_quota {
-            warnings.insert("limits.cpu has no effect: this kernel does not limit CPU time".to_owned());
+            warnings.insert(message!(
+                "engine.no-cpu-limits",
+                "limits.cpu has no effect: this kernel does not limit CPU time"
+            ));
         }
         self.remove_foreign_containers(&docker).await?;
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;
         let adopted = self.networks.lock().await.adopt(&docker).await;
-        adopted.map_err(|error| self.failed("list this node's networks", error))?;
+        adopted.map_err(|error| {
+            self.failed(
+                message!("engine.list-networks", "failed to list this node's networks"),
+                error,
+            )
+        })?;
         let events = events::Listener::new(
             docker.clone(),
             self.config.node,
@@ -502,8 +534,11 @@ impl Engine for DockerEngine {
         let mut list = BTreeMap::new();
         let containers = self.containers(&open.docker, None).await?;
         if open.events.has_ended() {
-            let closed = std::io::Error::other("it has restarted");
-            return Err(self.failed("list the containers", closed.into()));
+            let closed = std::io::Error::other("Docker restarted");
+            return Err(self.failed(
+                message!("engine.list-containers", "failed to list the containers"),
+                closed.into(),
+            ));
         }
         self.endings.keep_only(&containers);
         self.log_shares.watch(&open.docker, &containers);
@@ -533,7 +568,7 @@ impl Engine for DockerEngine {
     async fn images(&self) -> Result<Vec<HeldImage>, EngineError> {
         let docker = self.opened()?.docker;
         let held = self.config.image_store.image_index.list(&docker).await;
-        held.map_err(|error| self.failed("list the images", error))
+        held.map_err(|error| self.failed(message!("engine.list-images", "failed to list the images"), error))
     }
 
     async fn images_changed(&self) {

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, ReplicaId, namespaces::Egress};
+use api::{Message, NodeId, ReplicaId, message, namespaces::Egress};
 use bollard::{
     Docker,
     errors::Error,
@@ -55,16 +55,19 @@ impl DockerEngine {
         docker: &Docker,
         egress: &Egress,
     ) -> Result<Option<IpAddr>, EngineError> {
-        let failed = |error| self.failed("make this node's network", error);
+        let failed = |error| {
+            self.failed(
+                message!("engine.create-network", "failed to create this node's network"),
+                error,
+            )
+        };
         let mut networks = self.networks.lock().await;
         let gateway = networks.open(docker).await.map_err(failed)?;
         if !egress.is_all() {
             networks.close(docker, egress).await.map_err(failed)?;
-            networks.enforce().await.map_err(|why| {
-                EngineError::Refused(format!(
-                    "this node cannot keep the function to what it may reach ({egress}): {why}. Otherwise, an admin can open the \
-                     LAN to its namespace"
-                ))
+            networks.enforce().await.map_err(|reason| {
+                EngineError::Refused(message!("engine.egress-not-enforced", "this node cannot restrict the function's network access ({egress}): {reason}. Alternatively, \
+                    an admin can give its namespace access to the LAN", egress, reason))
             })?;
         }
         Ok(gateway)
@@ -116,7 +119,7 @@ pub(super) struct Networks {
     firewall: Firewall,
     checked_at: Instant,
     /// The last logged problem with the rules: logged once, since logs are written to the card.
-    complaint: Option<String>,
+    complaint: Option<Message>,
 }
 
 impl Networks {
@@ -173,7 +176,7 @@ impl Networks {
     ///
     /// # Errors
     /// Returns the cause of the failure and its fix.
-    pub(super) async fn enforce(&mut self) -> Result<(), String> {
+    pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
         *self.published.0.lock().expect("no panic while held") = Some(self.closed.keys().cloned().collect());
         let surroundings = Surroundings::look(self.gateway());
@@ -210,7 +213,7 @@ impl Networks {
         if let Some(problem) = &problem
             && self.complaint.as_ref() != Some(problem)
         {
-            warn!(problem, "functions may reach more than they should");
+            warn!(%problem, "network restrictions may not be enforced");
         }
         self.complaint = problem;
     }

@@ -1,6 +1,6 @@
 //! Freezes, stops and resumes the containers of idle replicas.
 
-use api::{ReplicaId, namespaces::Egress};
+use api::{ReplicaId, message, namespaces::Egress};
 use bollard::{
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::{RenameContainerOptionsBuilder, StartContainerOptions},
@@ -32,7 +32,12 @@ impl DockerEngine {
                 let id = container.id.unwrap_or_default();
                 if self.freezer.set(&id, true).await.is_err() {
                     let paused = open.docker.pause_container(&id).await;
-                    paused.map_err(|error| self.failed("pause the container", error))?;
+                    paused.map_err(|error| {
+                        self.failed(
+                            message!("engine.pause-container", "failed to pause the container"),
+                            error,
+                        )
+                    })?;
                 }
                 let mut frozen = self.frozen.lock().expect("no panic while held");
                 frozen.insert(replica, id);
@@ -68,15 +73,15 @@ impl DockerEngine {
     /// Resumes a container, however it was frozen.
     pub(super) async fn resume(&self, open: &Open, container: &ContainerSummary) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
-        let doing = "resume the container";
+        let what = message!("engine.resume-container", "failed to resume the container");
         if container.state == Some(Shown::PAUSED) {
             // By its control group alone, it would stay paused for Docker.
             let resumed = open.docker.unpause_container(id).await;
-            resumed.map_err(|error| self.failed(doing, error))
+            resumed.map_err(|error| self.failed(what, error))
         } else if self.freezer.is_frozen(id) {
             let resumed = self.freezer.set(id, false).await;
             resumed.map_err(|error| EngineError::Failed {
-                doing: doing.to_owned(),
+                what,
                 source: Box::new(error),
             })
         } else {
@@ -113,7 +118,12 @@ impl DockerEngine {
             .docker
             .start_container(id, None::<StartContainerOptions>)
             .await;
-        ignore_statuses(started, &[304]).map_err(|error| self.failed("start the container again", error))?;
+        ignore_statuses(started, &[304]).map_err(|error| {
+            self.failed(
+                message!("engine.restart-container", "failed to restart the container"),
+                error,
+            )
+        })?;
         // Afterwards, since a call waits for the start.
         self.rename(open, container, false).await
     }
@@ -133,6 +143,11 @@ impl DockerEngine {
         let id = container.id.as_deref().unwrap_or_default();
         let options = RenameContainerOptionsBuilder::default().name(&new).build();
         let renamed = open.docker.rename_container(id, options).await;
-        renamed.map_err(|error| self.failed("rename the container", error))
+        renamed.map_err(|error| {
+            self.failed(
+                message!("engine.rename-container", "failed to rename the container"),
+                error,
+            )
+        })
     }
 }

@@ -52,7 +52,7 @@ impl Spawner {
     }
 
     async fn spawn(&self, command: Command) -> io::Result<Child> {
-        let gone = || io::Error::other("the thread that starts replicas ended");
+        let gone = || io::Error::other("the thread that starts replicas has exited");
         let (answer, started) = oneshot::channel();
         let order = Order {
             command,
@@ -92,7 +92,7 @@ impl Running {
             .id()
             .and_then(|id| i32::try_from(id).ok())
             .and_then(Pid::from_raw);
-        let group = pid.ok_or_else(|| io::Error::other("the system gave no process id"))?;
+        let group = pid.ok_or_else(|| io::Error::other("the process has no id"))?;
         let output = Output::default();
         let reader = Receiver::from_owned_fd(reader.into())?;
         let listener = tokio::spawn(listen(reader, output.clone()));

@@ -25,8 +25,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, FunctionSpec, Generation, Memory, ReplicaId, images::HeldImage, sync::DesiredReplica,
-    text::hex,
+    FunctionName, FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage, images::HeldImage,
+    message, sync::DesiredReplica, text::hex,
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use rustix::{
@@ -114,7 +114,12 @@ impl ProcessEngine {
 
     fn opened(&self) -> Result<Open, EngineError> {
         let open = self.open.lock().expect("no panic while held").clone();
-        open.ok_or_else(|| EngineError::Refused("the built-in functions are not there yet".to_owned()))
+        open.ok_or_else(|| {
+            EngineError::Refused(message!(
+                "engine.built-ins-not-loaded",
+                "the built-in functions are not loaded yet"
+            ))
+        })
     }
 
     fn sandbox(&self, settings: &Settings) -> Command {
@@ -153,9 +158,9 @@ impl ProcessEngine {
         generation: Generation,
     ) -> Result<(), EngineError> {
         let open = self.opened()?;
-        let failed = |doing: &'static str| {
+        let failed = |what: Message| {
             move |source: io::Error| EngineError::Failed {
-                doing: doing.to_owned(),
+                what,
                 source: source.into(),
             }
         };
@@ -166,25 +171,33 @@ impl ProcessEngine {
         let spec = &desired.spec;
         let function = builtin::name_of(&spec.image).and_then(|name| open.builtins.function(name));
         let Some(function) = function else {
-            let there_are = open.builtins.names();
-            return Err(EngineError::Refused(format!(
-                "`{}` needs Docker: without it this Pi runs only built-in functions ({there_are}); install Docker on this Pi or deploy one of these",
-                spec.image
+            let known = open.builtins.names();
+            return Err(EngineError::Refused(message!(
+                "engine.needs-docker",
+                "`{image}` needs Docker: without it this Pi runs only built-in functions ({known}); install \
+                 Docker on this Pi or deploy one of these",
+                image = spec.image,
+                known
             )));
         };
         let needed = self.programs.get(function.needs).await;
-        let needed = needed.map_err(|error| EngineError::Refused(error.to_string()))?;
+        let needed = needed.map_err(|error| EngineError::Refused(error.message()))?;
         if let Some(needed) = &needed {
             let added = self.files.add(needed);
-            added.map_err(failed("give the replica a program of this machine"))?;
+            added.map_err(failed(message!(
+                "engine.share-program",
+                "failed to make a host program available to the replica"
+            )))?;
         }
         let user = open.user;
         self.files.copy_resolver();
-        let tmp = self
-            .files
-            .make_tmp(replica, user)
-            .map_err(failed("make the replica's directory"))?;
-        let address = free_address().await.map_err(failed("find a free port"))?;
+        let tmp = self.files.make_tmp(replica, user).map_err(failed(message!(
+            "engine.create-directory",
+            "failed to create the replica's directory"
+        )))?;
+        let address = free_address()
+            .await
+            .map_err(failed(message!("engine.find-port", "failed to find a free port")))?;
         let (program, image_env) = function.start();
         let secrets = (!spec.secrets.is_empty()).then(|| self.config.secrets_dir.join(spec.name.to_string()));
         let source = desired
@@ -212,7 +225,10 @@ impl ProcessEngine {
             let shared = needed.iter().flat_map(|program| &program.files);
             settings.shared = shared.cloned().collect();
         }
-        let token = new_token().map_err(failed("make a secret word for the replica"))?;
+        let token = new_token().map_err(failed(message!(
+            "engine.generate-token",
+            "failed to generate a token for the replica"
+        )))?;
         let mut command = self.sandbox(&settings);
         command
             .envs(image_env)
@@ -236,8 +252,11 @@ impl ProcessEngine {
         } else {
             let root = self.files.root();
             let path = std::env::join_paths([root.join("bin"), root.join("usr/bin")]);
-            let path =
-                path.map_err(|error| failed("name the directory of tools")(io::Error::other(error)))?;
+            let path = path.map_err(|error| {
+                failed(message!("engine.set-path", "failed to set the replica's PATH"))(io::Error::other(
+                    error,
+                ))
+            })?;
             command
                 .env("PATH", path)
                 .env("TMPDIR", &tmp)
@@ -254,7 +273,10 @@ impl ProcessEngine {
         }
         let running = Running::start(&self.spawner, command, self.changed.clone())
             .await
-            .map_err(failed("start the replica's process"))?;
+            .map_err(failed(message!(
+                "engine.start-process",
+                "failed to start the replica's process"
+            )))?;
         let seen = Seen {
             function: spec.name.clone(),
             version: desired.version,
@@ -402,35 +424,34 @@ impl Replica {
 
 impl Engine for ProcessEngine {
     async fn open(&self) -> Result<EngineFacts, EngineError> {
-        let refused = |error: builtin::BuiltinError| {
-            let error = EngineError::Failed {
-                doing: "use the built-in functions".to_owned(),
-                source: error.into(),
-            };
-            EngineError::Refused(error.in_words())
-        };
-        let builtins = Arc::new(Builtins::load(&self.config.builtin_dir).map_err(refused)?);
+        let builtins = Arc::new(Builtins::load(&self.config.builtin_dir)?);
         self.files
             .lay_out(&builtins, self.config.gateway)
             .map_err(|source| EngineError::Failed {
-                doing: format!("lay out {}", self.config.run_dir.display()),
+                what: message!(
+                    "engine.prepare-directory",
+                    "failed to prepare {path}",
+                    path = self.config.run_dir.display()
+                ),
                 source: source.into(),
             })?;
         let is_root = rustix::process::geteuid().is_root();
         let user = is_root.then_some(USER);
         let isolation = self.try_isolation(user);
-        let mut missing =
-            vec!["memory is limited for each process instead of the whole replica, CPU and network are not"];
-        if isolation.is_err() {
-            missing.push("they see this machine's files with the rights of its user");
-        }
-        let mut warning = format!(
-            "Replicas run as plain processes, without Docker: {}",
-            missing.join("; ")
-        );
-        if let Err(why) = &isolation {
-            warning = format!("{warning} ({why})");
-        }
+        let warning = match &isolation {
+            Ok(()) => message!(
+                "engine.plain-processes",
+                "Replicas run as plain processes, without Docker: memory is limited per process instead of \
+                 per replica, and CPU and network are not limited"
+            ),
+            Err(error) => message!(
+                "engine.plain-processes-not-isolated",
+                "Replicas run as plain processes, without Docker: memory is limited per process instead of \
+                 per replica, and CPU and network are not limited; they can see this machine's files with the \
+                 permissions of the node's user ({error})",
+                error
+            ),
+        };
         let platform = builtins.platform.clone();
         *self.open.lock().expect("no panic while held") = Some(Open {
             builtins,

@@ -105,7 +105,7 @@ impl Settings {
     }
 
     fn parse(arguments: impl IntoIterator<Item = OsString>) -> io::Result<Self> {
-        let wrong = |what: &OsStr| io::Error::other(format!("sandbox: {} makes no sense", what.display()));
+        let wrong = |what: &OsStr| io::Error::other(format!("sandbox: invalid argument {}", what.display()));
         let mut settings = Self::default();
         let mut arguments = arguments.into_iter();
         while let Some(name) = arguments.next() {
@@ -151,10 +151,10 @@ fn confine(settings: &Settings) -> io::Result<()> {
     // denied.
     _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE.to_string());
     if let Some(root) = &settings.root {
-        isolate(root, settings).map_err(during("separate the replica from this machine"))?;
+        isolate(root, settings).map_err(during("isolate the replica"))?;
     }
     if let Some(user) = settings.user {
-        become_user(user).map_err(during("give up being root"))?;
+        become_user(user).map_err(during("drop root privileges"))?;
     }
     rustix::thread::set_no_new_privs(true)
         .map_err(io::Error::from)
@@ -170,7 +170,7 @@ fn confine(settings: &Settings) -> io::Result<()> {
     };
     limit(Resource::Core, 0)
         .map_err(io::Error::from)
-        .map_err(during("forbid core dumps"))?;
+        .map_err(during("disable core dumps"))?;
     if settings.user.is_some() {
         limit(Resource::Nproc, PROCESSES)
             .map_err(io::Error::from)
@@ -192,10 +192,10 @@ fn confine(settings: &Settings) -> io::Result<()> {
         // After the change of user, which would undo it.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)
-            .map_err(during("tie its life to the node's"))?;
+            .map_err(during("set the parent-death signal"))?;
         let is = getppid().and_then(|pid| u32::try_from(pid.as_raw_nonzero().get()).ok());
         if is != Some(parent) {
-            return Err(io::Error::other("sandbox: the node ended"));
+            return Err(io::Error::other("sandbox: the node has exited"));
         }
     }
     Ok(())
@@ -271,7 +271,7 @@ fn become_user(user: u32) -> io::Result<()> {
     if getuid().as_raw() == user {
         Ok(())
     } else {
-        Err(io::Error::other("the change of user had no effect"))
+        Err(io::Error::other("switching users had no effect"))
     }
 }
 

@@ -1,19 +1,35 @@
 //! Checks whether a file is a program that can run in an empty image.
 
-use api::Platform;
+use api::{Message, Platform, ToMessage, message};
 
 /// Why a file does not run in an empty image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ElfError {
     /// Not a program, or a damaged one.
-    #[error("it is not an ELF program")]
     NotElf,
     /// It asks for a dynamic loader.
-    #[error("it needs the loader {0}, which an empty image does not have")]
     Dynamic(String),
     /// The program is built for an unsupported architecture.
-    #[error("it is made for an unknown processor ({0})")]
     Machine(u16),
+}
+
+impl ToMessage for ElfError {
+    fn message(&self) -> Message {
+        match self {
+            Self::NotElf => message!("engine.not-elf", "it is not an ELF executable"),
+            Self::Dynamic(loader) => message!(
+                "engine.needs-loader",
+                "it needs the dynamic loader {loader}, which an empty image does not have",
+                loader
+            ),
+            Self::Machine(machine) => message!(
+                "engine.unknown-processor",
+                "it is built for an unknown processor ({machine})",
+                machine
+            ),
+        }
+    }
 }
 
 const PT_LOAD: u64 = 1;

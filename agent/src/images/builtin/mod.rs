@@ -22,8 +22,9 @@ use std::{
 };
 
 use api::{
-    Platform,
+    Message, Platform, ToMessage,
     images::{HeldImage, built_in},
+    message,
     text::hex,
 };
 use sha2::{Digest, Sha256};
@@ -45,9 +46,9 @@ const FORMAT: u8 = 2;
 
 /// Why the built-in functions cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum BuiltinError {
     /// A file is missing.
-    #[error("{} is missing: built-in functions come with the program, in the directory given as builtin directory; `make builtin` makes them", path.display())]
     Missing {
         /// The file.
         path: PathBuf,
@@ -56,7 +57,6 @@ pub enum BuiltinError {
         source: io::Error,
     },
     /// A file cannot be used in an image.
-    #[error("{} cannot go into an image: build it static (`make builtin` does)", path.display())]
     NotStatic {
         /// The file.
         path: PathBuf,
@@ -65,7 +65,6 @@ pub enum BuiltinError {
         source: ElfError,
     },
     /// `functions list --json` does not list the functions.
-    #[error("{} does not list its functions; does it have the same version as this program?", path.display())]
     Table {
         /// The file.
         path: PathBuf,
@@ -73,6 +72,32 @@ pub enum BuiltinError {
         #[source]
         source: io::Error,
     },
+}
+
+impl ToMessage for BuiltinError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Missing { path, source } => message!(
+                "engine.built-in-missing",
+                "{path} is missing ({error}); the built-in functions belong in the builtin directory, and \
+                 `make builtin` builds them",
+                path = path.display(),
+                error = source
+            ),
+            Self::NotStatic { path, source } => message!(
+                "engine.built-in-not-static",
+                "{path} cannot be used in an image: {error}; link it statically, as `make builtin` does",
+                path = path.display(),
+                error = source
+            ),
+            Self::Table { path, source } => message!(
+                "engine.built-in-unlisted",
+                "{path} failed to list its functions ({error}); check that it has the same version as this program",
+                path = path.display(),
+                error = source
+            ),
+        }
+    }
 }
 
 /// The files of the built-in functions, read and checked.
@@ -222,6 +247,6 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("fwatchdog"), "#!/bin/sh\n").unwrap();
         let error = Builtins::load(directory.path()).unwrap_err().to_string();
-        assert!(error.contains("build it static"), "{error}");
+        assert!(error.contains("link it statically"), "{error}");
     }
 }

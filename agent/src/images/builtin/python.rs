@@ -10,7 +10,7 @@ use std::{
     process::Command,
 };
 
-use api::text::hex;
+use api::{Message, ToMessage, message, text::hex};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
@@ -46,10 +46,19 @@ pub(super) fn is_left_out(name: &str) -> bool {
 
 /// The host has no usable CPython.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "functions in Python need Python 3.9 or later with its standard library, which this Pi lacks ({0}); install python3 on this Pi"
-)]
+#[error("{}", self.message())]
 pub struct NoPython(String);
+
+impl ToMessage for NoPython {
+    fn message(&self) -> Message {
+        message!(
+            "engine.no-python",
+            "Python functions need Python 3.9 or later with its standard library, which this Pi does not \
+             have ({error}); install python3 on this Pi",
+            error = self.0
+        )
+    }
+}
 
 /// The output of `python.py`.
 #[derive(Debug, Deserialize)]

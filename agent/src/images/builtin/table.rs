@@ -87,7 +87,7 @@ impl Table {
         if table.v == VERSION {
             Ok(table)
         } else {
-            let text = format!("version {} of the table, where {VERSION} was expected", table.v);
+            let text = format!("the table has version {}; expected {VERSION}", table.v);
             Err(serde::de::Error::custom(text))
         }
     }

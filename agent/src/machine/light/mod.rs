@@ -78,12 +78,12 @@ impl NodeLight {
         let complain = |error| {
             warn!(
                 error = &error as &dyn std::error::Error,
-                "the light does not work; the node is well"
+                "the status light is not working; the node is unaffected"
             )
         };
         match Player::start(config, root, complain) {
             Ok(player) => self.play(player, dark).await,
-            Err(error) => warn!(%error, "failed to start the light; the node is well"),
+            Err(error) => warn!(%error, "failed to start the status light; the node is unaffected"),
         }
     }
 
@@ -107,7 +107,7 @@ impl NodeLight {
             _ = ended.send(());
         });
         if timeout(GO_DARK, end).await.is_err() {
-            warn!("the light does not answer, and is left as it is");
+            warn!("the status light is not responding; leaving it as it is");
         }
     }
 }

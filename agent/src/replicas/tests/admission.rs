@@ -1,7 +1,7 @@
 //! Tests that new replicas wait for the memory of stopping ones.
 
 use super::*;
-use crate::replicas::admission::WAITS;
+use crate::replicas::admission::reason;
 
 /// Orders replicas, given their numbers and memory requests in MiB.
 fn order(world: &mut World, requests: &[(u64, u32)]) {
@@ -36,7 +36,10 @@ fn a_new_replica_waits_until_the_one_in_its_room_has_ended_and_says_so() {
         order(&mut world, &[(2, 600)]);
         assert_eq!(world.pass(), []);
         let report = world.report(R2);
-        assert_eq!((report.phase, report.reason.as_str()), (Phase::Starting, WAITS));
+        assert_eq!(
+            (report.phase, report.reason.as_str()),
+            (Phase::Starting, reason().as_str())
+        );
 
         world.wait(s(2));
         let steps = world.replicas.steps(world.now);

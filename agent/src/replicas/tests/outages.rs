@@ -17,7 +17,7 @@ impl World {
     }
 
     fn fail(&mut self, step: &Step) {
-        let error = Err("Docker does not answer".to_owned());
+        let error = Err("Docker does not answer".into());
         self.replicas.ended(step, error, self.now);
     }
 
@@ -162,7 +162,7 @@ fn earlier_crashes_stay_on_the_record() {
     world.pass();
     let report = world.report(R1);
     assert_eq!(report.restarts, 1);
-    assert!(report.reason.starts_with("exits with code 1"), "{report:?}");
+    assert!(report.reason.starts_with("it exited with code 1"), "{report:?}");
 }
 
 #[test]
@@ -202,6 +202,6 @@ fn a_replica_that_the_agent_stops_did_not_end_by_itself() {
     world.engine.run(&stop);
     world.replicas.ended(&stop, Ok(()), world.now);
     world.look();
-    assert!(world.report(R1).reason.starts_with("stopped answering"));
+    assert!(world.report(R1).reason.contains("health checks in a row"));
     assert_eq!(world.replicas.due(world.now), Some(world.now + s(1)));
 }

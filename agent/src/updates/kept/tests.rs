@@ -54,8 +54,10 @@ fn a_version_that_never_proves_itself_is_left_after_three_starts() {
     assert!(
         kept.problem(version("0.6.0"), 7)
             .unwrap()
-            .starts_with("ended 3 times")
+            .starts_with("exited 3 times")
     );
+    let problem = kept.problem(version("0.6.0"), 7).unwrap();
+    assert_eq!(problem.id().unwrap().id, "updates.trial-crashed");
     // The next update may bring it again.
     assert_eq!(kept.problem(version("0.6.0"), 8), None);
     bring(&kept, "0.6.0", 8);
@@ -69,8 +71,7 @@ fn the_last_good_version_runs_again_after_one_that_failed() {
     kept.prove(version("0.6.0")).unwrap();
     bring(&kept, "0.7.0", 2);
     assert_eq!(starts(&kept), on_trial("0.7.0", "0.6.0"));
-    kept.give_up(version("0.7.0"), "heard no leader".to_owned())
-        .unwrap();
+    kept.give_up(version("0.7.0"), "heard no leader".into()).unwrap();
     assert_eq!(starts(&kept), good("0.6.0"));
     bring(&kept, "0.8.0", 3);
     kept.prove(version("0.8.0")).unwrap();
@@ -155,7 +156,7 @@ fn an_update_is_refused_in_words_where_the_card_has_no_room_for_it() {
     assert!(check_room(Some(mb(60)), mb(120)).is_ok());
     let refused = check_room(Some(mb(60)), mb(119)).unwrap_err().to_string();
     assert!(
-        refused.contains("120 MB are needed, and 119 MB are free"),
+        refused.contains("120 MB are needed, but only 119 MB are free"),
         "{refused}"
     );
     assert!(check_room(None, mb(511)).is_err(), "it may be a long one");

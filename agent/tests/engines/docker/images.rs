@@ -199,7 +199,7 @@ fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
         world.run(start(R1, replica)).await;
         world.ready(R1).await;
         let told = world.words.lock().unwrap().join("\n");
-        assert!(told.contains("fetching team/copied:1 from pi-other: "), "{told}");
+        assert!(told.contains("copying team/copied:1 from pi-other: "), "{told}");
         let copy = copy_of(world, &content).await.unwrap();
         assert_eq!(copy.brought, Some(ImageOrigin::Copied));
         assert!(copy.page_bytes.is_some_and(|bytes| bytes >= 4096), "{copy:?}");
@@ -280,7 +280,7 @@ fn a_copy_that_is_another_image_than_its_holder_says_is_refused_and_removed() {
         let replica = wanted(world, "sha256:something-else");
         let words = world.refusal(start(R1, replica)).await;
         assert!(
-            words.contains("the copy from pi-other is not image `team/copied:1`"),
+            words.contains("the copy from pi-other does not match the deployed image `team/copied:1`"),
             "{words}"
         );
         assert!(world.list().await.is_empty());

@@ -14,7 +14,7 @@ mod world;
 use std::time::{Duration, Instant};
 
 use agent::engine::{CallerIdentity, Engine, docker::labels};
-use api::{Memory, NodeId, ReplicaId};
+use api::{Memory, NodeId, ReplicaId, ToMessage};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -279,8 +279,14 @@ fn an_image_that_cannot_be_had_is_refused_in_words() {
         let words = world
             .refusal(start(R1, desired("x", "127.0.0.1:9/nothing/here:1", "")))
             .await;
-        assert!(words.contains("its registry cannot be reached"), "{words}");
-        assert!(world.words.lock().unwrap().contains(&"fetching image".to_owned()));
+        assert!(words.contains("its registry is unreachable"), "{words}");
+        assert!(
+            world
+                .words
+                .lock()
+                .unwrap()
+                .contains(&"pulling the image".to_owned())
+        );
         assert!(world.list().await.is_empty());
     });
 }
@@ -293,7 +299,7 @@ fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
         world.images.push(image.clone());
         world.run(start(R1, desired("env", &image, ""))).await;
         world.ready(R1).await;
-        assert_eq!(world.words.lock().unwrap()[0], "fetching image");
+        assert_eq!(world.words.lock().unwrap()[0], "pulling the image");
         world.words.lock().unwrap().clear();
         world.run(start(R2, desired("env", &image, ""))).await;
         assert!(
@@ -302,7 +308,7 @@ fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
                 .lock()
                 .unwrap()
                 .iter()
-                .any(|words| words.contains("fetching"))
+                .any(|words| words.contains("pulling"))
         );
 
         let words = world
@@ -311,7 +317,7 @@ fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
                 desired("env2", &format!("{registry}/team/none:1"), ""),
             ))
             .await;
-        assert!(words.contains("there is no image"), "{words}");
+        assert!(words.contains("does not exist or is private"), "{words}");
         let words = world
             .refusal(start(
                 ReplicaId(3),
@@ -338,7 +344,7 @@ fn built_in_images_are_made_once() {
         world
             .run(start(R2, desired("shasum", "bramble/shasum", "")))
             .await;
-        assert!(!world.words.lock().unwrap().iter().any(|w| w.contains("making")));
+        assert!(!world.words.lock().unwrap().iter().any(|w| w.contains("creating")));
         let held = world.engine.images().await.unwrap();
         let env = held
             .iter()
@@ -442,9 +448,9 @@ fn a_docker_that_does_not_answer_is_told_in_words() {
         .enable_all()
         .build()
         .unwrap();
-    let error = runtime.block_on(engine.open()).unwrap_err().in_words();
+    let error = runtime.block_on(engine.open()).unwrap_err().message();
     assert!(
-        error.contains("Docker does not answer at /nonexistent/docker.sock"),
+        error.contains("Docker is not responding at /nonexistent/docker.sock"),
         "{error}"
     );
 }

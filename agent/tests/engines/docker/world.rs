@@ -16,7 +16,10 @@ use agent::{
     images::{Sources, builtin},
     replicas::{plan::Step, probe},
 };
-use api::{FunctionSpec, Generation, NodeId, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
+use api::{
+    FunctionSpec, Generation, NodeId, ReplicaId, ToMessage, openfaas::FunctionDeployment,
+    sync::DesiredReplica,
+};
 use bollard::{
     Docker,
     models::ContainerInspectResponse,
@@ -111,7 +114,7 @@ impl World {
         let engine_facts = engine.open().await.unwrap_or_else(|error| {
             panic!(
                 "no Docker: {}. Start it, name its socket in DOCKER_HOST, or set BRAMBLE_TEST_WITHOUT_DOCKER=1",
-                error.in_words()
+                error.message()
             )
         });
         let docker = docker::connect(None).await.unwrap();
@@ -134,18 +137,18 @@ impl World {
 
     pub(crate) async fn try_run(&self, step: Step) -> Result<(), EngineError> {
         let words = self.words.clone();
-        let progress: Progress = Arc::new(move |text| words.lock().unwrap().push(text));
+        let progress: Progress = Arc::new(move |text| words.lock().unwrap().push(text.into()));
         self.engine.run(&step, &progress).await
     }
 
     pub(crate) async fn run(&self, step: Step) {
         self.try_run(step)
             .await
-            .unwrap_or_else(|error| panic!("{}", error.in_words()));
+            .unwrap_or_else(|error| panic!("{}", error.message()));
     }
 
     pub(crate) async fn refusal(&self, step: Step) -> String {
-        self.try_run(step).await.unwrap_err().in_words()
+        self.try_run(step).await.unwrap_err().message().into()
     }
 
     pub(crate) async fn list(&self) -> BTreeMap<ReplicaId, Seen> {

@@ -18,8 +18,8 @@ use agent::{
     replicas::{plan::Step, probe},
 };
 use api::{
-    FunctionSpec, Generation, Memory, ReplicaId, openfaas::FunctionDeployment, spec::Probe,
-    sync::DesiredReplica,
+    FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage, openfaas::FunctionDeployment,
+    spec::Probe, sync::DesiredReplica,
 };
 use fixtures::programs::builtin_dir;
 use futures_util::StreamExt;
@@ -78,15 +78,15 @@ impl World {
         let engine_facts = engine
             .open()
             .await
-            .unwrap_or_else(|error| panic!("{}", error.in_words()));
+            .unwrap_or_else(|error| panic!("{}", error.message()));
         Self {
             engine,
             directory,
-            warnings: engine_facts.warnings.into_iter().collect(),
+            warnings: engine_facts.warnings.into_iter().map(String::from).collect(),
         }
     }
 
-    async fn try_start(&self, replica: ReplicaId, image: &str, extra: &str) -> Result<(), String> {
+    async fn try_start(&self, replica: ReplicaId, image: &str, extra: &str) -> Result<(), Message> {
         let text = format!(r#"{{"service":"test","image":"{image}"{extra}}}"#);
         let written: FunctionDeployment = serde_json::from_str(&text).unwrap();
         let desired = DesiredReplica {
@@ -106,12 +106,12 @@ impl World {
         .await
     }
 
-    async fn run(&self, step: Step) -> Result<(), String> {
+    async fn run(&self, step: Step) -> Result<(), Message> {
         let progress: Progress = Arc::new(|_| {});
         self.engine
             .run(&step, &progress)
             .await
-            .map_err(|error| error.in_words())
+            .map_err(|error| error.message())
     }
 
     /// Starts a replica and waits until it responds.
@@ -148,7 +148,7 @@ impl World {
     }
 }
 
-async fn is_ready(address: SocketAddr) -> Result<(), String> {
+async fn is_ready(address: SocketAddr) -> Result<(), Message> {
     let answer = probe::ask(address, &Probe::default()).await;
     probe::judge(answer, &Probe::default(), async { false }).await
 }

@@ -12,9 +12,10 @@ use std::{
 };
 
 use api::{
-    Memory,
+    Memory, Message, ToMessage,
     builds::{BuildNews, BuildOrder, MAX_LINE_BYTES},
     images::{HeldImage, ImageOrigin, built_in},
+    message,
     node::memory_for_replicas,
     versioned::decode,
 };
@@ -80,17 +81,17 @@ impl DockerImageBuilder {
         let docker = match images.image_store.docker().await {
             Ok(docker) => docker,
             Err(error) => {
-                _ = news.send(BuildNews::Failed(error.in_words().into())).await;
+                _ = news.send(BuildNews::Failed(error.message())).await;
                 return;
             }
         };
         let mut output = Output::default();
         let built = tokio::select! {
             built = timeout(LIMIT, images.build(&docker, request, &mut output, &news)) => {
-                built.unwrap_or_else(|_| Err(format!("it took longer than {} hours", LIMIT.as_secs() / 3600)))
+                built.unwrap_or_else(|_| Err(message!("builds.timed-out-on-node", "it took longer than {hours} hours", hours = LIMIT.as_secs() / 3600)))
             }
             // Docker cancels a build when its connection closes.
-            () = news.closed() => Err("nobody waits for it any more".to_owned()),
+            () = news.closed() => Err(message!("builds.client-disconnected", "the client disconnected")),
         };
         images.mark_used(&docker, &output).await;
         let last = match built {
@@ -99,8 +100,8 @@ impl DockerImageBuilder {
                 BuildNews::Built(held)
             }
             Err(error) => {
-                info!(error, "a build failed");
-                BuildNews::Failed(error.into())
+                info!(%error, "a build failed");
+                BuildNews::Failed(error)
             }
         };
         _ = news.send(last).await;
@@ -114,20 +115,22 @@ impl Images {
         request: Bytestream,
         output: &mut Output,
         news: &mpsc::Sender<BuildNews>,
-    ) -> Result<HeldImage, String> {
+    ) -> Result<HeldImage, Message> {
         let (order, context) = read(request).await?;
         let progress: Progress = {
             let news = news.clone();
             // Progress messages may be dropped if the channel is full.
-            Arc::new(move |words| _ = news.try_send(BuildNews::Log(words)))
+            Arc::new(move |line| _ = news.try_send(BuildNews::Log(line.into())))
         };
         for image in &order.built_in {
-            let name = built_in(image).ok_or_else(|| format!("{image} is not built in"))?;
+            let name = built_in(image)
+                .ok_or_else(|| message!("builds.not-built-in", "{image} is not a built-in image", image))?;
             self.make(docker, image, name, &progress)
                 .await
-                .map_err(|error| error.in_words())?;
+                .map_err(|error| error.message())?;
         }
-        let failed = |error: Error| format!("Docker failed: {error}");
+        let failed =
+            |error: Error| message!("builds.docker-failed", "Docker reported an error: {error}", error);
         let before = self.image_store.image_index.list(docker).await.map_err(failed)?;
         output.before = before.iter().map(|held| held.id.clone()).collect();
         let node = docker.info().await.map_err(failed)?;
@@ -149,7 +152,13 @@ impl Images {
             .keep(docker, &before, [order.name.clone()].into())
             .await;
         let kept = kept.map_err(failed)?.remove(&order.name);
-        kept.ok_or_else(|| format!("{} was built and is gone again; try again", order.name))
+        kept.ok_or_else(|| {
+            message!(
+                "builds.image-removed",
+                "{image} was removed right after it was built; try again",
+                image = order.name
+            )
+        })
     }
 
     /// Updates the last use of the images that a build used or created, and marks new ones as fetched. If this fails,
@@ -167,7 +176,7 @@ impl Images {
 }
 
 /// The order at the beginning of `request`, and the build context after it.
-async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), String> {
+async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Message> {
     let mut line = Vec::new();
     while line.len() <= MAX_ORDER_BYTES {
         let piece = request.next().await;
@@ -183,7 +192,10 @@ async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Strin
         let order = decode(&line).map_err(|error| error.to_string())?;
         return Ok((order, Box::pin(stream::iter([Ok(piece)]).chain(request))));
     }
-    Err("the build order is missing or too long".to_owned())
+    Err(message!(
+        "builds.order-invalid",
+        "the build request is missing or too long"
+    ))
 }
 
 /// Returns the build options for a node with this much memory.
@@ -261,11 +273,11 @@ impl Output {
     }
 
     /// Why the build failed, with what helps where that is known.
-    fn reason(&self, error: Error) -> String {
+    fn reason(&self, error: Error) -> Message {
         let base = self.step.split_once(" : FROM ").map(|(_, base)| base);
         match base.and_then(|base| base.split_whitespace().next()) {
-            Some(base) => pull_failed(base, &self.architecture, error).in_words(),
-            None => said(&error).map_or_else(|| error.to_string(), str::to_owned),
+            Some(base) => pull_failed(base, &self.architecture, error).message(),
+            None => said(&error).map_or_else(|| error.to_string().into(), Message::from),
         }
     }
 }

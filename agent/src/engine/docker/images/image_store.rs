@@ -7,7 +7,11 @@ use std::{
     time::Duration,
 };
 
-use api::images::{HeldImage, ImageOrigin, Loaded, Reference, built_in, space_to_load};
+use api::{
+    Message, ToMessage,
+    images::{HeldImage, ImageOrigin, Loaded, Reference, built_in, space_to_load},
+    message,
+};
 use bollard::{
     Docker,
     errors::Error,
@@ -100,25 +104,34 @@ impl DockerImageStore {
         if let (Some(length), Some(disk)) = (length, self.disk().await) {
             let needed = space_to_load(length);
             if disk.free_bytes < needed {
-                return Err(LoadError::NoRoom(format!(
-                    "there is no room: this image needs {} MB while it is unpacked, and {} MB are free",
-                    needed / 1_000_000,
-                    disk.free_bytes / 1_000_000
+                return Err(LoadError::NoRoom(message!(
+                    "images.load-no-space",
+                    "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
+                    needed = needed / 1_000_000,
+                    free = disk.free_bytes / 1_000_000
                 )));
             }
         }
-        let engine = |error: Error| LoadError::Engine(format!("Docker refused it: {error}"));
+        let engine = |error: Error| {
+            LoadError::Engine(message!(
+                "images.load-rejected",
+                "Docker rejected the archive: {error}",
+                error
+            ))
+        };
         let docker = self
             .docker()
             .await
-            .map_err(|error| LoadError::Engine(error.in_words()))?;
+            .map_err(|error| LoadError::Engine(error.message()))?;
         let before = self.image_index.list(&docker).await.map_err(engine)?;
         let lines = self.load(&docker, archive).await.map_err(load_failed)?;
         let (names, ids) = loaded(&lines);
         if let Some(name) = names.iter().find(|name| built_in(name).is_some()) {
             _ = untag(&docker, name).await;
-            return Err(LoadError::Archive(format!(
-                "{name} is the name of a built-in function, which nodes make themselves; give the image another name"
+            return Err(LoadError::Archive(message!(
+                "images.load-built-in-name",
+                "the name {name} is reserved for a built-in function; give the image another name",
+                name
             )));
         }
         if names.is_empty() {
@@ -126,10 +139,10 @@ impl DockerImageStore {
                 // Only images that have no other name.
                 _ = untag(&docker, &id).await;
             }
-            return Err(LoadError::Archive(
-                "the archive does not name its image; save it by its name: docker save NAME:TAG -o FILE"
-                    .to_owned(),
-            ));
+            return Err(LoadError::Archive(message!(
+                "images.load-unnamed",
+                "the image in the archive has no name; save it by name with `docker save NAME:TAG -o FILE`"
+            )));
         }
         let images = self.keep(&docker, &before, names).await.map_err(engine)?;
         Ok(Loaded { images })
@@ -178,20 +191,21 @@ impl DockerImageStore {
     ///
     /// # Errors
     /// Why it stays, as a sentence.
-    pub(super) async fn remove_image(&self, id: &str) -> Result<(), String> {
-        let docker = self.docker().await.map_err(|error| error.in_words())?;
+    pub(super) async fn remove_image(&self, id: &str) -> Result<(), Message> {
+        let docker = self.docker().await.map_err(|error| error.message())?;
         let failed = |error: Error| match status(&error) {
-            Some(409) => "a container still uses it".to_owned(),
-            _ => error.to_string(),
+            Some(409) => message!("images.used-by-container", "a container still uses it"),
+            _ => error.to_string().into(),
         };
         let all = self.image_index.list_all(&docker).await.map_err(failed)?;
         let Some(held) = all.into_iter().find(|held| held.id == id) else {
             return Ok(());
         };
         if held.brought.is_none() {
-            return Err(format!(
-                "it was there before Bramble; remove it there with `docker image rm {}`",
-                held.names.first().map_or(id, String::as_str)
+            return Err(message!(
+                "images.not-managed",
+                "Bramble did not add it; remove it on that node with `docker image rm {image}`",
+                image = held.names.first().map_or(id, String::as_str)
             ));
         }
         let marks = marks::of(&docker, id).await.map_err(failed)?;
@@ -206,7 +220,7 @@ impl DockerImageStore {
     async fn read_inventory(&self) -> Result<Inventory, EngineError> {
         let docker = self.docker().await?;
         let failed = |error: Error| EngineError::Failed {
-            doing: "list the images".to_owned(),
+            what: message!("engine.list-images", "failed to list the images"),
             source: Box::new(error),
         };
         let mut stored = Vec::new();
@@ -233,9 +247,9 @@ impl DockerImageStore {
 }
 
 impl ImageStore for DockerImageStore {
-    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, String>> {
+    fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, Message>> {
         Box::pin(async move {
-            let docker = self.docker().await.map_err(|error| error.in_words())?;
+            let docker = self.docker().await.map_err(|error| error.message())?;
             let found = self
                 .find(&docker, need)
                 .await
@@ -251,12 +265,12 @@ impl ImageStore for DockerImageStore {
         self.load_upload(length, archive).boxed()
     }
 
-    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>> {
+    fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), Message>> {
         self.remove_image(id).boxed()
     }
 
-    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, String>> {
-        Box::pin(async move { self.read_inventory().await.map_err(|error| error.in_words()) })
+    fn inventory(&self) -> BoxFuture<'_, Result<Inventory, Message>> {
+        Box::pin(async move { self.read_inventory().await.map_err(|error| error.message()) })
     }
 
     fn disk(&self) -> BoxFuture<'_, Option<Disk>> {
@@ -297,31 +311,40 @@ fn load_failed(error: Error) -> LoadError {
     let lower = text.to_lowercase();
     let any = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     if any(&["no space left"]) {
-        LoadError::NoRoom("its disk is full; remove images with `bramble image remove`".to_owned())
+        LoadError::NoRoom(message!(
+            "images.load-disk-full",
+            "its disk is full; remove images with `bramble image remove`"
+        ))
     } else if any(&["manifest.json", "unrecognized image format"]) {
-        LoadError::Archive(
-            "the archive has no manifest.json as `docker save` writes it; `bramble image push FILE` also reads OCI \
-             archives"
-                .to_owned(),
-        )
-    } else if any(&[
-        "unexpected eof",
-        "invalid tar header",
-        "invalid checksum",
-        "broke off",
-        "body",
-    ]) {
-        LoadError::Archive(format!(
-            "the archive is damaged or was cut off ({text}); send it again"
+        LoadError::Archive(message!(
+            "images.load-no-manifest",
+            "the archive has no manifest.json in the `docker save` format; to push an OCI archive, use \
+             `bramble image push FILE`"
+        ))
+    } else if any(&["unexpected eof", "invalid tar header", "invalid checksum", "body"]) {
+        LoadError::Archive(message!(
+            "images.load-damaged",
+            "the archive is damaged or truncated ({error}); send it again",
+            error = text
         ))
     } else {
-        LoadError::Engine(format!("Docker refused it: {text}"))
+        LoadError::Engine(message!(
+            "images.load-rejected",
+            "Docker rejected the archive: {error}",
+            error = text
+        ))
     }
 }
 
 /// Checks the first bytes: a tar, or one in a compression that Docker unpacks.
 async fn looks_like_an_archive(mut archive: Bytestream) -> Result<Bytestream, LoadError> {
-    let broken = |error: BoxError| LoadError::Archive(format!("the archive did not arrive whole ({error})"));
+    let broken = |error: BoxError| {
+        LoadError::Archive(message!(
+            "images.load-interrupted",
+            "the upload of the archive was interrupted ({error})",
+            error
+        ))
+    };
     let mut first: Vec<u8> = Vec::new();
     while first.len() < TAR_MAGIC.0 + TAR_MAGIC.1.len() {
         match archive.next().await {
@@ -334,9 +357,10 @@ async fn looks_like_an_archive(mut archive: Bytestream) -> Result<Bytestream, Lo
         .get(TAR_MAGIC.0..)
         .is_some_and(|rest| rest.starts_with(TAR_MAGIC.1));
     if !packed && !is_tar {
-        return Err(LoadError::Archive(
-            "this is not an archive of images; make one with: docker save NAME:TAG -o FILE".to_owned(),
-        ));
+        return Err(LoadError::Archive(message!(
+            "images.load-not-an-archive",
+            "this is not an image archive; create one with `docker save NAME:TAG -o FILE`"
+        )));
     }
     Ok(Box::pin(stream::iter([Ok(Bytes::from(first))]).chain(archive)))
 }

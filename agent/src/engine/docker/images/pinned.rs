@@ -4,8 +4,9 @@
 use std::{sync::Arc, time::Instant};
 
 use api::{
-    FunctionSpec, Platform,
+    FunctionSpec, Message, Platform, ToMessage,
     images::{HeldImage, ImageFacts, ImageOrigin, ImageSource, Reference},
+    message,
 };
 use bollard::{Docker, auth::DockerCredentials, errors::Error, query_parameters::CreateImageOptionsBuilder};
 use futures_util::StreamExt;
@@ -44,8 +45,11 @@ impl Images {
                 .first()
                 .map(ToString::to_string)
                 .unwrap_or_default();
-            return Err(EngineError::Refused(format!(
-                "image {image} has no {best}, which this Pi needs; build it for several platforms"
+            return Err(EngineError::Refused(message!(
+                "images.variant-missing",
+                "image {image} is not available for {platform}, which this Pi needs; build it for multiple platforms",
+                image,
+                platform = best
             )));
         };
         let here = self.find(docker, &need, wanted).await?;
@@ -74,7 +78,16 @@ impl Images {
         wanted: &RequestedImage<'_>,
     ) -> Result<Option<HeldImage>, EngineError> {
         let found = self.image_store.find(docker, need).await;
-        found.map_err(|error| failed(&format!("look for image `{}`", wanted.spec.image), error))
+        found.map_err(|error| {
+            failed(
+                message!(
+                    "engine.inspect-image",
+                    "failed to inspect image `{image}`",
+                    image = wanted.spec.image
+                ),
+                error,
+            )
+        })
     }
 
     async fn bring(
@@ -88,42 +101,50 @@ impl Images {
         let from_registry = wanted.facts.source == ImageSource::Registry;
         let holders = self.sources.holders_of(need);
         let nobody = copy::Holders::now(&holders).is_empty();
-        let mut why = String::new();
+        let mut copy_error = None;
         if !nobody || !from_registry {
-            progress(format!("fetching {image} from another Pi"));
+            progress(message!(
+                "images.copying",
+                "copying {image} from another Pi",
+                image
+            ));
             match self.copy(docker, need, image, &holders, progress).await {
                 Ok(held) => return Ok(held),
                 Err(error) if !from_registry => return Err(error),
                 Err(error) => {
-                    why = format!("; and from other nodes: {}", error.in_words());
-                    warn!(
-                        image,
-                        error = error.in_words(),
-                        "copying failed; trying the registry"
-                    );
+                    let error = error.message();
+                    warn!(image, %error, "failed to copy the image; trying the registry");
+                    copy_error = Some(error);
                 }
             }
         }
         let id = self
             .pull(docker, wanted, progress)
             .await
-            .map_err(|error| match error {
-                EngineError::Refused(words) => EngineError::Refused(format!("{words}{why}")),
-                other => other,
+            .map_err(|error| match (error, copy_error) {
+                (EngineError::Refused(pull_error), Some(copy_error)) => EngineError::Refused(message!(
+                    "images.pull-and-copy-failed",
+                    "{pull_error}; in addition, {copy_error}",
+                    pull_error,
+                    copy_error
+                )),
+                (other, _) => other,
             })?;
         mark(docker, &id, ImageOrigin::Fetched)
             .await
-            .map_err(|error| failed("mark the image", error))?;
+            .map_err(|error| failed(message!("engine.tag-image", "failed to tag the image"), error))?;
         self.by_id(docker, &id).await
     }
 
     async fn by_id(&self, docker: &Docker, id: &str) -> Result<HeldImage, EngineError> {
         let all = self.image_store.image_index.list(docker).await;
-        let all = all.map_err(|error| failed("list the images", error))?;
+        let all =
+            all.map_err(|error| failed(message!("engine.list-images", "failed to list the images"), error))?;
         all.into_iter().find(|held| held.id == id).ok_or_else(|| {
-            EngineError::Refused(
-                "the image was removed while it was being fetched; it is tried again".to_owned(),
-            )
+            EngineError::Refused(message!(
+                "images.removed-during-download",
+                "the image was removed during the download; retrying"
+            ))
         })
     }
 
@@ -138,27 +159,42 @@ impl Images {
     ) -> Result<HeldImage, EngineError> {
         let began = Instant::now();
         let before = self.image_store.image_index.list_all(docker).await;
-        let before = before.map_err(|error| failed("list the images", error))?;
+        let before = before
+            .map_err(|error| failed(message!("engine.list-images", "failed to list the images"), error))?;
         let tell = {
             let (progress, image) = (Arc::clone(progress), image.to_owned());
-            move |node: &str, percent: u64| progress(format!("fetching {image} from {node}: {percent} %"))
+            move |node: &str, percent: u64| {
+                progress(message!(
+                    "images.copying-percent",
+                    "copying {image} from {node}: {percent}%",
+                    image,
+                    node,
+                    percent
+                ))
+            }
         };
         let load = |archive| self.image_store.load(docker, archive);
         let copied = copy::copy(holders, load, &tell).await;
         let (_, copied) = copied.map_err(|error| match error {
-            copy::CopyError::GaveUp(words) => EngineError::Refused(format!(
-                "image `{image}` cannot be copied from another Pi: {words}"
+            copy::CopyError::GaveUp(reason) => EngineError::Refused(message!(
+                "images.copy-failed",
+                "image `{image}` could not be copied from another Pi: {reason}",
+                image,
+                reason
             )),
             copy::CopyError::Engine(error) => copy_failed(image, error),
         })?;
         let after = self.image_store.image_index.list_all(docker).await;
-        let after = after.map_err(|error| failed("list the images", error))?;
+        let after = after
+            .map_err(|error| failed(message!("engine.list-images", "failed to list the images"), error))?;
         let is_it = |held: &&HeldImage| held.content == copied.content && is_wanted(need, held);
         match after.iter().find(is_it) {
             Some(held) => {
                 mark(docker, &held.id, ImageOrigin::Copied)
                     .await
-                    .map_err(|error| failed("mark the image", error))?;
+                    .map_err(|error| {
+                        failed(message!("engine.tag-image", "failed to tag the image"), error)
+                    })?;
                 let milliseconds = began.elapsed().as_millis();
                 info!(image, from = copied.node, milliseconds, "copied an image");
                 self.by_id(docker, &held.id).await
@@ -173,9 +209,11 @@ impl Images {
                         _ = self.image_store.remove_image(&held.id).await;
                     }
                 }
-                Err(EngineError::Refused(format!(
-                    "the copy from {} is not image `{image}` as it was deployed; it was removed, and is fetched again",
-                    copied.node
+                Err(EngineError::Refused(message!(
+                    "images.copy-mismatch",
+                    "the copy from {node} does not match the deployed image `{image}` and was removed; retrying",
+                    node = copied.node,
+                    image
                 )))
             }
         }
@@ -192,10 +230,15 @@ impl Images {
         let reference: Reference = spec
             .image
             .parse()
-            .map_err(|error: api::images::ReferenceError| EngineError::Refused(error.to_string()))?;
+            .map_err(|error: api::images::ReferenceError| EngineError::Refused(error.message()))?;
         let place = format!("{}@{}", reference.familiar_name(), facts.digest);
-        progress(format!("fetching {} from {}", spec.image, reference.registry()));
-        info!(image = place, "fetching");
+        progress(message!(
+            "images.pulling-from",
+            "pulling {image} from {registry}",
+            image = spec.image,
+            registry = reference.registry()
+        ));
+        info!(image = place, "pulling an image");
         let best = wanted.platforms.first();
         let variant = facts.variant_for(wanted.platforms).map(|(platform, _)| platform);
         let mut options = CreateImageOptionsBuilder::default().from_image(&place);
@@ -218,18 +261,21 @@ impl Images {
         while let Some(message) = pulling.next().await {
             let message = message.map_err(|error| pull_failed(&spec.image, &text, error))?;
             if let Some(percent) = meter.add(message, Instant::now()) {
-                progress(format!(
-                    "fetching {} from {}: {percent} %",
-                    spec.image,
-                    reference.registry()
+                progress(message!(
+                    "images.pulling-from-percent",
+                    "pulling {image} from {registry}: {percent}%",
+                    image = spec.image,
+                    registry = reference.registry(),
+                    percent
                 ));
             }
         }
         let found = inspect(docker, &place).await?;
         found.and_then(|image| image.id).ok_or_else(|| {
-            EngineError::Refused(format!(
-                "image `{}` was fetched and is gone again; it is tried again",
-                spec.image
+            EngineError::Refused(message!(
+                "images.removed-after-pull",
+                "image `{image}` was removed right after it was pulled; retrying",
+                image = spec.image
             ))
         })
     }
@@ -241,9 +287,9 @@ fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
     need.is(copy) || (need.content.is_none() && copy.platform == need.platform)
 }
 
-fn failed(doing: &str, error: Error) -> EngineError {
+fn failed(what: Message, error: Error) -> EngineError {
     EngineError::Failed {
-        doing: doing.to_owned(),
+        what,
         source: Box::new(error),
     }
 }
@@ -251,12 +297,22 @@ fn failed(doing: &str, error: Error) -> EngineError {
 fn copy_failed(image: &str, error: Error) -> EngineError {
     let text = said(&error).unwrap_or_default().to_owned();
     if text.contains("no space left") {
-        return EngineError::Refused(format!(
-            "there is no room for image `{image}`: this Pi's card is full"
+        return EngineError::Refused(message!(
+            "images.card-full",
+            "there is no space for image `{image}`: this Pi's card is full",
+            image
         ));
     }
     if is_gone(&error) || text.is_empty() {
-        return failed(&format!("load image `{image}`"), error);
+        return failed(
+            message!("engine.load-image", "failed to load image `{image}`", image),
+            error,
+        );
     }
-    EngineError::Refused(format!("image `{image}` cannot be loaded: {text}"))
+    EngineError::Refused(message!(
+        "images.load-failed",
+        "failed to load image `{image}`: {error}",
+        image,
+        error = text
+    ))
 }
