@@ -108,7 +108,7 @@ impl NodeDirectory {
 
     /// This node, and the directory of its next log's beginning.
     fn next(&self) -> Result<(NodeId, PathBuf)> {
-        let (identity, _) = self.membership()?.context("this node is part of no bramble")?;
+        let (identity, _) = self.membership()?.context("this node is not part of a bramble")?;
         let bramble = BrambleId::from_authority(identity.authority()).to_string();
         Ok((identity.id(), self.path().join("raft-next").join(bramble)))
     }
@@ -118,7 +118,7 @@ impl NodeDirectory {
         remove(&next)?;
         let last = RealDisk::new(&self.raft_dir())?;
         begin_successor::<State>(node, &last, state, Arc::new(RealDisk::new(&next)?))
-            .context("failed to begin the controller's next log")?;
+            .context("failed to start the controller's new log")?;
         Ok(next)
     }
 

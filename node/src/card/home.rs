@@ -79,7 +79,7 @@ impl Membership {
 impl NodeDirectory {
     /// Opens the directory `path`, creating it if necessary.
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let doing = || format!("failed to use {} as this node's folder", path.display());
+        let doing = || format!("failed to use {} as this node's state directory", path.display());
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -145,8 +145,8 @@ impl NodeDirectory {
             let key = identity_copy::whole(&directory, NodeKey::load);
             return key.context("failed to read the node's key");
         }
-        let key = NodeKey::generate().context("failed to make the node's key")?;
-        key.save(&directory).context("failed to keep the node's key")?;
+        let key = NodeKey::generate().context("failed to generate the node's key")?;
+        key.save(&directory).context("failed to save the node's key")?;
         identity_copy::keep(self);
         Ok(key)
     }
@@ -166,7 +166,7 @@ impl NodeDirectory {
         let membership = [file, identity_copy::of_membership(&directory)];
         let membership = membership.iter().find_map(|file| Membership::read(file));
         let membership = membership.unwrap_or_else(|| {
-            warn!("member.toml is damaged: this node has to find the others of its bramble by looking");
+            warn!("member.toml is damaged; this node has to rediscover the other members of its bramble");
             Membership {
                 name: DEFAULT_NAME.to_owned(),
                 work: true,
@@ -291,7 +291,7 @@ impl NodeDirectory {
         self.save_membership(membership)?;
         identity
             .save(&self.identity_dir())
-            .context("failed to keep the node's certificate")?;
+            .context("failed to save the node's certificate")?;
         identity_copy::keep(self);
         remove(&self.removed_file())
     }
@@ -314,7 +314,7 @@ impl NodeDirectory {
             Authority::from_pem(certificate, key).ok()
         });
         if authority.is_none() {
-            warn!("founding.pem is damaged, and counts as if it was not there");
+            warn!("founding.pem is damaged; ignoring it");
         }
         authority
     }

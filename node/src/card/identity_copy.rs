@@ -62,7 +62,7 @@ fn keep_identity(directory: &Path) -> Result<()> {
     let (from, to) = match (is_whole(directory), is_whole(&copy)) {
         (true, _) => (directory, copy.as_path()),
         (false, true) if directory.join(FILES[0]).exists() => {
-            warn!("the node's identity was damaged on its card, and is read from its copy");
+            warn!("the node's identity on the card is damaged; using the backup copy");
             (copy.as_path(), directory)
         }
         _ => return Ok(()),

@@ -27,7 +27,7 @@ const PLACES: [&str; 3] = [
 pub fn read(told: Option<PathBuf>) -> Settings {
     let place = told.or_else(|| PLACES.iter().map(PathBuf::from).find(|place| place.exists()));
     let Some(place) = place else {
-        info!("no bramble.toml: uses the defaults");
+        info!("no bramble.toml found; using the defaults");
         return Settings::default();
     };
     match fs::read(&place) {
@@ -37,7 +37,7 @@ pub fn read(told: Option<PathBuf>) -> Settings {
             settings
         }
         Err(error) => {
-            warn!(place = %place.display(), %error, "failed to read bramble.toml; uses the defaults");
+            warn!(place = %place.display(), %error, "failed to read bramble.toml; using the defaults");
             Settings::default()
         }
     }
@@ -86,9 +86,9 @@ fn not_there(name: &str, there: &BTreeSet<String>) -> String {
         .collect();
     let there = match there.is_empty() {
         true => "this machine has none".to_owned(),
-        false => format!("there are {}", there.join(", ")),
+        false => format!("available: {}", there.join(", ")),
     };
-    format!("interfaces: `{name}` does not exist at the moment; {there}: check the spelling, or plug it in")
+    format!("interfaces: `{name}` does not currently exist ({there}); check the spelling, or plug it in")
 }
 
 /// The join key, ready for use. One that is too short is reported and does not count.
@@ -153,7 +153,7 @@ mod tests {
         let there = ["eth0", "lo", "wlan0"].map(str::to_owned).into();
         assert_eq!(
             not_there("eht0", &there),
-            "interfaces: `eht0` does not exist at the moment; there are eth0, wlan0: check the spelling, or plug it in"
+            "interfaces: `eht0` does not currently exist (available: eth0, wlan0); check the spelling, or plug it in"
         );
         let words = not_there("eth0", &["lo".to_owned()].into());
         assert!(words.contains("this machine has none"), "{words}");

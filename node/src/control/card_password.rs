@@ -26,10 +26,10 @@ pub(crate) async fn send(
         for (id, address) in members.controllers() {
             let answer = ask(&password, Peer { id, address }, &client, &local_controller).await;
             match answer {
-                Some((StatusCode::CREATED, _)) => info!("the admin password is the one in bramble.toml now"),
+                Some((StatusCode::CREATED, _)) => info!("the admin password was set from bramble.toml"),
                 Some((StatusCode::OK, _)) => info!(
-                    "admin_password in bramble.toml has counted before, and has no effect any more: remove the line, or write another \
-                     password"
+                    "admin_password in bramble.toml was already applied and no longer has any effect; remove the \
+                     line, or enter a new password"
                 ),
                 Some((StatusCode::BAD_REQUEST, words)) => {
                     warn!("bramble.toml, admin_password: {words}");

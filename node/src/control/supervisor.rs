@@ -209,7 +209,7 @@ impl ControllerSupervisor {
         }
         self.home.run_blocking(NodeDirectory::resume_controller).await?;
         let controller = Controller::open(self.config.clone(), self.peers.clone()).await?;
-        info!("runs a controller");
+        info!("started the controller");
         let mut router = controller.router(web::router(controller.clone()));
         if let Some(plugs) = &self.plugs {
             router = router.layer(Extension(Arc::clone(plugs)));
@@ -235,7 +235,7 @@ impl ControllerSupervisor {
                 ended = &mut running => {
                     self.members.set_leader(None);
                     self.slot.0.send_replace(None);
-                    return Ok(ended.context("the controller broke down")??);
+                    return Ok(ended.context("the controller crashed")??);
                 }
                 () = &mut founding, if !founded => founded = true,
                 () = &mut standing => break Ending::Misleads,
@@ -270,11 +270,11 @@ impl ControllerSupervisor {
         };
         self.slot.0.send_replace(None);
         stop_controller.cancel();
-        running.await.context("the controller broke down")??;
+        running.await.context("the controller crashed")??;
         self.members.set_leader(None);
         match ending {
             Ending::Unwanted => {
-                info!("runs no controller any more");
+                info!("stopped the controller");
                 self.home.run_blocking(NodeDirectory::forget_controller).await
             }
             Ending::Misleads => Ok(()),
@@ -292,7 +292,7 @@ impl ControllerSupervisor {
         }
         controller.keeps_authority().await;
         if let Err(error) = self.home.end_founding() {
-            warn!(error = %format!("{error:#}"), "failed to delete the founding files; they are deleted at the next start");
+            warn!(error = %format!("{error:#}"), "failed to delete the founding files; retrying at the next start");
         }
     }
 }

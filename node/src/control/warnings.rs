@@ -3,19 +3,16 @@
 use std::path::Path;
 
 use api::{
+    Message,
     light::LightSignal,
+    message,
     sensors::{CONTROLLER_STOPPED, Severity, Warning},
 };
 
-fn warning(code: &str, severity: Severity, sentence: String, cure: String) -> Warning {
+fn warning(code: &str, severity: Severity, sentence: Message, cure: Message) -> Warning {
     Warning {
-        code: code.to_owned(),
-        severity,
-        sentence,
-        sentence_i18n: None,
-        cure,
-        cure_i18n: None,
         light: Some(LightSignal::WarningCard),
+        ..Warning::new(code, severity, sentence, cure)
     }
 }
 
@@ -32,24 +29,34 @@ pub(crate) fn fetches() -> Warning {
     warning(
         "controller-damaged",
         Severity::Warning,
-        "The controller's data on this Pi's card was damaged; it is fetching a complete copy from the others."
-            .to_owned(),
-        "If this happens again, replace the card.".to_owned(),
+        message!(
+            "nodes.controller-damaged",
+            "The controller's data on this Pi's card was damaged; it is fetching a complete copy from the others."
+        ),
+        message!(
+            "nodes.controller-damaged-fix",
+            "If this happens again, replace the card."
+        ),
     )
 }
 
 /// The local copy is damaged, and there is no leader to send a new one. Damaged controllers do not vote.
 pub(crate) fn no_leader(directory: &Path) -> Warning {
+    let damaged = directory.with_file_name("raft-damaged");
     warning(
         LOST,
         Severity::Serious,
-        "The controller's data on this Pi's card was damaged, and no controller with a complete copy leads. Running functions \
-         continue, but nothing can be changed."
-            .to_owned(),
-        format!(
-            "Plug in all Pis of this bramble. If that does not help, more than half of its controllers have lost their data: \
-             run `bramble recover` at a Pi whose controller has a complete copy. What was damaged is in {}.",
-            directory.with_file_name("raft-damaged").display()
+        message!(
+            "nodes.controller-no-copy",
+            "The controller's data on this Pi's card was damaged, and there is no leader with a complete \
+             copy. Functions keep running, but nothing can be changed."
+        ),
+        message!(
+            "nodes.controller-no-copy-fix",
+            "Plug in all Pis of this bramble. If that does not help, more than half of the controllers \
+             have lost their data: run `bramble recover` on a Pi whose controller has a complete copy. \
+             The damaged data is in {path}.",
+            path = damaged.display()
         ),
     )
 }
@@ -59,14 +66,17 @@ pub(crate) fn lost(reason: &str, directory: &Path) -> Warning {
     warning(
         LOST,
         Severity::Serious,
-        format!(
-            "The bramble's data is damaged on this Pi's card, and no other controller can lead ({reason}). \
-             Running functions continue, but nothing can be changed."
+        message!(
+            "nodes.controller-lost",
+            "The bramble's data on this Pi's card is damaged, and no other controller can become the \
+             leader ({reason}). Functions keep running, but nothing can be changed.",
+            reason
         ),
-        format!(
-            "Run `bramble recover` at another Pi, which may have a copy. If there is none, flash the card again, and bring a backup \
-             back with `bramble restore`. What was damaged is in {}.",
-            directory.display()
+        message!(
+            "nodes.controller-lost-fix",
+            "Run `bramble recover` on another Pi, which may have a copy. If none has, reflash the card \
+             and restore a backup with `bramble restore`. The damaged data is in {path}.",
+            path = directory.display()
         ),
     )
 }
@@ -78,10 +88,15 @@ pub(crate) fn outdated() -> Warning {
         ..warning(
             CONTROLLER_STOPPED,
             Severity::Serious,
-            "The controller on this Pi does not run: the bramble keeps what only a newer version of Bramble knows. Functions \
-             go on."
-                .to_owned(),
-            "Update this Pi: its controller then goes on where it was.".to_owned(),
+            message!(
+                "nodes.controller-outdated",
+                "The controller on this Pi is not running because the bramble's data needs a newer version of \
+                 Bramble. Functions keep running."
+            ),
+            message!(
+                "nodes.controller-outdated-fix",
+                "Update this Pi, and its controller will resume where it stopped."
+            ),
         )
     }
 }
@@ -91,9 +106,15 @@ pub(crate) fn stalls() -> Warning {
     warning(
         "card-stalls",
         Severity::Serious,
-        "The card of this Pi has not answered for some seconds. Functions go on; where no other controller is left, changes have to wait."
-            .to_owned(),
-        "If this comes again and again, replace the card.".to_owned(),
+        message!(
+            "nodes.card-stalls",
+            "This Pi's card has not responded for several seconds. Functions keep running, but changes \
+             have to wait unless another controller is available."
+        ),
+        message!(
+            "nodes.card-stalls-fix",
+            "If this keeps happening, replace the card."
+        ),
     )
 }
 
@@ -102,7 +123,15 @@ pub(crate) fn stopped(reason: &str) -> Warning {
     warning(
         CONTROLLER_STOPPED,
         Severity::Serious,
-        format!("The controller on this Pi is not running: {reason}. Functions continue."),
-        "It retries every ten seconds. If the card is full, free some space; if the card has failed, replace it.".to_owned(),
+        message!(
+            "nodes.controller-stopped",
+            "The controller on this Pi is not running: {reason}. Functions keep running.",
+            reason
+        ),
+        message!(
+            "nodes.controller-stopped-fix",
+            "It retries every ten seconds. If the card is full, free some space; if the card has failed, \
+             replace it."
+        ),
     )
 }

@@ -7,10 +7,10 @@ use std::{
 };
 
 use agent::{LeaderNotice, Members};
-use api::{NodeId, sensors::Warning};
+use api::{NodeId, message, sensors::Warning};
 use cluster::nodes::standstill::UNHEARD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use gateway::{Body, DrainedBody, RequestBody, RequestSource, text_response};
+use gateway::{Body, DrainedBody, RequestBody, RequestSource, message_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
 use tokio::{sync::watch, time::sleep};
 use transport::{Client, ClientError, Peer};
@@ -120,9 +120,9 @@ impl Forwarder {
         match format!("{PREFIX}{path}").parse::<Uri>() {
             Ok(uri) => parts.uri = uri,
             Err(_) => {
-                return Ok(text_response(
+                return Ok(message_response(
                     StatusCode::BAD_REQUEST,
-                    "this is not a valid address",
+                    &message!("http.invalid-url", "the URL is not valid"),
                 ));
             }
         }
@@ -197,9 +197,13 @@ impl Forwarder {
                 // A follower waits for a new leader better than the client.
                 Err(error) if error.nothing_was_begun() => {}
                 Err(_) => {
-                    return Some(text_response(
+                    return Some(message_response(
                         StatusCode::SERVICE_UNAVAILABLE,
-                        "the controller stopped answering, and it is not known whether the change was made: check before you try again",
+                        &message!(
+                            "http.forward-outcome-unknown",
+                            "the controller stopped responding, so the change may or may not have been made; check before \
+                             you try again"
+                        ),
                     ));
                 }
             }

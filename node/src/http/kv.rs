@@ -9,11 +9,11 @@ use std::{
 };
 
 use agent::{Callers, Members, engine::CallerIdentity};
-use api::FunctionName;
+use api::{FunctionName, message};
 use bytes::Bytes;
 use cluster::kv::MAX_VALUE;
 use controller::{KV_ANSWER, KV_PREFIX};
-use gateway::{Body, DrainedBody, text_response};
+use gateway::{Body, DrainedBody, line_response};
 use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use tokio::{
@@ -82,10 +82,13 @@ impl KeyValueRequests {
     pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let Some((function, key)) = self.recognise(client.to_canonical(), parts.uri.path()).await else {
-            return text_response(
+            return line_response(
                 StatusCode::FORBIDDEN,
-                "only functions have a key-value store, each its own: ask from inside one, at the address in its variable kv_url, \
-                 or else at http://gateway:8080/kv\n",
+                &message!(
+                    "kv.caller-not-a-function",
+                    "only functions have a key-value store; call it from inside a function, at the address in the \
+                     kv_url variable or at http://gateway:8080/kv"
+                ),
             );
         };
         let turns = self.turns(&function);
@@ -94,16 +97,20 @@ impl KeyValueRequests {
         let body = match timeout(BODY_LIMIT, body).await {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(error)) if error.is::<LengthLimitError>() => {
-                let words = format!(
-                    "a value may have {} KB: spread it over several keys\n",
-                    MAX_VALUE >> 10
+                let words = message!(
+                    "kv.body-too-large",
+                    "the value is larger than {size} KB; split it across several keys",
+                    size = MAX_VALUE >> 10
                 );
-                return text_response(StatusCode::PAYLOAD_TOO_LARGE, words);
+                return line_response(StatusCode::PAYLOAD_TOO_LARGE, &words);
             }
             _ => {
-                return text_response(
+                return line_response(
                     StatusCode::REQUEST_TIMEOUT,
-                    "the value did not arrive whole: send it again\n",
+                    &message!(
+                        "kv.body-incomplete",
+                        "the value was not received completely; send it again"
+                    ),
                 );
             }
         };
@@ -122,9 +129,11 @@ impl KeyValueRequests {
             }
             sleep(AGAIN).await;
         }
-        let words =
-            "no controller leads at the moment, so nothing was read or written: try again in a moment\n";
-        let mut answer = text_response(StatusCode::SERVICE_UNAVAILABLE, words);
+        let words = message!(
+            "kv.no-leader-reached",
+            "there is currently no leader, so nothing was read or written; try again in a moment"
+        );
+        let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &words);
         let soon = HeaderValue::from_static("1");
         answer.headers_mut().insert(header::RETRY_AFTER, soon);
         answer
@@ -178,10 +187,13 @@ impl KeyValueRequests {
                 Ok(answer) => answer.map(Body::from),
                 Err(error) if parts.method.is_safe() || error.nothing_was_begun() => return None,
                 Err(_) => {
-                    return Some(text_response(
+                    return Some(line_response(
                         StatusCode::SERVICE_UNAVAILABLE,
-                        "the leading controller stopped answering, and it is not known whether the value was written: read it before \
-                         you write it again\n",
+                        &message!(
+                            "kv.forward-outcome-unknown",
+                            "the leader stopped responding, so the value may or may not have been written; read it before \
+                             you write it again"
+                        ),
                     ));
                 }
             }
@@ -190,9 +202,12 @@ impl KeyValueRequests {
             return None;
         }
         if answer.headers_mut().remove(KV_ANSWER).is_none() {
-            return Some(text_response(
+            return Some(line_response(
                 StatusCode::NOT_IMPLEMENTED,
-                "the leading controller knows no key-value store yet: update its Pi\n",
+                &message!(
+                    "kv.leader-too-old",
+                    "the leader does not support the key-value store yet; update that Pi"
+                ),
             ));
         }
         Some(answer)

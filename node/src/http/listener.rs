@@ -237,11 +237,11 @@ pub(crate) async fn serve_inside(
         if let Some(address) = address {
             match dns::listen(Some((address, INSIDE_PORT).into()), INSIDE_PORT) {
                 Ok(listener) => {
-                    info!(%address, "functions reach the gateway");
+                    info!(%address, "listening for functions on the container network");
                     listeners.push(listener);
                 }
                 // On a Pi the node's own listener has this port on all addresses already.
-                Err(error) => debug!(%address, %error, "no listener of its own inside the container network"),
+                Err(error) => debug!(%address, %error, "failed to listen on the container network"),
             }
         }
         let changed = async {
@@ -270,7 +270,7 @@ pub(crate) async fn serve_https(
             }
             // Logged only once, to limit writes to the SD card.
             Err(error) if !std::mem::replace(&mut is_told, true) => {
-                warn!(port, cause = %error.root_cause(), "no HTTPS here: free the port, or set https_port in bramble.toml");
+                warn!(port, cause = %error.root_cause(), "HTTPS is unavailable; free the port, or set https_port in bramble.toml");
             }
             Err(_) => {}
         }
@@ -298,7 +298,10 @@ pub(crate) async fn serve_public(
                 Ok(listener) => Some(listener),
                 Err(error) => {
                     if taken != Some(port) {
-                        warn!(error = format!("{error:#}"), "public functions have no port here");
+                        warn!(
+                            error = format!("{error:#}"),
+                            "the port for public functions is unavailable"
+                        );
                     }
                     taken = Some(port);
                     None

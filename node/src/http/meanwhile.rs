@@ -3,7 +3,8 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use gateway::{Body, text_response};
+use api::Message;
+use gateway::{Body, message_response};
 use hyper::{
     Request, Response, StatusCode,
     body::Incoming,
@@ -30,12 +31,12 @@ pub(crate) async fn answer(
     request: http::request::Parts,
     name: &str,
     page: Meanwhile,
-    words: String,
+    words: Message,
 ) -> Response<Body> {
     if meanwhile::is_for_page(&request) {
         return meanwhile::page(request, name, page).await.map(Body::other);
     }
-    let mut response = text_response(StatusCode::SERVICE_UNAVAILABLE, words);
+    let mut response = message_response(StatusCode::SERVICE_UNAVAILABLE, &words);
     let soon = HeaderValue::from_static("3");
     response.headers_mut().insert(header::RETRY_AFTER, soon);
     response

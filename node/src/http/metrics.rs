@@ -62,7 +62,7 @@ fn answer(
         _ => return text_response(StatusCode::NOT_FOUND, "metrics are at /metrics"),
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return text_response(StatusCode::METHOD_NOT_ALLOWED, "metrics are read with GET");
+        return text_response(StatusCode::METHOD_NOT_ALLOWED, "use GET to read metrics");
     }
     let mut metrics = Metrics::default();
     gateway.write_metrics(&mut metrics);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
-use api::{NodeId, ids::DEFAULT_NAMESPACE, sensors::Warning, sync::Routes};
+use api::{Message, NodeId, ToMessage, ids::DEFAULT_NAMESPACE, message, sensors::Warning, sync::Routes};
 use cluster::nodes::standstill::{Standstill, UNHEARD};
 use web::meanwhile::{self, KnownPi};
 
@@ -34,15 +34,16 @@ impl NoController<'_> {
     }
 
     /// Why nothing can be changed.
-    pub(crate) fn why(&self) -> String {
-        let mut words = match self.standstill() {
-            Some(standstill) => standstill.to_string(),
-            None => "No controller answers at the moment. Functions go on.".to_owned(),
+    pub(crate) fn why(&self) -> Message {
+        let status = match self.standstill() {
+            Some(standstill) => standstill.to_string().into(),
+            None => message!(
+                "nodes.no-controller-responding",
+                "No controller is responding at the moment. Functions keep running."
+            ),
         };
-        if let Some(trouble) = &self.trouble {
-            words.push_str(&format!("\n{trouble}"));
-        }
-        words
+        let trouble = self.trouble.as_ref().map(Warning::message);
+        Message::join("\n", [status].into_iter().chain(trouble))
     }
 
     /// Returns the data for the page, with all nodes and the functions that can still be called.
@@ -67,7 +68,7 @@ impl NoController<'_> {
         pis.sort_by(|one, other| one.name.cmp(&other.name));
         meanwhile::Alone {
             standstill: self.standstill(),
-            trouble: self.trouble.as_ref().map(|trouble| trouble.to_string().into()),
+            trouble: self.trouble.as_ref().map(Warning::message),
             silence: self.silence,
             pis,
             functions,
@@ -127,7 +128,7 @@ mod tests {
     fn a_node_without_controllers_names_those_that_are_missed() {
         let routes = routes();
         let why = |there: &[u128], seconds| alone(&routes, there, seconds).why();
-        assert!(why(&[1], 1).starts_with("No controller answers at the moment"));
+        assert!(why(&[1], 1).starts_with("No controller is responding"));
         assert!(why(&[1, 2], 5).ends_with("Plug one back in. Missing: desk."));
         assert!(why(&[1], 5).ends_with("Plug one back in. Missing: window, desk."));
         assert!(

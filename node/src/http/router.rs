@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use api::{Message, message};
 use axum::Router;
 use bytes::Bytes;
 use hyper::{Request, Response, StatusCode, body::Incoming};
@@ -21,11 +22,19 @@ use crate::{
     },
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
-use gateway::{Body, DrainedBody, Gateway, OverHttps, Threads, refuse_bad_host, sandbox_data, text_response};
+use gateway::{
+    Body, DrainedBody, Gateway, OverHttps, Threads, message_response, refuse_bad_host, sandbox_data,
+    text_response,
+};
 
 /// The response to a recovery request when no reachable node has a copy of the state.
-const NO_COPY: &str = "no Pi that is on has a copy of the bramble's data: plug in one of its controllers, and run `bramble recover` again \
-                       if that does not help";
+fn no_copy() -> Message {
+    message!(
+        "nodes.recover-no-copy",
+        "no running Pi has a copy of the bramble's data; plug in one of its controllers, and run \
+         `bramble recover` again if that does not help"
+    )
+}
 
 /// The path prefix of every invocation.
 const INVOCATIONS: &str = "/function/";
@@ -215,7 +224,7 @@ impl RequestRouter {
                 (Ok(answer), _) => answer,
                 // It waits for the next leader, and knows no less than others that follow.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,
-                (Err(_), None) if recovers => text_response(StatusCode::SERVICE_UNAVAILABLE, NO_COPY),
+                (Err(_), None) if recovers => message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy()),
                 (Err(request), None) => {
                     self.forwarder
                         .answer_without_controller(request.into_parts().0)
@@ -243,5 +252,5 @@ where
 /// Rejects any other request on the public port, without revealing what exists.
 fn nothing_here(request: Request<DrainedBody>) -> Response<Body> {
     drop(request);
-    text_response(StatusCode::NOT_FOUND, "there is nothing here\n")
+    text_response(StatusCode::NOT_FOUND, "not found\n")
 }

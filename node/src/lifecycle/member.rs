@@ -123,12 +123,12 @@ impl Node {
         let outcome = tokio::select! {
             ended = tasks.join_next() => match ended {
                 Some(ended) => ended
-                    .context("a part of the node broke down")?
-                    .context("a part of the node ended")
+                    .context("a node task crashed")?
+                    .context("a node task exited unexpectedly")
                     .map(|()| Ended::AskedTo),
                 None => Ok(Ended::AskedTo),
             },
-            left = &mut presence => left.context("a part of the node broke down").map(|_| Ended::Left),
+            left = &mut presence => left.context("a node task crashed").map(|_| Ended::Left),
             () = self.asked_to_end.cancelled() => Ok(Ended::AskedTo),
             action = power => Ok(Ended::Power(action)),
         };

@@ -167,7 +167,7 @@ impl Node {
         let mut formerly = None;
         loop {
             if let Err(error) = self.home.save_host_name(&self.name) {
-                warn!(error = %format!("{error:#}"), "failed to save the host name for the system");
+                warn!(error = %format!("{error:#}"), "failed to save the system host name");
             }
             let mut listener = bind(self.config.node_port, NODE_PORT)?;
             let config = self.agent_config();
@@ -179,10 +179,9 @@ impl Node {
                 let Some(kept) = joined else { return Ok(None) };
                 listener = kept;
             }
-            let (identity, membership) = self
-                .home
-                .membership()?
-                .context("the node's certificate is gone: was its folder changed?")?;
+            let (identity, membership) = self.home.membership()?.context(
+                "the node's certificate is missing; check whether its state directory was modified",
+            )?;
             formerly = Some(BrambleId::from_authority(identity.authority()));
             match self
                 .run_member(listener, Arc::new(identity), &membership, config)
@@ -272,7 +271,7 @@ impl Node {
         }
         let listener = bind(self.config.metrics, controller::METRICS_PORT);
         let complain =
-            |error: &anyhow::Error| warn!(error = format!("{error:#}"), "no metrics for Prometheus");
+            |error: &anyhow::Error| warn!(error = format!("{error:#}"), "Prometheus metrics are unavailable");
         listener.inspect_err(complain).ok()
     }
 

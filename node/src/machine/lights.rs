@@ -64,7 +64,7 @@ pub(crate) fn wanted(told: &[LightConfig], card: &[Written]) -> Vec<LightConfig>
         match taken.copied().find(|pin| light.pins().contains(pin)) {
             Some(pin) => log_setting_problem(
                 written,
-                format!("light: two lights use GPIO {pin}; the first one gets it"),
+                format!("light: two lights use GPIO {pin}; only the first is used"),
             ),
             None => lights.push(light),
         }

@@ -24,7 +24,7 @@ pub(crate) async fn ordered(
         // The agent has stopped, so the node is stopping anyway.
         return std::future::pending().await;
     };
-    info!("ends, for this machine is to {action}");
+    info!("stopping so that this machine can {action}");
     light.stage(Stage::Leaving);
     sleep(stays(&local_controller).max(PASSED_OVER)).await;
     action

@@ -7,7 +7,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use agent::{AgentConfig, Heartbeat, NodeLight, RejectedPeers, Stage, discovery::Event};
 use anyhow::{Context, Result};
 use api::{
-    NodeId,
+    NodeId, ToMessage,
     join::{Announcement, BrambleId, Sighting, Standing},
     sync::{RejectedPeer, Wanted},
 };
@@ -114,7 +114,7 @@ impl Admission for CandidateJoinHandler {
 
     fn refused(&self, attempt: &Attempt) {
         if self.rejected_peers.note(rejected_peer(attempt)) {
-            info!(from = %attempt.from, why = %attempt.why, "turned away");
+            info!(from = %attempt.from, why = %attempt.why, "rejected a join request");
         }
     }
 
@@ -161,7 +161,7 @@ impl Candidate<'_> {
         });
         info!(
             join_key = self.secret.is_some(),
-            "not part of a bramble yet: looks for one"
+            "not part of a bramble yet; searching for one"
         );
 
         let (tell, mut news) = mpsc::unbounded_channel();
@@ -250,7 +250,7 @@ impl Candidate<'_> {
                 () = sleep(until.min(LOOK)) => {}
             }
         }
-        Ok(Some(listening.await.context("the join listener broke down")?))
+        Ok(Some(listening.await.context("the join listener crashed")?))
     }
 
     fn link_is_up(&self) -> bool {
@@ -306,11 +306,13 @@ impl Candidate<'_> {
     fn found(&self) -> Result<()> {
         let authority = match self.home.founding() {
             Some(authority) => authority,
-            None => Authority::create().context("failed to make the bramble's authority")?,
+            None => Authority::create().context("failed to create the bramble's certificate authority")?,
         };
         self.home.begin_founding(&authority)?;
         let request = self.key.request().context("failed to use the node's key")?;
-        let (_, certificate) = authority.issue(&request).context("failed to certify this node")?;
+        let (_, certificate) = authority
+            .issue(&request)
+            .context("failed to issue this node's certificate")?;
         let identity = Identity::new((*self.key).clone(), certificate, authority.certificate().clone())?;
         let membership = Membership {
             name: self.search.bramble().to_owned(),
@@ -321,7 +323,7 @@ impl Candidate<'_> {
         self.home.join(&identity, &membership)?;
         info!(
             bramble = membership.name,
-            "found no other bramble: founds a bramble"
+            "no other bramble found; founding a new one"
         );
         Ok(())
     }
@@ -336,7 +338,7 @@ impl Candidate<'_> {
             controllers: controllers.map(|(id, address)| Contact { id, address }).collect(),
         };
         self.home.join(&identity, &membership)?;
-        info!(bramble = membership.name, "was admitted");
+        info!(bramble = membership.name, "admitted to the bramble");
         Ok(())
     }
 }
@@ -390,7 +392,7 @@ async fn try_join(
             Ok(Answer::Waiting(line)) => {
                 let fingerprint = line.fingerprint();
                 let bramble = line.bramble();
-                debug!(%fingerprint, %bramble, "waits to be admitted in the portal");
+                debug!(%fingerprint, %bramble, "waiting to be admitted in the portal");
                 _ = tell.send(CandidateEvent::Waits(node, fingerprint.to_string()));
                 _ = tell.send(CandidateEvent::Answered(
                     node,
@@ -419,18 +421,19 @@ async fn try_join(
             // The request is repeated after an inconclusive response.
             Ok(Answer::Waiting(_)) => bootstrap::Answer::Unreachable,
             Err(error) if error.is_distrust() => {
-                warn!(%error, address = %to, "does not trust the node that answers");
+                warn!(%error, address = %to, "the responding node is not trusted");
+                let (why, why_i18n) = error.message().into_parts();
                 rejected_peers.note(RejectedPeer {
                     from: to.ip(),
                     node: Some(node),
                     wanted: Wanted::Trust,
-                    why: error.to_string(),
-                    why_i18n: None,
+                    why,
+                    why_i18n,
                 });
                 bootstrap::Answer::Distrusted
             }
             Err(error) => {
-                debug!(%error, address = %to, "could not ask to join");
+                debug!(%error, address = %to, "failed to send a join request");
                 bootstrap::Answer::Unreachable
             }
         };

@@ -40,7 +40,7 @@ impl NodeDiscovery {
     pub(crate) fn start(discovery_config: &DiscoveryConfig, key: &Arc<NodeKey>, pause: Duration) -> Self {
         let mdns = discovery_config.multicast.clone().and_then(|interfaces| {
             Mdns::start(interfaces, &discovery_config.name, discovery_config.port)
-                .inspect_err(|error| warn!(%error, "no multicast on this machine"))
+                .inspect_err(|error| warn!(%error, "multicast is unavailable on this machine"))
                 .ok()
         });
         Self {

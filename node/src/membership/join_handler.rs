@@ -74,7 +74,7 @@ impl Admission for MemberJoinHandler {
             Some(leader) => leader.record_rejected_peer(&rejected_peer(attempt)),
             None => {
                 if self.rejected_peers.note(rejected_peer(attempt)) {
-                    info!(from = %attempt.from, why = %attempt.why, "turned away");
+                    info!(from = %attempt.from, why = %attempt.why, "rejected a join request");
                 }
             }
         }

@@ -121,14 +121,14 @@ impl Meetings {
                 }
                 match (&own.leader, meeting) {
                     (Some(controller), Some(Meeting::Dissolve)) => {
-                        info!(%bramble, "found another bramble with the same join key; this one is unused and joins it");
+                        info!(%bramble, "found another bramble with the same join key; joining it because this one is unused");
                         if let Err(error) = controller.dissolve(bramble).await {
-                            info!(%bramble, error, "this bramble does not dissolve yet");
+                            info!(%bramble, error, "cannot dissolve this bramble yet");
                         }
                     }
                     (Some(_), _) => asks.push(entry(bramble, &sightings, http_port)),
                     (None, _) => {
-                        warn!(%bramble, "this node's bramble has been silent for a long time: joins another one with the same join key");
+                        warn!(%bramble, "this node's bramble has been unreachable for a long time; joining another one with the same join key");
                         return true;
                     }
                 }

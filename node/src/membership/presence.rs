@@ -128,11 +128,11 @@ impl Presence {
         if self.notice.borrow().removed {
             // Saved before the certificate is deleted, so that a node that is interrupted here is informed again.
             if let Err(error) = self.home.note_removed(&self.name) {
-                warn!(%error, "failed to save that this node was removed");
+                warn!(%error, "failed to record that this node was removed");
             }
             return self.stopped().await;
         }
-        info!("the bramble has ended in favour of another one");
+        info!("the bramble was dissolved to join another one");
         sleep(stays(&self.local_controller)).await;
         self.stopped().await
     }
@@ -210,7 +210,7 @@ impl Presence {
                 return false;
             }
             if let Some(name) = notice.name.filter(|name| *name != self.discovery_config.name) {
-                info!(name, "has a new name");
+                info!(name, "this node was renamed");
                 let note = {
                     let name = name.clone();
                     move |home: &NodeDirectory| home.note_name(&name)
@@ -233,7 +233,7 @@ impl Presence {
             ) && !std::mem::replace(&mut self.modification_saved, true)
                 && let Err(error) = self.home.run_blocking(NodeDirectory::note_modified).await
             {
-                warn!(%error, "failed to save that this bramble is in use");
+                warn!(%error, "failed to record that this bramble is in use");
             }
             if standing != before.standing {
                 let now = Announcement { standing, ..before };
@@ -252,9 +252,9 @@ impl Presence {
             if let Some(name) = &mut bramble_name
                 && let Err(error) = name.carry_out(step)
             {
-                debug!(%error, "the bramble's name cannot be published");
+                debug!(%error, "failed to publish the bramble's name");
             } else if matches!(step, agent::discovery::NameStep::Publish(_)) {
-                info!(name = %format!("{}.local", self.name), "answers for the bramble's name");
+                info!(name = %format!("{}.local", self.name), "publishing the bramble's name");
             }
         }
     }

@@ -17,7 +17,7 @@ const LOOK: Duration = Duration::from_millis(200);
 /// The members of the last start; none where they cannot be read.
 pub(crate) fn load(home: &NodeDirectory) -> Option<SavedMembers> {
     home.known().unwrap_or_else(|error| {
-        warn!(error = %format!("{error:#}"), "the saved list of members cannot be read; waits for the leader's");
+        warn!(error = %format!("{error:#}"), "failed to read the saved member list; waiting for the leader's");
         None
     })
 }

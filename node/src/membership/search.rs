@@ -6,14 +6,12 @@ use std::{
 };
 
 use agent::ScreenMessage;
-use api::{NodeId, join::Announcement};
+use api::{Message, NodeId, ToMessage, join::Announcement, message};
 use cluster::nodes::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
 use tokio::time::Instant;
 use tracing::info;
 use transport::join::Refusal;
 use web::meanwhile::{FoundPi, Joining, Step};
-
-const LOOKING: &str = "This Pi is looking for its bramble.";
 
 /// The search. Clones share it.
 #[derive(Clone, Debug)]
@@ -27,7 +25,7 @@ pub(crate) struct Search {
 #[derive(Debug, Default)]
 struct Known {
     /// The last reported message.
-    words: Option<String>,
+    words: Option<Message>,
     /// The nodes in sight with their boards, in the order in which they were found: this one first.
     pis: Vec<(NodeId, String)>,
     link_since: Option<Instant>,
@@ -57,7 +55,7 @@ impl Search {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn tell(&self, words: String) {
+    fn tell(&self, words: Message) {
         self.screen_message.say(Some(&words));
         let mut known = self.known();
         // Logged once, since logs are written to the card.
@@ -85,38 +83,46 @@ impl Search {
 
     pub(crate) fn removed_from(&self, bramble: &str) {
         self.known().was_removed = true;
-        self.tell(format!(
-            "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or flash its card anew."
-        ));
+        self.tell(message!("joining.node-removed", "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or reflash its card.", bramble));
     }
 
     /// A bramble in sight does not accept this node's key, and `has_key` or none: one of the two may be mistyped.
     pub(crate) fn saw_other_key(&self, has_key: bool) {
         self.known().saw_other_key = true;
-        let has = if has_key {
-            "another join key"
-        } else {
-            "no join key"
-        };
-        self.tell(format!(
-            "Found a bramble that has {has}; this Pi does not join it. If it should, compare join_key in both bramble.toml files."
-        ));
+        self.tell(match has_key {
+            true => message!(
+                "joining.found-other-key",
+                "Found a bramble with a different join key, so this Pi will not join it. If it should, \
+                 compare join_key in both bramble.toml files."
+            ),
+            false => message!(
+                "joining.found-no-key",
+                "Found a bramble without a join key, so this Pi will not join it. If it should, compare \
+                 join_key in both bramble.toml files."
+            ),
+        });
     }
 
     pub(crate) fn waits(&self, at: NodeId, fingerprint: String) {
-        self.tell(format!(
-            "This Pi waits to be admitted. Compare in the portal: {fingerprint}"
+        self.tell(message!(
+            "joining.node-waiting",
+            "This Pi is waiting to be admitted. Check that the portal shows the same code: {fingerprint}",
+            fingerprint
         ));
         self.known().answer = Some((at, Step::Waiting { fingerprint }));
     }
 
     pub(crate) fn refused(&self, by: NodeId, reason: Refusal) {
-        self.tell(format!("This Pi was not admitted: {reason}."));
+        self.tell(message!(
+            "joining.node-not-admitted",
+            "This Pi was not admitted: {reason}.",
+            reason
+        ));
         // Every bramble is busy for its first few seconds, so the page shows that the search continues.
         if reason == Refusal::Busy {
             return;
         }
-        let reason = api::Message::from(reason.to_string()).sentence();
+        let reason = reason.message().sentence();
         self.known().answer = Some((by, Step::Refused { reason }));
     }
 
@@ -126,7 +132,7 @@ impl Search {
     }
 
     /// Returns the page's contents, and the message for programs.
-    pub(crate) fn shown(&self) -> (Joining, String) {
+    pub(crate) fn shown(&self) -> (Joining, Message) {
         let known = self.known();
         let step = match (known.link_since, &known.answer) {
             (None, _) => Step::Offline,
@@ -146,7 +152,8 @@ impl Search {
             pis: known.pis.iter().map(pi).collect(),
             saw_other_key: known.saw_other_key,
         };
-        (joining, known.words.as_deref().unwrap_or(LOOKING).to_owned())
+        let looking = || message!("joining.node-searching", "This Pi is looking for its bramble.");
+        (joining, known.words.clone().unwrap_or_else(looking))
     }
 
     /// Estimates how long the search takes. A node that finds no others waits much longer before it founds a bramble.

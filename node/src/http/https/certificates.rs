@@ -86,7 +86,7 @@ impl CertificateRenewer {
                 if let Err(error) = self.take(certificates, &mut saved).await {
                     warn!(
                         error = format!("{error:#}"),
-                        "failed to keep the certificates for HTTPS"
+                        "failed to save the HTTPS certificates"
                     );
                 }
             }

@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 
 use agent::engine::GATEWAY_NAMES;
-use api::{gateway::GatewaySettings, https::PORT};
-use gateway::{Body, text_response};
+use api::{gateway::GatewaySettings, https::PORT, message};
+use gateway::{Body, line_response};
 use http::{
     Method, Request, Response, StatusCode,
     header::{ACCEPT, CACHE_CONTROL, HOST, HeaderValue, LOCATION},
@@ -40,8 +40,12 @@ pub(crate) fn redirect_or_refuse<B>(
         (host, PORT) => format!("https://{host}"),
         (host, port) => format!("https://{host}:{port}"),
     };
-    let words = format!("this bramble serves only HTTPS: use {origin}\n");
-    let mut answer = text_response(StatusCode::FORBIDDEN, words);
+    let words = message!(
+        "http.https-only",
+        "this bramble serves only HTTPS: use {origin}",
+        origin
+    );
+    let mut answer = line_response(StatusCode::FORBIDDEN, &words);
     // A program that followed a redirect would keep sending its password in the clear, unnoticed.
     let opens_page = request.method() == Method::GET
         && headers
