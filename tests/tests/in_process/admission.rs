@@ -60,7 +60,7 @@ fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported
     decide(&mut nodes, &waiting, "refuse");
     // The other one founds a bramble of its own: the tag of the key tells it that this one is none of its business.
     nodes.wait("the one with another key to be a bramble of its own", |nodes| {
-        nodes.log(1).contains("founds a bramble").then_some(())
+        nodes.log(1).contains("founding a new one").then_some(())
     });
     nodes.pass(Duration::from_secs(10));
     assert_eq!(
@@ -126,7 +126,7 @@ fn a_removed_node_stops_its_replicas_forgets_the_bramble_and_stays_out_until_a_p
             nodes.unplug(0);
             nodes.power_on(1);
             nodes.pass(Duration::from_secs(60));
-            assert!(!nodes.log(1).contains("founds a bramble"));
+            assert!(!nodes.log(1).contains("founding a new one"));
             nodes.power_on(0);
         } else {
             nodes.power_on(1);

@@ -15,7 +15,7 @@ fn cards_that_know_addresses_and_a_key_become_one_bramble() {
         nodes.first_visit(0);
         nodes.wait_for_up(count - 1, count);
         println!("{count} nodes are one bramble after {:?}", nodes.now());
-        let founders = (0..count).filter(|node| nodes.log(*node).contains("founds a bramble"));
+        let founders = (0..count).filter(|node| nodes.log(*node).contains("founding a new one"));
         assert_eq!(founders.count(), 1);
     }
 }

@@ -302,7 +302,7 @@ fn a_node_keeps_running_while_its_https_port_is_in_use_and_serves_it_afterwards(
     let (mut nodes, ports) = with_ports(1);
     let other = TcpListener::bind(ports[0].address).unwrap();
     start(&mut nodes, 1);
-    assert_eq!(nodes.log(0).matches("no HTTPS here").count(), 1);
+    assert_eq!(nodes.log(0).matches("HTTPS is unavailable").count(), 1);
     assert_eq!(
         nodes.ask(0, "GET", "/api/v1/https", &Value::Null).json()["port"],
         Value::Null

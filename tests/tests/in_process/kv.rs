@@ -170,7 +170,7 @@ fn a_function_reaches_its_own_keys_and_nobody_else_does() {
             let refused = nodes.answer(&stranger, "GET", path, &Value::Null);
             assert_eq!(refused.status, 403, "{path}: {}", refused.text());
             assert!(
-                refused.text().contains("ask from inside one"),
+                refused.text().contains("call it from inside a function"),
                 "{}",
                 refused.text()
             );

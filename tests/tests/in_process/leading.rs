@@ -130,7 +130,7 @@ fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
             nodes.wait(start, |nodes| {
                 let visitor = nodes.visitor(node);
                 let answer = nodes.answer(&visitor, "GET", "/ui/", &json!(null));
-                let told = "no controller with a complete copy leads";
+                let told = "there is no leader with a complete copy";
                 (answer.status == 503 && answer.text().contains(told)).then_some(())
             });
         }

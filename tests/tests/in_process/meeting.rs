@@ -26,7 +26,11 @@ fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
     for node in 0..3 {
         nodes.wait_for_up(node, 3);
     }
-    assert!(nodes.log(1).contains("the bramble has ended"), "{}", nodes.log(1));
+    assert!(
+        nodes.log(1).contains("the bramble was dissolved"),
+        "{}",
+        nodes.log(1)
+    );
 }
 
 #[test]

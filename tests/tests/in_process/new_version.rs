@@ -87,7 +87,8 @@ fn an_update_stops_at_the_first_pi_that_goes_back_and_says_why() {
     });
     let sentences = told["sentences"].to_string();
     assert!(
-        sentences.contains(&format!("{} went back to ", name(&first))) && sentences.contains("ended 3 times"),
+        sentences.contains(&format!("{} rolled back to ", name(&first)))
+            && sentences.contains("exited 3 times"),
         "{sentences}"
     );
     assert!(!versions(&mut nodes).contains("99.0.0"));
@@ -148,7 +149,7 @@ fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
     assert!(
         told["sentences"]
             .to_string()
-            .contains("did not come up within 5 minutes"),
+            .contains("did not become healthy within 5 minutes"),
         "{told}"
     );
     assert!(!versions(&mut nodes).contains("99.0.0"));
@@ -161,14 +162,14 @@ fn a_version_whose_controller_does_not_start_stays_on_trial_even_after_losing_th
     nodes.first_visit(0);
     nodes.power_on(1);
     nodes.wait("the second copy", |nodes| {
-        nodes.log(1).contains("runs a controller").then_some(())
+        nodes.log(1).contains("started the controller").then_some(())
     });
     nodes.break_controller(1);
     assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
     nodes.pass(Duration::from_secs(60));
     let log = nodes.log(1);
     assert!(
-        log.contains("version=99.0.0") && !log.contains("has proved itself"),
+        log.contains("version=99.0.0") && !log.contains("passed its trial period"),
         "{log}"
     );
 }

@@ -91,7 +91,8 @@ fn a_public_port_that_was_in_use_is_served_once_it_is_free() {
     nodes.change(0, "PUT", "/api/v1/gateway", &settings);
     nodes.wait("the port to be found taken", |nodes| {
         let log = nodes.log(0);
-        log.contains("public functions have no port here").then_some(())
+        log.contains("the port for public functions is unavailable")
+            .then_some(())
     });
     drop(other);
     let outside = Client::new(&format!("http://{}", port.address));

@@ -145,7 +145,7 @@ fn recovery_is_refused_with_the_reason_if_no_remaining_node_has_a_copy() {
     let refused = recover(&mut nodes, *simple, DEFAULT_NAME);
     assert_eq!(refused.status, 503);
     assert!(
-        refused.text().contains("no Pi that is on has a copy"),
+        refused.text().contains("no running Pi has a copy"),
         "{}",
         refused.text()
     );

@@ -107,7 +107,7 @@ fn a_node_that_is_low_on_memory_stops_sleeping_replicas_and_accepts_no_new_ones(
     assert_eq!(nodes.replicas(short), 1);
     let warnings = |nodes: &mut Nodes| {
         let all = nodes.list(0, "/api/v1/nodes");
-        let is_told = |node: &&Value| node["warnings"].to_string().contains("takes no new replicas");
+        let is_told = |node: &&Value| node["warnings"].to_string().contains("accepts no new replicas");
         all.iter().filter(is_told).count()
     };
     assert_eq!(warnings(&mut nodes), 1);

@@ -71,7 +71,7 @@ fn a_forgotten_admin_password_is_reset_by_a_line_on_any_card_which_works_once() 
     nodes.power_on(other);
     nodes.wait("the password on the card to count", |nodes| {
         let log = nodes.log(other);
-        log.contains("is the one in bramble.toml now").then_some(())
+        log.contains("was set from bramble.toml").then_some(())
     });
     assert_eq!(nodes.ask(0, "GET", "/system/functions", &Value::Null).status, 401);
     let admin = nodes.visitor(0).signed_in("admin", "tall violet lamp");
@@ -84,7 +84,7 @@ fn a_forgotten_admin_password_is_reset_by_a_line_on_any_card_which_works_once() 
     nodes.unplug(other);
     nodes.power_on(other);
     nodes.wait("the same line to be read again", |nodes| {
-        nodes.log(other).contains("has counted before").then_some(())
+        nodes.log(other).contains("was already applied").then_some(())
     });
     assert_eq!(nodes.ask(0, "GET", "/system/functions", &Value::Null).status, 200);
 }

@@ -301,9 +301,7 @@ fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
     table.pis[0].stall(true);
     table.pis[1].power_on();
     wait_for("it to trust nobody there", || {
-        let trusts = !table.pis[1]
-            .log()
-            .contains("does not trust the node that answers");
+        let trusts = !table.pis[1].log().contains("the responding node is not trusted");
         (!trusts).then_some(())
     });
     table.pis[0].stall(false);

@@ -187,7 +187,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
     let complaints = |log: &str| -> Vec<String> {
         let lines = log
             .lines()
-            .filter(|line| line.contains("the light does not work"));
+            .filter(|line| line.contains("the status light is not working"));
         lines.map(str::to_owned).collect()
     };
     sleep(Duration::from_secs(2));

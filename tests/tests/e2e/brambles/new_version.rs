@@ -54,7 +54,10 @@ fn a_new_version_takes_over_survives_a_power_cut_and_stays() {
     pi.end();
     pi.power_on();
     wait_for("it to start at once", || runs(pi).then_some(()));
-    assert_eq!((logged(pi, starts), logged(pi, "has proved itself")), (3, 1));
+    assert_eq!(
+        (logged(pi, starts), logged(pi, "passed its trial period")),
+        (3, 1)
+    );
 }
 
 #[test]
@@ -76,6 +79,6 @@ fn a_version_that_exits_immediately_is_rolled_back_after_three_starts_with_the_r
         (told["phase"] == "stopped").then_some(told)
     });
     let has = |words: &str| told["sentences"].to_string().contains(words);
-    assert!(has("went back to") && has("ended 3 times"), "{told}");
+    assert!(has("rolled back to") && has("exited 3 times"), "{told}");
     assert_ne!(told["nodes"][0]["version"], Value::from("99.0.0"));
 }

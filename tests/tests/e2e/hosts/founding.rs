@@ -35,7 +35,7 @@ fn four_identical_cards_that_are_powered_on_together_become_one_bramble() {
     let founded = lan
         .hosts
         .iter()
-        .filter(|host| host.log().contains("founds a bramble"));
+        .filter(|host| host.log().contains("founding a new one"));
     assert_eq!(founded.count(), 1, "one founds, the others join");
     print!("{}", lan.memory());
 }

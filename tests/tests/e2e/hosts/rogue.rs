@@ -56,7 +56,7 @@ fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble()
             let log = joiner.log();
             let told = log
                 .lines()
-                .any(|line| line.contains("does not trust the node that answers"));
+                .any(|line| line.contains("the responding node is not trusted"));
             told.then_some(())
         });
         lan.cable(0, true);

@@ -125,10 +125,10 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
     let (holder_name, asked) = (world.nodes[holder].name.clone(), Instant::now());
     let words = world.wait("the copy to be under way", |world| {
         let reason = world.function("large")["placements"][0]["reason"].to_string();
-        reason.contains(" %").then_some(reason)
+        reason.contains('%').then_some(reason)
     });
     assert!(
-        words.contains(&format!("fetching team/large:1 from {holder_name}: ")),
+        words.contains(&format!("copying team/large:1 from {holder_name}: ")),
         "{words}"
     );
     std::thread::sleep(Duration::from_millis(100));

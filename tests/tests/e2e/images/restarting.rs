@@ -16,7 +16,7 @@ fn containers(world: &World) -> String {
 fn restart_docker(world: &mut World, signal: Signal, more: &[&str]) {
     let misses_docker = |world: &World| {
         let nodes = world.client(0).get("/api/v1/nodes").text();
-        nodes.contains("Docker does not answer")
+        nodes.contains("Docker is not responding")
     };
     world.nodes[0].engine.stop(signal);
     world.wait("the node to miss Docker", |world| {

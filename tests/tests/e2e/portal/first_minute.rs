@@ -76,7 +76,11 @@ fn a_pi_without_a_controller_shows_its_status_and_then_redirects_to_the_portal()
     looks_right(&browser, "#fingerprint");
     let to_programs = second.client().get("/system/info");
     assert_eq!(to_programs.status, 503);
-    assert!(to_programs.text().starts_with("This Pi waits to be admitted."));
+    assert!(
+        to_programs
+            .text()
+            .starts_with("This Pi is waiting to be admitted.")
+    );
     let (id, name) = (waiting["id"].as_str().unwrap(), waiting["name"].as_str().unwrap());
     assert!(
         admin

@@ -60,7 +60,7 @@ fn a_function_does_not_run_twice_because_of_a_cron_connector() {
     ] {
         let answer = connector.post(path, "");
         assert_eq!(answer.status, status);
-        assert!(answer.text().starts_with("not called"), "{}", answer.text());
+        assert!(answer.text().starts_with("not invoked"), "{}", answer.text());
     }
     assert_eq!(client.post("/function/bell", "").status, 200);
     demo.wait("the call to be counted", || {
