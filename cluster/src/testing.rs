@@ -253,11 +253,7 @@ impl World {
     }
 
     pub(crate) fn scaled(self, function: &str, replicas: u32) -> Self {
-        self.does(PlacementAction::ScaleFunction {
-            name: name(function),
-            replicas,
-            reason: String::new(),
-        })
+        self.does(PlacementAction::scale(name(function), replicas, ""))
     }
 
     pub(crate) fn waiting(mut self, function: &str, invocations: u32) -> Self {
@@ -330,11 +326,7 @@ impl World {
                 continue;
             }
             let its = || self.state.replicas_on(node);
-            let change = PhaseChange {
-                phase,
-                reason: String::new(),
-                restarts: 0,
-            };
+            let change = PhaseChange::new(phase, "", 0);
             let starting = its().filter(|(_, replica)| replica.phase == Phase::Starting);
             let changes = starting.map(|(id, _)| (id, change.clone())).collect();
             let gone = its()
@@ -472,11 +464,7 @@ pub(crate) fn put(text: &str, expect: Expect) -> Action {
 }
 
 pub(crate) fn changed(id: u64, node: u128, phase: Phase) -> Action {
-    let change = PhaseChange {
-        phase,
-        reason: String::new(),
-        restarts: 0,
-    };
+    let change = PhaseChange::new(phase, "", 0);
     Action::Placement(PlacementAction::ReplicaPhases {
         node: pi(node),
         changes: [(ReplicaId(id), change)].into(),

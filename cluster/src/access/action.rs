@@ -227,14 +227,14 @@ impl AccessAction {
 impl fmt::Display for AccessAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::PutFirstVisitCode { .. } => f.write_str("store the code for the first visit"),
+            Self::PutFirstVisitCode { .. } => f.write_str("store the first-visit code"),
             Self::PutUser { name, .. } => write!(f, "put user {name}"),
             Self::OpenSession { user, .. } => write!(f, "open a session for {user}"),
             Self::CloseSessions { ids } => write!(f, "close {} sessions", ids.len()),
             Self::SaveUser { name, .. } => write!(f, "save user {name}"),
-            Self::TakeCardPassword { node, .. } => write!(f, "take the password on the card of {node}"),
+            Self::TakeCardPassword { node, .. } => write!(f, "apply the password from the SD card of {node}"),
             Self::RemoveUser { name } => write!(f, "remove user {name}"),
-            Self::PutToken { token, .. } => write!(f, "put the token {} of {}", token.name, token.user),
+            Self::PutToken { token, .. } => write!(f, "put token {} for {}", token.name, token.user),
             Self::RemoveTokens { ids } => write!(f, "remove {} tokens", ids.len()),
             Self::PutNamespace { name, .. } => write!(f, "put namespace {name}"),
             Self::ChangeNamespace { name, .. } => write!(f, "change namespace {name}"),

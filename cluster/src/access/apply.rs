@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{NodeId, Revision, SessionId};
+use api::{NodeId, Revision, SessionId, message};
 
 use crate::{
     access::{
@@ -12,8 +12,9 @@ use crate::{
         users::{MAX_CARD_PASSWORDS, MAX_USERS, User},
     },
     state::{
-        apply::{Change, too_many},
+        apply::Change,
         command::{Actor, Expect},
+        limit::{self, too_many},
         outcome::Refusal,
     },
 };
@@ -49,7 +50,12 @@ impl Change<'_> {
         }
         taken.push(SessionId::from_token(&password_hash));
         let place = self.state.node_name(node);
-        let text = format!("The password of {name} was replaced by the one on the card of {place}.");
+        let text = message!(
+            "access.password-from-card",
+            "The password for {name} was reset from the SD card of {node}.",
+            name,
+            node = place
+        );
         self.put_user(name, password_hash, Role::Admin);
         self.record(None, Some(node), text);
     }
@@ -86,18 +92,33 @@ impl Change<'_> {
             self.check_not_last_admin(&name)?;
         }
         match before {
-            None => self.record(None, None, format!("The user {name} was added: {}.", user.role)),
+            None => {
+                let text = message!(
+                    "access.user-added",
+                    "User {name} was added with the role {role}.",
+                    name,
+                    role = user.role
+                );
+                self.record(None, None, text);
+            }
             Some(before) => {
                 if before.password_hash != user.password_hash {
                     self.sign_out(&name);
-                    self.record(None, None, format!("The password of {name} was changed."));
+                    let text = message!(
+                        "access.password-changed",
+                        "The password for {name} was changed.",
+                        name
+                    );
+                    self.record(None, None, text);
                 }
                 if (before.role, &before.namespaces) != (user.role, &user.namespaces) {
-                    self.record(
-                        None,
-                        None,
-                        format!("What {name} may do was changed: {}.", user.role),
+                    let text = message!(
+                        "access.permissions-changed",
+                        "The permissions of {name} were changed (role: {role}).",
+                        name,
+                        role = user.role
                     );
+                    self.record(None, None, text);
                 }
             }
         }
@@ -121,7 +142,7 @@ impl Change<'_> {
     pub(crate) fn check_room_for_user(&self) -> Result<(), Refusal> {
         match self.state.users.len() < MAX_USERS {
             true => Ok(()),
-            false => Err(too_many("users", MAX_USERS)),
+            false => Err(too_many(limit::USERS, MAX_USERS)),
         }
     }
 
@@ -147,7 +168,8 @@ impl Change<'_> {
         }
         self.check_not_last_admin(name)?;
         self.delete_user(name);
-        self.record(None, None, format!("The user {name} was removed."));
+        let text = message!("access.user-removed", "User {name} was removed.", name);
+        self.record(None, None, text);
         Ok(())
     }
 
@@ -214,9 +236,14 @@ impl Change<'_> {
             .values()
             .filter(|other| other.user == token.user);
         if its.count() >= MAX_TOKENS {
-            return Err(too_many("tokens of one user", MAX_TOKENS));
+            return Err(too_many(limit::TOKENS, MAX_TOKENS));
         }
-        let text = format!("{} has a new token: {}.", token.user, token.name);
+        let text = message!(
+            "access.token-created",
+            "Token {name} was created for {user}.",
+            name = token.name,
+            user = token.user
+        );
         self.record(None, None, text);
         self.state.tokens.insert(id, Arc::new(token));
         Ok(())

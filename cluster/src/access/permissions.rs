@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use api::FunctionSpec;
+use api::{FunctionSpec, Message, ToMessage, message};
 
 pub use crate::roles::{Permission, Role};
 use crate::{
@@ -35,54 +35,92 @@ pub enum Denied {
         /// Its title.
         lesson: String,
     },
-    /// Only a teacher may do this to a lesson's functions. The string completes the message.
-    OnlyTeacher(&'static str),
+    /// A pupil tried to make a function public.
+    PublicFunction,
+    /// A pupil tried to give a function devices.
+    Devices,
+    /// A pupil tried to subscribe a function to MQTT topics.
+    Topics,
 }
 
-impl fmt::Display for Denied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Denied {
+    fn message(&self) -> Message {
         match self {
-            Self::Removed(user) => write!(f, "the user {user} was removed: ask an admin"),
-            Self::Role { role, needed } => {
-                let needed: Vec<_> = needed.iter().map(Role::to_string).collect();
-                let needed = needed.join(" or ");
-                write!(
-                    f,
-                    "this needs the role {needed}, and yours is {role}: ask an admin"
-                )
-            }
-            Self::Elsewhere { own, namespace } => {
-                match namespace {
-                    Some(namespace) => write!(f, "this is in the namespace {namespace}")?,
-                    None => f.write_str("this concerns the whole bramble")?,
-                }
-                let own: Vec<_> = own.iter().map(String::as_str).collect();
-                match own.is_empty() {
-                    true => f.write_str(", and you may change nothing: ask an admin"),
-                    false => write!(
-                        f,
-                        ", and you change things only in {}: ask an admin",
-                        own.join(", ")
-                    ),
-                }
-            }
-            Self::Paused { lesson } => {
-                write!(
-                    f,
-                    "the lesson {lesson} is paused: wait until your teacher goes on"
-                )
-            }
-            Self::OnlyTeacher(what) => {
-                write!(
-                    f,
-                    "only your teacher can {what}: ask for a copy of a function that has this already"
-                )
-            }
+            Self::Removed(user) => message!(
+                "access.denied-removed",
+                "user {user} no longer exists: ask an admin",
+                user
+            ),
+            Self::Role { role, needed } => message!(
+                "access.denied-role",
+                "this requires the role {needed}, but your role is {role}: ask an admin",
+                needed = any_of(needed),
+                role
+            ),
+            Self::Elsewhere { own, namespace } => elsewhere(own, namespace.as_deref()),
+            Self::Paused { lesson } => message!(
+                "lessons.denied-paused",
+                "the lesson {lesson} is paused: wait for your teacher to resume it",
+                lesson
+            ),
+            Self::PublicFunction => message!(
+                "lessons.denied-public",
+                "only your teacher can make a function public: ask for a copy of a public function"
+            ),
+            Self::Devices => message!(
+                "lessons.denied-devices",
+                "only your teacher can let a function use devices: ask for a copy of a function that already uses them"
+            ),
+            Self::Topics => message!(
+                "lessons.denied-topics",
+                "only your teacher can subscribe a function to MQTT topics: ask for a copy of a function that is already subscribed"
+            ),
         }
     }
 }
 
+impl fmt::Display for Denied {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message())
+    }
+}
+
 impl std::error::Error for Denied {}
+
+/// Lists `roles` as alternatives.
+fn any_of(roles: &[Role]) -> Message {
+    let names = roles.iter().map(|role| Message::from(role.to_string()));
+    names
+        .reduce(|first, second| message!("access.either-role", "{first} or {second}", first, second))
+        .unwrap_or_default()
+}
+
+/// Returns the message of [`Denied::Elsewhere`].
+fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
+    let own = own.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+    match (namespace, own.is_empty()) {
+        (Some(namespace), true) => message!(
+            "access.denied-namespace-none",
+            "you cannot make changes in namespace {namespace} or any other namespace: ask an admin",
+            namespace
+        ),
+        (Some(namespace), false) => message!(
+            "access.denied-namespace",
+            "you cannot make changes in namespace {namespace}, only in {own}: ask an admin",
+            namespace,
+            own
+        ),
+        (None, true) => message!(
+            "access.denied-bramble-none",
+            "this affects the whole bramble, and you do not have permission to make changes: ask an admin"
+        ),
+        (None, false) => message!(
+            "access.denied-bramble",
+            "this affects the whole bramble, but you can only make changes in {own}: ask an admin",
+            own
+        ),
+    }
+}
 
 /// Whether `user` may do `action`.
 ///
@@ -121,16 +159,15 @@ fn stays_in_lesson(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
     let before = state.function(&spec.name).map(|function| &*function.spec);
     let had_devices = before.map(FunctionSpec::devices).unwrap_or_default();
     let had_topic = |topic: &str| before.is_some_and(|before| before.topics().any(|had| had == topic));
-    let what = if spec.is_public() && !before.is_some_and(FunctionSpec::is_public) {
-        "make a function public"
+    if spec.is_public() && !before.is_some_and(FunctionSpec::is_public) {
+        Err(Denied::PublicFunction)
     } else if !spec.devices().without(&had_devices).is_empty() {
-        "let a function use devices"
+        Err(Denied::Devices)
     } else if !spec.topics().all(had_topic) {
-        "have MQTT messages call a function"
+        Err(Denied::Topics)
     } else {
-        return Ok(());
-    };
-    Err(Denied::OnlyTeacher(what))
+        Ok(())
+    }
 }
 
 /// Whether `user` has `permission` in `namespace`, or in the whole bramble.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use api::{Cpu, FunctionSpec, Memory, Quota, spec::Resources};
+use api::{Cpu, FunctionSpec, Memory, Message, Quota, message, spec::Resources};
 
 use crate::state::State;
 
@@ -50,15 +50,25 @@ fn limits_of(quota: &Quota) -> [Option<u64>; 4] {
     ]
 }
 
-/// An amount of the kind at this place of [`Taken`], and of what it is.
-fn words(kind: usize, amount: u64) -> (String, &'static str) {
+/// Describes an amount of the resource at index `kind` of [`Taken`].
+fn describe(kind: usize, amount: u64) -> Message {
     match kind {
-        0 if amount == 1 => (amount.to_string(), "function"),
-        0 => (amount.to_string(), "functions"),
-        1 if amount == 1 => (amount.to_string(), "replica"),
-        1 => (amount.to_string(), "replicas"),
-        2 => (Memory::from_bytes(amount).to_string(), "of memory"),
-        _ => (cpu(amount).to_string(), "of CPU"),
+        0 => message!(
+            "quota.functions",
+            ["1 function", "{count} functions"],
+            count = amount
+        ),
+        1 => message!(
+            "quota.replicas",
+            ["1 replica", "{count} replicas"],
+            count = amount
+        ),
+        2 => message!(
+            "quota.memory",
+            "{size} of memory",
+            size = Memory::from_bytes(amount)
+        ),
+        _ => message!("quota.cpu", "{amount} of CPU", amount = cpu(amount)),
     }
 }
 
@@ -105,7 +115,7 @@ impl State {
 
     /// Returns a message if a function with this spec and number of replicas would exceed its namespace's quota. A
     /// function may always keep its current usage, even after the quota was lowered.
-    pub(crate) fn exceeded(&self, spec: &FunctionSpec, replicas: u32) -> Option<String> {
+    pub(crate) fn exceeded(&self, spec: &FunctionSpec, replicas: u32) -> Option<Message> {
         let name = spec.name.namespace();
         let namespace = self.namespaces.get(name)?;
         if namespace.quota == Quota::default() {
@@ -118,17 +128,25 @@ impl State {
         let exceeded = limits.find_map(|(kind, limit)| {
             let sum = all[kind].saturating_sub(before[kind]).saturating_add(after[kind]);
             let limit = limit.filter(|limit| after[kind] > before[kind] && sum > *limit)?;
-            Some((words(kind, limit), words(kind, sum).0))
+            Some((describe(kind, limit), describe(kind, sum)))
         });
-        let ((limit, what), sum) = exceeded?;
-        let who = match namespace.pupil {
-            Some(_) => "your teacher",
-            None => "an admin",
-        };
-        Some(format!(
-            "the quota of the namespace {name} is {limit} {what}, and this makes {sum}: remove functions there or scale them down, or \
-             ask {who} for more"
-        ))
+        let (limit, total) = exceeded?;
+        Some(match namespace.pupil {
+            Some(_) => message!(
+                "quota.exceeded-pupil",
+                "namespace {name} has a quota of {limit}, but would need {total}: remove or scale down functions in it, or ask your teacher for a larger quota",
+                name,
+                limit,
+                total
+            ),
+            None => message!(
+                "quota.exceeded",
+                "namespace {name} has a quota of {limit}, but would need {total}: remove or scale down functions in it, or ask an admin for a larger quota",
+                name,
+                limit,
+                total
+            ),
+        })
     }
 
     /// The most replicas that the quota of its namespace leaves to `function`.

@@ -13,7 +13,7 @@ mod usage;
 use std::{collections::BTreeMap, error::Error, fmt};
 
 pub use api::shares::Resource;
-use api::{ids::DEFAULT_NAMESPACE, shares::LOG_POOL, v1};
+use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, message, shares::LOG_POOL, v1};
 
 pub use usage::Usage;
 pub(crate) use usage::{secret_bytes, settings_bytes};
@@ -76,7 +76,7 @@ pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
 ///
 /// # Errors
 /// A message with the allowed range.
-pub fn check(resource: Resource, share: u64) -> Result<(), String> {
+pub fn check(resource: Resource, share: u64) -> Result<(), Message> {
     // Callbacks and logs wait instead of being refused, so a share of zero would block functions for ever.
     let least = match resource {
         Resource::Callbacks => 1,
@@ -87,7 +87,13 @@ pub fn check(resource: Resource, share: u64) -> Result<(), String> {
         return Ok(());
     }
     let (least, most) = (resource.amount(least), resource.amount(pool(resource)));
-    Err(format!("the share {resource} must be between {least} and {most}"))
+    Err(message!(
+        "shares.out-of-range",
+        "the share {resource} must be between {least} and {most}",
+        resource,
+        least,
+        most
+    ))
 }
 
 /// The usage of all resources, for the API.
@@ -129,33 +135,54 @@ pub struct Exhausted {
     pub share: Option<(String, u64)>,
 }
 
-impl fmt::Display for Exhausted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Exhausted {
+    fn message(&self) -> Message {
         let resource = self.resource;
-        let (what, advice) = match resource {
-            Resource::QueuedCalls | Resource::QueuedBytes | Resource::Callbacks => {
-                ("queue", "wait for its calls to finish or delete some")
-            }
-            Resource::KeyValue => ("key-value store", "delete keys that you no longer need"),
-            Resource::Secrets => ("secret storage", "remove secrets that you no longer need"),
-            Resource::Source | Resource::Settings | Resource::Logs => {
-                ("function storage", "remove functions that you no longer need")
-            }
+        let (problem, advice) = match resource {
+            Resource::QueuedCalls | Resource::QueuedBytes | Resource::Callbacks => (
+                message!("shares.queue-full", "the queue is full"),
+                message!("shares.free-queue", "wait for its calls to finish or delete some"),
+            ),
+            Resource::KeyValue => (
+                message!("shares.kv-full", "the key-value store is full"),
+                message!("shares.free-kv", "delete keys that you no longer need"),
+            ),
+            Resource::Secrets => (
+                message!("shares.secrets-full", "the secret storage is full"),
+                message!("shares.free-secrets", "remove secrets that you no longer need"),
+            ),
+            Resource::Source | Resource::Settings | Resource::Logs => (
+                message!("shares.functions-full", "the function storage is full"),
+                message!(
+                    "shares.free-functions",
+                    "remove functions that you no longer need"
+                ),
+            ),
         };
         match &self.share {
-            Some((namespace, share)) => write!(
-                f,
-                "the {what} is full for the namespace {namespace}, whose share is {resource}={}: {advice}, or ask an admin about its \
-                 share",
-                resource.amount(*share)
+            Some((namespace, share)) => message!(
+                "shares.share-exhausted",
+                "{problem}: namespace {namespace} has used up its share ({resource}={amount}); {advice}, or ask an admin about its share",
+                problem,
+                namespace,
+                resource,
+                amount = resource.amount(*share),
+                advice
             ),
-            None => write!(
-                f,
-                "the {what} is full, because all namespaces together have reached {resource}={}: an admin can see which ones use it \
-                 with `bramble namespace shares`",
-                resource.amount(pool(resource))
+            None => message!(
+                "shares.pool-exhausted",
+                "{problem}: all namespaces together have reached the limit ({resource}={amount}); an admin can check their usage with `bramble namespace shares`",
+                problem,
+                resource,
+                amount = resource.amount(pool(resource))
             ),
         }
+    }
+}
+
+impl fmt::Display for Exhausted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message())
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, error::Error, fmt, sync::Arc, time::Duration};
 
-use api::{SessionId, Timestamp};
+use api::{Message, SessionId, Timestamp, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{state::State, time::CLOCK_IS_SET_FROM};
@@ -48,14 +48,21 @@ pub enum Unusable {
     NoTime,
 }
 
+impl ToMessage for Unusable {
+    fn message(&self) -> Message {
+        match self {
+            Self::Ended => message!("access.token-expired", "this token has expired: create a new one"),
+            Self::NoTime => message!(
+                "access.token-needs-clock",
+                "this token's expiry date cannot be checked, because the leader's clock is not set yet: connect the bramble to the internet"
+            ),
+        }
+    }
+}
+
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ended => "this token has ended: create another one",
-            Self::NoTime => {
-                "this token has an end, and the clock of the Pi that leads is not set yet: it needs the Internet for that"
-            }
-        })
+        f.write_str(&self.message())
     }
 }
 

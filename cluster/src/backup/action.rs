@@ -2,13 +2,15 @@
 
 use std::fmt;
 
-use api::{NodeId, Revision};
+use api::{Message, MessageId, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     backup::Item,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{
+        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
+    },
 };
 
 /// A change to backups.
@@ -28,6 +30,9 @@ pub enum BackupAction {
     NoteBackup {
         /// A sentence.
         text: String,
+        /// The message id of `text`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        text_i18n: Option<MessageId>,
         /// The node with the USB stick, if it is about one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<NodeId>,
@@ -37,12 +42,30 @@ pub enum BackupAction {
     },
 }
 
+impl BackupAction {
+    /// Creates a [`Self::NoteBackup`].
+    pub fn note(text: impl Into<Message>, node: Option<NodeId>, saved: bool) -> Self {
+        let (text, text_i18n) = stored(text.into());
+        Self::NoteBackup {
+            text,
+            text_i18n,
+            node,
+            saved,
+        }
+    }
+}
+
 impl FeatureAction for BackupAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
             Self::Restore { revision, items } => change.restore(revision, items),
-            Self::NoteBackup { text, node, saved } => {
-                change.note_backup(text, node, saved);
+            Self::NoteBackup {
+                text,
+                text_i18n,
+                node,
+                saved,
+            } => {
+                change.note_backup(Message::from_parts(text, text_i18n), node, saved);
                 Ok(())
             }
         }
@@ -81,8 +104,8 @@ impl FeatureAction for BackupAction {
 impl fmt::Display for BackupAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Restore { items, .. } => write!(f, "restore {} things of a backup", items.len()),
-            Self::NoteBackup { .. } => f.write_str("note what came of a backup"),
+            Self::Restore { items, .. } => write!(f, "restore {} items from a backup", items.len()),
+            Self::NoteBackup { .. } => f.write_str("record a backup event"),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{NodeId, Revision};
+use api::{Message, NodeId, Revision};
 
 use crate::{
     access::users::User,
@@ -16,7 +16,8 @@ use crate::{
     lessons::MAX_LESSONS,
     settings::sticks::{SavedBackup, StickBackups},
     state::{
-        apply::{Change, too_many},
+        apply::Change,
+        limit::{self, too_many},
         outcome::Refusal,
     },
 };
@@ -48,7 +49,7 @@ impl Change<'_> {
             }
             Item::Lesson { code, lesson } => {
                 if self.state.lessons.len() >= MAX_LESSONS {
-                    return Err(too_many("lessons", MAX_LESSONS));
+                    return Err(too_many(limit::LESSONS, MAX_LESSONS));
                 }
                 self.state.lessons.insert(code, lesson);
             }
@@ -95,7 +96,7 @@ impl Change<'_> {
         let all: usize = self.state.kv.values().map(|keys| keys.bytes()).sum();
         let most = self.limits.total(kv::MAX_RESTORED);
         if all + keys.bytes() > most {
-            return Err(too_many("MB in the key-value store", most >> 20));
+            return Err(too_many(limit::KEY_VALUE_MB, most >> 20));
         }
         if !keys.values.is_empty() {
             self.state.kv.insert(name.clone(), Arc::new(keys));
@@ -121,7 +122,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(crate) fn note_backup(&mut self, text: String, node: Option<NodeId>, saved: bool) {
+    pub(crate) fn note_backup(&mut self, text: Message, node: Option<NodeId>, saved: bool) {
         if let (Some(sticks), Some(node), true) = (&self.state.settings.sticks, node, saved) {
             let last = SavedBackup {
                 at: self.at,

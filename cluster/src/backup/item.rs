@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use api::FunctionSpec;
+use api::{FunctionSpec, Message, ToMessage, message};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
@@ -80,16 +80,28 @@ pub struct KeptFunction {
     pub keys: BTreeMap<String, Value>,
 }
 
+impl ToMessage for Item {
+    fn message(&self) -> Message {
+        match self {
+            Self::Setting(setting) => setting.message(),
+            Self::Namespace { name, .. } => message!("backup.item-namespace", "namespace {name}", name),
+            Self::Lesson { lesson, .. } => {
+                message!("backup.item-lesson", "lesson {title}", title = lesson.title)
+            }
+            Self::User { name, .. } => message!("backup.item-user", "user {name}", name),
+            Self::Secret { name, .. } => message!("backup.item-secret", "secret {name}", name),
+            Self::Function(function) => message!(
+                "backup.item-function",
+                "function {name}",
+                name = function.spec.name
+            ),
+        }
+    }
+}
+
 impl fmt::Display for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Setting(setting) => setting.fmt(f),
-            Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
-            Self::Lesson { lesson, .. } => write!(f, "the lesson {}", lesson.title),
-            Self::User { name, .. } => write!(f, "the user {name}"),
-            Self::Secret { name, .. } => write!(f, "the secret {name}"),
-            Self::Function(function) => write!(f, "the function {}", function.spec.name),
-        }
+        f.write_str(&self.message())
     }
 }
 

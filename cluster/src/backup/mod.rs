@@ -13,21 +13,33 @@ mod tests;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{FunctionName, Revision, images::ImageSource};
+use api::{FunctionName, Message, Revision, ToMessage, images::ImageSource, message};
 
 pub use action::BackupAction;
 pub use item::{Item, KeptFunction};
 
 use crate::{settings::SavedSetting, state::State};
 
-/// The singular and plural name of each kind of item.
-const KINDS: [(&str, &str); 6] = [
-    ("function", "functions"),
-    ("secret", "secrets"),
-    ("user", "users"),
-    ("namespace", "namespaces"),
-    ("lesson", "lessons"),
-    ("setting", "settings"),
+/// Describes a number of items, for each kind of item.
+const KINDS: [fn(usize) -> Message; 6] = [
+    |count| {
+        message!(
+            "backup.count-functions",
+            ["1 function", "{count} functions"],
+            count
+        )
+    },
+    |count| message!("backup.count-secrets", ["1 secret", "{count} secrets"], count),
+    |count| message!("backup.count-users", ["1 user", "{count} users"], count),
+    |count| {
+        message!(
+            "backup.count-namespaces",
+            ["1 namespace", "{count} namespaces"],
+            count
+        )
+    },
+    |count| message!("backup.count-lessons", ["1 lesson", "{count} lessons"], count),
+    |count| message!("backup.count-settings", ["1 setting", "{count} settings"], count),
 ];
 
 impl Item {
@@ -135,9 +147,9 @@ pub fn is_fresh(state: &State) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// The items that will be added: `2 functions`, `1 user`.
-    pub added: Vec<String>,
-    /// The items that already exist and stay unchanged: `the user admin`.
-    pub kept: Vec<String>,
+    pub added: Vec<Message>,
+    /// The items that already exist and stay unchanged: `user admin`.
+    pub kept: Vec<Message>,
 }
 
 /// Describes the effects of restoring `items` to `state`.
@@ -147,13 +159,12 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
     let added = KINDS
         .iter()
         .enumerate()
-        .filter_map(|(kind, (one, several))| match count(kind) {
+        .filter_map(|(kind, describe)| match count(kind) {
             0 => None,
-            1 => Some(format!("1 {one}")),
-            count => Some(format!("{count} {several}")),
+            count => Some(describe(count)),
         });
     Changes {
         added: added.collect(),
-        kept: there.iter().map(ToString::to_string).collect(),
+        kept: there.iter().map(ToMessage::message).collect(),
     }
 }

@@ -242,11 +242,11 @@ fn a_saved_backup_is_remembered_and_is_no_change() {
     let full = full();
     let before = items(&full.state);
     let node = *full.state.nodes().keys().next().unwrap();
-    let noted = full.does(BackupAction::NoteBackup {
-        text: "The USB stick can be taken out.".to_owned(),
-        node: Some(node),
-        saved: true,
-    });
+    let noted = full.does(BackupAction::note(
+        "The USB stick can be taken out.",
+        Some(node),
+        true,
+    ));
     let last = noted.state.sticks().unwrap().last.as_ref();
     assert_eq!(last.unwrap().node, noted.state.node_name(node));
     assert_eq!(items(&noted.state), before);

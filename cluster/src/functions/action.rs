@@ -233,10 +233,10 @@ impl fmt::Display for FunctionAction {
             Self::DeploySource { spec, .. } => write!(f, "put function {} with its source code", spec.name),
             Self::ChangeSource { name, .. } => write!(f, "change the source code of {name}"),
             Self::RemoveFunction { name } => write!(f, "remove function {name}"),
-            Self::PutImageFacts { image, .. } => write!(f, "put facts of image {image}"),
+            Self::PutImageFacts { image, .. } => write!(f, "put facts for image {image}"),
             Self::PinImage { function, facts, .. } => match &facts.problem {
-                Some(_) => write!(f, "the image of {function} is not found"),
-                None => write!(f, "the image of {function} is {}", facts.digest),
+                Some(_) => write!(f, "record that the image of {function} was not found"),
+                None => write!(f, "pin the image of {function} to {}", facts.digest),
             },
             Self::PutImage { name, facts } => write!(f, "put image {name}: {}", facts.digest),
             Self::RemoveImage { name } => write!(f, "remove image {name}"),

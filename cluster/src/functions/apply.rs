@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, spec::MAX_REPLICAS};
+use api::{FunctionName, FunctionSpec, Message, message, spec::MAX_REPLICAS};
 
 use crate::{
     functions::{Function, secrets::SecretName},
@@ -71,8 +71,18 @@ impl Change<'_> {
         let (image, is_public) = (function.spec.image.clone(), function.spec.is_public());
         let before = self.state.functions.insert(name.clone(), Arc::new(function));
         let text = match &before {
-            None => format!("{name} was deployed: {image}."),
-            Some(_) => format!("{name} was deployed again: {image}."),
+            None => message!(
+                "functions.deployed",
+                "{name} was deployed with image {image}.",
+                name,
+                image
+            ),
+            Some(_) => message!(
+                "functions.redeployed",
+                "{name} was redeployed with image {image}.",
+                name,
+                image
+            ),
         };
         // Making a function private takes effect without waiting for new replicas. Older controllers never see a
         // public port, so their result is the same.
@@ -89,7 +99,8 @@ impl Change<'_> {
             return Err(Refusal::NoSuchFunction(name.clone()));
         }
         self.delete_function(name);
-        self.record(Some(name.clone()), None, format!("{name} was removed."));
+        let text = message!("functions.removed", "{name} was removed.", name);
+        self.record(Some(name.clone()), None, text);
         Ok(())
     }
 
@@ -115,7 +126,7 @@ impl Change<'_> {
         &mut self,
         name: &FunctionName,
         replicas: u32,
-        reason: &str,
+        reason: &Message,
     ) -> Result<(), Refusal> {
         let function = self.state.function(name);
         let function = function.ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
@@ -126,17 +137,34 @@ impl Change<'_> {
         if let Some(sentence) = self.state.exceeded(&function.spec, wanted) {
             return Err(Refusal::Quota(sentence));
         }
-        let function = self.state.functions.get_mut(name).expect("found above");
+        let function = self
+            .state
+            .functions
+            .get_mut(name)
+            .expect("the function was looked up above");
         let function = Arc::make_mut(function);
         // At the minimum there is nothing left that the load could take away.
         function.scaled_by_load = !reason.is_empty() && wanted > function.replicas_when_woken();
         let before = std::mem::replace(&mut function.wanted, wanted);
         if before != wanted {
-            let reason = match reason {
-                "" => String::new(),
-                reason => format!(": {reason}"),
+            // Every version finds these events by the words "was scaled from" (see `views::why`).
+            let text = match reason.is_empty() {
+                true => message!(
+                    "functions.scaled",
+                    "{name} was scaled from {before} to {wanted}.",
+                    name,
+                    before,
+                    wanted
+                ),
+                false => message!(
+                    "functions.scaled-because",
+                    "{name} was scaled from {before} to {wanted}: {reason}.",
+                    name,
+                    before,
+                    wanted,
+                    reason
+                ),
             };
-            let text = format!("{name} was scaled from {before} to {wanted}{reason}.");
             self.record(Some(name.clone()), None, text);
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
-    Egress, FunctionName, FunctionSpec, Timestamp,
+    Egress, FunctionName, FunctionSpec, Message, Timestamp, ToMessage,
     images::{ImageFacts, built_in},
 };
 use serde::{Deserialize, Serialize};
@@ -134,9 +134,9 @@ impl State {
     }
 
     /// Returns the reason why a call cannot start a replica of `function`, regardless of free capacity.
-    pub(crate) fn start_blocker(&self, function: &Function) -> Option<String> {
+    pub(crate) fn start_blocker(&self, function: &Function) -> Option<Message> {
         if let Some(suspension) = self.suspension(&function.spec.name) {
-            return Some(suspension.to_string());
+            return Some(suspension.message());
         }
         let sleeps = function.wanted == 0;
         sleeps

@@ -19,10 +19,11 @@ use std::{
 };
 
 use api::{
-    NodeId, Platform, Timestamp,
+    Message, NodeId, Platform, Timestamp, ToMessage,
     images::{
         HeldImage, ImageFacts, ImageOrigin, ImageSource, ImageVariant, Reference, UsedImages, space_to_load,
     },
+    message,
     node::EngineKind,
     sync::Orders,
 };
@@ -51,7 +52,7 @@ pub enum Meaning {
         early: bool,
     },
     /// No image, and why.
-    Nothing(String),
+    Nothing(Message),
 }
 
 /// One image on one node.
@@ -77,7 +78,7 @@ fn everywhere<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item 
 pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Meaning {
     let reference: Reference = match image.parse() {
         Ok(reference) => reference,
-        Err(error) => return Meaning::Nothing(format!("{error}")),
+        Err(error) => return Meaning::Nothing(error.message()),
     };
     let name = reference.to_string();
     let up = || {
@@ -100,14 +101,19 @@ pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) ->
             facts.resolved_at = now;
             return Meaning::Found(facts);
         }
-        let node = match &pushed.source {
-            ImageSource::Pushed(node) => node.as_str(),
-            _ => "a node",
-        };
-        return Meaning::Nothing(format!(
-            "image {name} was sent to {node}, and no node that is up holds it any more; plug {node} in, or build it \
-             again, or send it again with `bramble image push`"
-        ));
+        return Meaning::Nothing(match &pushed.source {
+            ImageSource::Pushed(node) => message!(
+                "images.holder-offline",
+                "image {name} was pushed to {node}, but no online node has it any more; plug in {node}, rebuild the image, or push it again with `bramble image push`",
+                name,
+                node
+            ),
+            _ => message!(
+                "images.no-holder",
+                "image {name} was pushed to this bramble, but no online node has it any more; plug in the node that has it, rebuild the image, or push it again with `bramble image push`",
+                name
+            ),
+        });
     }
     if let Some(newest) = newest(&own) {
         let digest = newest.image.id.clone();
@@ -186,6 +192,12 @@ fn facts_of(state: &State, found: &[Found<'_>], digest: String, node: NodeId, no
         problem: None,
         problem_i18n: None,
     }
+}
+
+/// Returns the reason why an image was not found.
+pub(crate) fn problem(facts: &ImageFacts) -> Option<Message> {
+    let text = facts.problem.as_ref()?;
+    Some(Message::from_parts(text, facts.problem_i18n.clone()))
 }
 
 /// The facts of an image that some node holds.
@@ -315,23 +327,26 @@ pub fn used(state: &State) -> UsedImages {
 }
 
 /// The nodes that take images now, at least one: they run Docker, are up and not cordoned.
-fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, String> {
+fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
     let nodes = state.nodes().iter();
     let mut docker = nodes
         .filter(|(_, node)| node.facts.engine == EngineKind::Docker)
         .peekable();
     if docker.peek().is_none() {
-        return Err(
-            "no Pi runs Docker, which builds and keeps images: install Docker on a Pi, or use the built-in functions"
-                .to_owned(),
-        );
+        return Err(message!(
+            "images.no-docker",
+            "no Pi runs Docker, which is needed to build and store images: install Docker on a Pi, or use the built-in functions"
+        ));
     }
     let able: Vec<_> = docker
         .filter(|(_, node)| node.phase == NodePhase::Up && !node.cordoned && node.power.is_none())
         .map(|(id, node)| (*id, node.as_ref()))
         .collect();
     if able.is_empty() {
-        return Err("no node with Docker is up and uncordoned: plug one in, or uncordon one".to_owned());
+        return Err(message!(
+            "images.no-docker-available",
+            "every node with Docker is offline or cordoned: plug one in, or uncordon one"
+        ));
     }
     Ok(able)
 }
@@ -341,7 +356,7 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, String> {
 ///
 /// # Errors
 /// The reason if there is no such node, as a sentence with the remedy.
-pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, String> {
+pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, Message> {
     let able = with_docker(state)?.into_iter();
     let free = able.map(|(id, node)| {
         // A controller that does not lead has not heard how full they are: the node itself checks again.
@@ -352,15 +367,15 @@ pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<
     });
     let (free, std::cmp::Reverse(node), its) = free
         .max_by_key(|(free, id, _)| (*free, *id))
-        .expect("there is one, or an error");
+        .expect("`with_docker` returns at least one node");
     let needed = space_to_load(size.unwrap_or_default());
     if free < needed {
-        return Err(format!(
-            "no node has room: this image needs {} MB while it is unpacked, and {}, which has the most, has {} MB \
-             free; remove images with `bramble image remove`, or use a larger card",
-            needed / 1_000_000,
-            its.facts.name,
-            free / 1_000_000
+        return Err(message!(
+            "images.no-node-has-space",
+            "no node has enough disk space: unpacking this image needs {needed} MB, and the most available is {free} MB on {node}; remove images with `bramble image remove`, or use a larger SD card",
+            needed = needed / 1_000_000,
+            free = free / 1_000_000,
+            node = its.facts.name
         ));
     }
     Ok(node)

@@ -63,7 +63,7 @@ impl FromStr for SecretName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (namespace, name) = text.split_once('/').ok_or("a secret's name has no namespace")?;
+        let (namespace, name) = text.split_once('/').ok_or("the secret name has no namespace")?;
         check_name(name).map_err(|error| error.to_string())?;
         Ok(Self::new(namespace, name))
     }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use api::{
-    FunctionName, FunctionSpec, NodeId, Timestamp,
+    FunctionName, FunctionSpec, Message, NodeId, Timestamp, message,
     source::{Runtime, Source},
 };
 use serde::{Deserialize, Serialize};
@@ -64,8 +64,12 @@ pub fn is_missing(state: &State, spec: &FunctionSpec) -> bool {
 }
 
 /// The refusal of a deployment of `image` whose source code [`is_missing`].
-pub fn needed_by(image: &str) -> String {
-    format!("{image} runs source code: write it in the portal, or send it as `source` without an image")
+pub fn needed_by(image: &str) -> Message {
+    message!(
+        "source.required",
+        "{image} needs source code: write the function in the portal, or send `source` instead of an image",
+        image
+    )
 }
 
 /// The source code for the replicas of `function` on `node`: the newest version that one of them should run.

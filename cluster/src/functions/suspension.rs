@@ -1,8 +1,6 @@
 //! A suspended function has no replicas. Its queued calls wait, and neither schedules nor MQTT messages trigger it.
 
-use std::fmt;
-
-use api::FunctionName;
+use api::{FunctionName, Message, ToMessage, message};
 
 use crate::{lessons::Lesson, state::State};
 
@@ -13,10 +11,14 @@ pub(crate) enum Suspension<'a> {
     PausedLesson(&'a Lesson),
 }
 
-impl fmt::Display for Suspension<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Suspension<'_> {
+    fn message(&self) -> Message {
         match self {
-            Self::PausedLesson(lesson) => write!(f, "the lesson {} is paused", lesson.title),
+            Self::PausedLesson(lesson) => message!(
+                "lessons.is-paused",
+                "the lesson {title} is paused",
+                title = lesson.title
+            ),
         }
     }
 }

@@ -59,8 +59,8 @@ impl FeatureAction for KvAction {
 impl fmt::Display for KvAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::WriteKeys { functions } => write!(f, "change what {} functions keep", functions.len()),
-            Self::DeleteKeys { name, .. } => write!(f, "delete what {name} keeps"),
+            Self::WriteKeys { functions } => write!(f, "write keys of {} functions", functions.len()),
+            Self::DeleteKeys { name, .. } => write!(f, "delete keys of {name}"),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::FunctionName;
+use api::{FunctionName, message};
 
 use crate::state::apply::Change;
 use crate::{
@@ -39,8 +39,13 @@ impl Change<'_> {
             return Err(Refusal::NoSuchFunction(name));
         }
         let text = match key {
-            Some(key) => format!("`{key}` was deleted from what {name} keeps."),
-            None => format!("All that {name} keeps was deleted."),
+            Some(key) => message!(
+                "kv.key-deleted",
+                "Key `{key}` was deleted from the key-value store of {name}.",
+                key,
+                name
+            ),
+            None => message!("kv.cleared", "The key-value store of {name} was cleared.", name),
         };
         self.change_keys(name.clone(), |values| match key {
             Some(key) => _ = values.remove(key),

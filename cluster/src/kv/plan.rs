@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, error::Error, fmt, time::Duration};
 
-use api::FunctionName;
+use api::{FunctionName, Message, ToMessage, message};
 
 use super::{Allowances, KeyChanges, Keys, MAX_OF_FUNCTION, Value, size};
 use crate::{
@@ -63,27 +63,43 @@ pub enum Refused {
     Removed,
 }
 
+impl ToMessage for Refused {
+    fn message(&self) -> Message {
+        match self {
+            Self::Changed => message!(
+                "kv.value-changed",
+                "the value has changed: read it again, then retry"
+            ),
+            Self::NoNumber => message!(
+                "kv.not-an-integer",
+                "cannot add to a value that is not an integer: replace it with an integer, or delete it to start from 0"
+            ),
+            Self::TooLarge => message!(
+                "kv.sum-too-large",
+                "the sum is too large: reset the value to a smaller number"
+            ),
+            Self::Full => message!(
+                "kv.function-full",
+                "this would exceed the limit of {size} MB per function: delete keys that the function no longer needs",
+                size = MAX_OF_FUNCTION >> 20
+            ),
+            Self::Share(exhausted) => exhausted.message(),
+            Self::TooOften(wait) => message!(
+                "kv.too-many-writes",
+                "this function writes so much that it would wear out the SD cards: wait {seconds} s, then write less data or write less often",
+                seconds = wait.as_secs() + 1
+            ),
+            Self::Removed => message!(
+                "kv.function-removed",
+                "this function and its data were removed: deploy it again"
+            ),
+        }
+    }
+}
+
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Changed => f.write_str("the value is another one by now: read it, then repeat the change"),
-            Self::NoNumber => f.write_str(
-                "the value is no whole number, so nothing can be added: replace it by one, or delete it to begin at 0",
-            ),
-            Self::TooLarge => f.write_str("the sum is too large: begin again with a smaller number"),
-            Self::Full => write!(
-                f,
-                "a function may keep {} MB, and this would be more: delete keys that it no longer needs",
-                MAX_OF_FUNCTION >> 20
-            ),
-            Self::Share(exhausted) => exhausted.fmt(f),
-            Self::TooOften(wait) => write!(
-                f,
-                "this function writes so much that it would wear out the cards: wait {} s, then write less, or less often",
-                wait.as_secs() + 1
-            ),
-            Self::Removed => f.write_str("this function was removed, with all that it kept: deploy it again"),
-        }
+        f.write_str(&self.message())
     }
 }
 

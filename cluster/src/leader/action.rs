@@ -73,7 +73,7 @@ impl FeatureAction for LeaderAction {
 impl fmt::Display for LeaderAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::CheckpointTotals { totals } => write!(f, "store totals of {} functions", totals.len()),
+            Self::CheckpointTotals { totals } => write!(f, "store the totals of {} functions", totals.len()),
             Self::Admitted { action, .. } => action.fmt(f),
         }
     }

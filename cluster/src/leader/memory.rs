@@ -382,6 +382,7 @@ fn with_preconditions(state: &State, action: Action) -> Action {
         name,
         replicas,
         reason,
+        reason_i18n,
     }) = action
     else {
         return action;
@@ -394,12 +395,14 @@ fn with_preconditions(state: &State, action: Action) -> Action {
                 name,
                 replicas,
                 reason,
+                reason_i18n,
             })
         }
         _ => Action::Placement(PlacementAction::ScaleFunction {
             name,
             replicas,
             reason,
+            reason_i18n,
         }),
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    NodeId, ReplicaId,
+    Message, NodeId, ReplicaId,
     light::Light,
     power::PowerAction,
     shares::LOG_SHARE_LABEL,
@@ -126,14 +126,14 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
 fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
     let (phase, reason, restarts) = match report {
         Some(report) if report.phase == Phase::Draining => return None,
-        Some(report) => (report.phase, report.reason.clone(), report.restarts),
-        None => (Phase::Starting, String::new(), replica.restarts),
+        Some(report) => {
+            let reason = Message::from_parts(&report.reason, report.reason_i18n.clone());
+            (report.phase, reason, report.restarts)
+        }
+        None => (Phase::Starting, Message::default(), replica.restarts),
     };
-    ((phase, restarts) != (replica.phase, replica.restarts)).then_some(PhaseChange {
-        phase,
-        reason,
-        restarts,
-    })
+    ((phase, restarts) != (replica.phase, replica.restarts))
+        .then(|| PhaseChange::new(phase, reason, restarts))
 }
 
 /// The desired set of `node`.

@@ -89,9 +89,9 @@ impl fmt::Display for LessonAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::StartLesson { lesson, .. } => write!(f, "start the lesson {}", lesson.title),
-            Self::JoinLesson { pupil, .. } => write!(f, "let {} join a lesson", pupil.name),
+            Self::JoinLesson { pupil, .. } => write!(f, "add {} to a lesson", pupil.name),
             Self::PauseLesson { paused: true, .. } => f.write_str("pause a lesson"),
-            Self::PauseLesson { paused: false, .. } => f.write_str("go on with a lesson"),
+            Self::PauseLesson { paused: false, .. } => f.write_str("resume a lesson"),
             Self::EndLesson { keep: true, .. } => f.write_str("end a lesson and keep its work"),
             Self::EndLesson { keep: false, .. } => f.write_str("end a lesson and remove its work"),
         }

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use api::message;
+
 use crate::{
     lessons::{Lesson, MAX_LESSONS, MAX_PUPILS, Pupil},
     state::{
-        apply::{Change, too_many},
+        apply::Change,
+        limit::{self, too_many},
         outcome::Refusal,
     },
 };
@@ -16,9 +19,14 @@ impl Change<'_> {
             return Err(Refusal::LessonExists);
         }
         if self.state.lessons.len() >= MAX_LESSONS {
-            return Err(too_many("lessons", MAX_LESSONS));
+            return Err(too_many(limit::LESSONS, MAX_LESSONS));
         }
-        self.record(None, None, format!("The lesson {} began.", lesson.title));
+        let text = message!(
+            "lessons.started",
+            "The lesson {title} started.",
+            title = lesson.title
+        );
+        self.record(None, None, text);
         self.state.lessons.insert(code, Arc::new(lesson));
         Ok(())
     }
@@ -47,13 +55,18 @@ impl Change<'_> {
             return Err(Refusal::UserExists(namespace));
         }
         self.check_room_for_user()?;
-        let text = format!("{} joined the lesson {}.", pupil.name, lesson.title);
+        let text = message!(
+            "lessons.pupil-joined",
+            "{name} joined the lesson {title}.",
+            name = pupil.name,
+            title = lesson.title
+        );
         if !returns {
             if self.state.namespace(&namespace).is_some() {
                 return Err(Refusal::NamespaceExists(namespace));
             }
             if self.state.pupils(&code).count() >= MAX_PUPILS {
-                return Err(too_many("pupils in one lesson", MAX_PUPILS));
+                return Err(too_many(limit::PUPILS, MAX_PUPILS));
             }
             let pupil = Pupil {
                 lesson: code,
@@ -74,8 +87,16 @@ impl Change<'_> {
         let lesson = Arc::make_mut(lesson);
         lesson.is_paused = paused;
         let text = match paused {
-            true => format!("The lesson {} is paused.", lesson.title),
-            false => format!("The lesson {} goes on.", lesson.title),
+            true => message!(
+                "lessons.was-paused",
+                "The lesson {title} was paused.",
+                title = lesson.title
+            ),
+            false => message!(
+                "lessons.resumed",
+                "The lesson {title} was resumed.",
+                title = lesson.title
+            ),
         };
         self.record(None, None, text);
         Ok(())
@@ -96,8 +117,16 @@ impl Change<'_> {
             }
         }
         let text = match keep {
-            true => format!("The lesson {} ended, and its work stays.", lesson.title),
-            false => format!("The lesson {} ended, and its work was removed.", lesson.title),
+            true => message!(
+                "lessons.ended-work-kept",
+                "The lesson {title} ended, and the pupils' work was kept.",
+                title = lesson.title
+            ),
+            false => message!(
+                "lessons.ended-work-removed",
+                "The lesson {title} ended, and the pupils' work was removed.",
+                title = lesson.title
+            ),
         };
         self.record(None, None, text);
         Ok(())

@@ -120,11 +120,7 @@ fn a_paused_lesson_has_no_replicas_and_wakes_for_nobody() {
 
 #[test]
 fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
-    let call = QueuedCall {
-        id: "ding".to_owned(),
-        function: name("bell.zoe"),
-        failed: None,
-    };
+    let call = QueuedCall::new("ding".to_owned(), name("bell.zoe"));
     let queue = QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 1,

@@ -2,14 +2,16 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use api::{Devices, NodeFacts, NodeId, Timestamp, join::BrambleId, power::PowerAction};
+use api::{Devices, Message, MessageId, NodeFacts, NodeId, Timestamp, join::BrambleId, power::PowerAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     nodes::{Authority, NodePhase, autopilot::ControllerPreference},
     roles::{Permission, Requirement},
     sealed::Sealed,
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{
+        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
+    },
 };
 
 /// A change to nodes and membership.
@@ -44,6 +46,9 @@ pub enum NodeAction {
     NoteAttempt {
         /// Which node was rejected, and why: a sentence.
         text: String,
+        /// The message id of `text`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        text_i18n: Option<MessageId>,
     },
     /// Start or stop the controller of a node.
     SetController {
@@ -156,6 +161,14 @@ pub enum NodeAction {
     },
 }
 
+impl NodeAction {
+    /// Creates a [`Self::NoteAttempt`].
+    pub fn note_attempt(text: impl Into<Message>) -> Self {
+        let (text, text_i18n) = stored(text.into());
+        Self::NoteAttempt { text, text_i18n }
+    }
+}
+
 impl FeatureAction for NodeAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
@@ -173,8 +186,8 @@ impl FeatureAction for NodeAction {
                 change.refuse_node(id, &name);
                 Ok(())
             }
-            Self::NoteAttempt { text } => {
-                change.record(None, None, text);
+            Self::NoteAttempt { text, text_i18n } => {
+                change.record(None, None, Message::from_parts(text, text_i18n));
                 Ok(())
             }
             Self::SetController { id, controller } => change.set_controller(id, controller),
@@ -243,12 +256,12 @@ impl fmt::Display for NodeAction {
             Self::Found { name } => write!(f, "found the bramble {name}"),
             Self::AdmitNode { facts, .. } => write!(f, "admit {}", facts.name),
             Self::RefuseNode { name, .. } => write!(f, "refuse {name}"),
-            Self::NoteAttempt { text } => write!(f, "note: {text}"),
+            Self::NoteAttempt { text, .. } => write!(f, "record a join attempt: {text}"),
             Self::SetController { id, controller: true } => write!(f, "run a controller on node {id}"),
             Self::SetController {
                 id,
                 controller: false,
-            } => write!(f, "run no controller on node {id}"),
+            } => write!(f, "stop the controller on node {id}"),
             Self::SetControllerPreference {
                 id,
                 preference: ControllerPreference::Pinned,
@@ -263,10 +276,14 @@ impl fmt::Display for NodeAction {
             } => {
                 write!(f, "remove the controller preference of node {id}")
             }
-            Self::WantControllers { count: Some(count) } => write!(f, "want {count} controllers"),
-            Self::WantControllers { count: None } => write!(f, "want as many controllers as fit"),
-            Self::NameNode { id, name } => write!(f, "name node {id} {name}"),
-            Self::UpdateFacts { facts, .. } => write!(f, "update facts of {}", facts.name),
+            Self::WantControllers { count: Some(count) } => {
+                write!(f, "set the number of controllers to {count}")
+            }
+            Self::WantControllers { count: None } => {
+                write!(f, "choose the number of controllers automatically")
+            }
+            Self::NameNode { id, name } => write!(f, "rename node {id} to {name}"),
+            Self::UpdateFacts { facts, .. } => write!(f, "update the facts of {}", facts.name),
             Self::MarkNode { id, phase } => match phase {
                 NodePhase::Up => write!(f, "mark node {id} as up"),
                 NodePhase::Down => write!(f, "mark node {id} as down"),
@@ -274,15 +291,15 @@ impl fmt::Display for NodeAction {
             Self::Cordon { id, cordoned: true } => write!(f, "cordon node {id}"),
             Self::Cordon { id, cordoned: false } => write!(f, "uncordon node {id}"),
             Self::DrainNode { id } => write!(f, "drain node {id}"),
-            Self::Power { action, nodes } => write!(f, "have {} nodes {action}", nodes.len()),
+            Self::Power { action, nodes } => write!(f, "{action} {} nodes", nodes.len()),
             Self::AllowDevices { id, devices } if devices.is_empty() => {
-                write!(f, "allow no devices on node {id}")
+                write!(f, "revoke all devices on node {id}")
             }
             Self::AllowDevices { id, devices } => write!(f, "allow {devices} on node {id}"),
             Self::RemoveNode { id } => write!(f, "remove node {id}"),
             Self::ReplaceNode { id, old } => write!(f, "replace node {old} with node {id}"),
-            Self::Lead { id } => write!(f, "node {id} leads"),
-            Self::PutAuthority { .. } => f.write_str("store the bramble's authority"),
+            Self::Lead { id } => write!(f, "record node {id} as the leader"),
+            Self::PutAuthority { .. } => f.write_str("store the bramble's certificate authority"),
             Self::Identify { id, until: Some(_) } => write!(f, "identify node {id}"),
             Self::Identify { id, until: None } => write!(f, "stop identifying node {id}"),
             Self::Dissolve { into, .. } => write!(f, "dissolve into the bramble {into}"),

@@ -8,7 +8,7 @@ pub(crate) mod recovering;
 
 use std::sync::Arc;
 
-use api::{Devices, NodeFacts, NodeId, power::PowerAction, sync::Phase};
+use api::{Devices, Message, NodeFacts, NodeId, message, power::PowerAction, sync::Phase};
 
 use crate::{
     nodes::{Node, NodePhase, autopilot::ControllerPreference},
@@ -24,7 +24,8 @@ impl Change<'_> {
             return Err(Refusal::AlreadyFounded);
         }
         self.state.epoch = 1;
-        self.record(None, None, format!("The bramble {name} was founded."));
+        let text = message!("nodes.founded", "The bramble {name} was founded.", name);
+        self.record(None, None, text);
         self.state.name = name;
         self.routes_changed();
         Ok(())
@@ -43,7 +44,8 @@ impl Change<'_> {
             self.routes_changed();
             return;
         }
-        self.record(None, Some(id), format!("{} joined.", facts.name));
+        let text = message!("nodes.joined", "{name} joined.", name = facts.name);
+        self.record(None, Some(id), text);
         let node = Node {
             facts,
             phase: if awaited { NodePhase::Down } else { NodePhase::Up },
@@ -71,7 +73,8 @@ impl Change<'_> {
             refused.pop_first();
         }
         if refused.insert(id) {
-            self.record(None, Some(id), format!("{name} was refused."));
+            let text = message!("nodes.refused", "{name} was refused.", name);
+            self.record(None, Some(id), text);
         }
     }
 
@@ -86,8 +89,8 @@ impl Change<'_> {
             self.forget_key_of(id);
         }
         let text = match controller {
-            true => format!("{name} becomes a controller."),
-            false => format!("{name} is no longer a controller."),
+            true => message!("nodes.promoted", "{name} is now a controller.", name),
+            false => message!("nodes.demoted", "{name} is no longer a controller.", name),
         };
         self.record(None, Some(id), text);
         self.routes_changed();
@@ -121,7 +124,8 @@ impl Change<'_> {
         let before = std::mem::replace(&mut node.facts.name, name.clone());
         node.given_name = Some(name.clone());
         if before != name {
-            self.record(None, Some(id), format!("{before} is called {name} now."));
+            let text = message!("nodes.renamed", "{before} was renamed to {name}.", before, name);
+            self.record(None, Some(id), text);
         }
         Ok(())
     }
@@ -180,12 +184,17 @@ impl Change<'_> {
         match phase {
             // Its joining was recorded when it was admitted.
             NodePhase::Up if awaited => {}
-            NodePhase::Up => self.record(None, Some(id), format!("{name} is back.")),
+            NodePhase::Up => {
+                let text = message!("nodes.back-online", "{name} is back online.", name);
+                self.record(None, Some(id), text);
+            }
             NodePhase::Down => {
                 let text = match order {
-                    None => format!("{name} is unplugged or out of reach."),
-                    Some(PowerAction::Shutdown) => format!("{name} shuts down."),
-                    Some(PowerAction::Reboot) => format!("{name} reboots."),
+                    None => message!("nodes.went-offline", "{name} is unplugged or unreachable.", name),
+                    Some(PowerAction::Shutdown) => {
+                        message!("nodes.shutting-down", "{name} is shutting down.", name)
+                    }
+                    Some(PowerAction::Reboot) => message!("nodes.rebooting", "{name} is rebooting.", name),
                 };
                 self.record(None, Some(id), text);
                 self.forget_phases(id);
@@ -210,7 +219,7 @@ impl Change<'_> {
                 replica.phase = Phase::Starting;
                 replica.since = self.at;
             }
-            replica.reason = String::new();
+            replica.set_reason(Message::default());
         }
     }
 
@@ -228,8 +237,16 @@ impl Change<'_> {
         }
         node.epoch = revision;
         let text = match cordoned {
-            true => format!("{name} takes no more replicas."),
-            false => format!("{name} takes replicas again."),
+            true => message!(
+                "nodes.cordoned",
+                "{name} was cordoned and accepts no new replicas.",
+                name
+            ),
+            false => message!(
+                "nodes.uncordoned",
+                "{name} was uncordoned and accepts replicas again.",
+                name
+            ),
         };
         self.record(None, Some(id), text);
         Ok(())
@@ -252,18 +269,20 @@ impl Change<'_> {
         node.cordoned |= was.cordoned;
         node.devices_allowed = was.devices_allowed;
         node.epoch = revision;
-        self.record(
-            None,
-            Some(id),
-            format!("{} goes on with a new card.", was.facts.name),
+        let text = message!(
+            "nodes.replaced",
+            "{name} rejoined with a new SD card.",
+            name = was.facts.name
         );
+        self.record(None, Some(id), text);
         Ok(())
     }
 
     pub(crate) fn remove_node(&mut self, id: NodeId) -> Result<(), Refusal> {
         let name = self.node(id)?.facts.name.clone();
         self.delete_node(id);
-        self.record(None, Some(id), format!("{name} was removed."));
+        let text = message!("nodes.removed", "{name} was removed.", name);
+        self.record(None, Some(id), text);
         Ok(())
     }
 
@@ -287,7 +306,8 @@ impl Change<'_> {
         if self.state.leader != Some(id) {
             self.state.leader = Some(id);
             self.routes_changed();
-            self.record(None, Some(id), format!("{name} leads the bramble."));
+            let text = message!("nodes.elected", "{name} is now the leader.", name);
+            self.record(None, Some(id), text);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use api::{NodeId, power::PowerAction};
+use api::{Message, NodeId, ToMessage, message, power::PowerAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -40,15 +40,26 @@ pub enum CannotOrder {
     Silent(String),
 }
 
+impl ToMessage for CannotOrder {
+    fn message(&self) -> Message {
+        match self {
+            Self::Outdated(name) => message!(
+                "nodes.power-needs-update",
+                "{name} runs an older version of Bramble that cannot be shut down or rebooted remotely: update it first",
+                name
+            ),
+            Self::Silent(name) => message!(
+                "nodes.power-not-responding",
+                "{name} is not responding: it is switched off or disconnected from the other nodes",
+                name
+            ),
+        }
+    }
+}
+
 impl fmt::Display for CannotOrder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Outdated(name) => write!(
-                f,
-                "{name} runs an earlier version of Bramble, which cannot be told to shut down or reboot: update it first"
-            ),
-            Self::Silent(name) => write!(f, "{name} does not answer: it is off, or cut off from the others"),
-        }
+        f.write_str(&self.message())
     }
 }
 

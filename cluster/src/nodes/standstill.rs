@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
-use api::{NodeId, sync::Phase};
+use api::{Message, NodeId, ToMessage, message, sync::Phase};
 
 use crate::{
     nodes::{NodePhase, autopilot::Membership, liveness::LOOK_EVERY},
@@ -75,21 +75,38 @@ impl Standstill {
     }
 }
 
+impl ToMessage for Standstill {
+    fn message(&self) -> Message {
+        let mut sentences = vec![match self.too_few {
+            true => message!(
+                "quorum.too-few-online",
+                "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in."
+            ),
+            false => message!(
+                "quorum.no-leader",
+                "The bramble currently has no leader, so changes are not possible. Functions keep running. Check the Pis' warnings for the cause."
+            ),
+        }];
+        if !self.missed.is_empty() {
+            sentences.push(message!(
+                "quorum.missing",
+                "Missing: {names}.",
+                names = self.missed.join(", ")
+            ));
+        }
+        if self.is_long {
+            sentences.push(message!(
+                "quorum.recover",
+                "As a last resort, run `bramble recover`."
+            ));
+        }
+        Message::join(" ", sentences)
+    }
+}
+
 impl fmt::Display for Standstill {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.too_few {
-            true => "Too many Pis are off to change anything. Functions go on. Plug one back in.",
-            false => {
-                "No Pi can lead the others at the moment, so nothing can be changed. Functions go on. The warnings of the Pis may say why."
-            }
-        })?;
-        if !self.missed.is_empty() {
-            write!(f, " Missing: {}.", self.missed.join(", "))?;
-        }
-        match self.is_long {
-            true => f.write_str(" If nothing else helps, run `bramble recover`."),
-            false => Ok(()),
-        }
+        f.write_str(&self.message())
     }
 }
 

@@ -5,13 +5,15 @@ use std::{
     fmt,
 };
 
-use api::{FunctionName, NodeId, ReplicaId};
+use api::{FunctionName, Message, MessageId, NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     placement::{FunctionPrecondition, PhaseChange, Placement, Preconditions},
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{
+        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
+    },
 };
 
 /// A change to the number and placement of replicas.
@@ -27,6 +29,9 @@ pub enum PlacementAction {
         /// The load that needs this number; empty where a user set it, or an invocation woke the function.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
+        /// The message id of `reason`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason_i18n: Option<MessageId>,
     },
     /// Scale a function automatically. Refused if the function has changed since the decision, so that a user's change
     /// takes precedence.
@@ -42,6 +47,9 @@ pub enum PlacementAction {
         /// The load that needs this number; empty where an invocation woke the function.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
+        /// The message id of `reason`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason_i18n: Option<MessageId>,
     },
     /// Place replicas and drain others, if what the planner relied on still holds.
     Assign {
@@ -63,6 +71,19 @@ pub enum PlacementAction {
     },
 }
 
+impl PlacementAction {
+    /// Creates a [`Self::ScaleFunction`].
+    pub fn scale(name: FunctionName, replicas: u32, reason: impl Into<Message>) -> Self {
+        let (reason, reason_i18n) = stored(reason.into());
+        Self::ScaleFunction {
+            name,
+            replicas,
+            reason,
+            reason_i18n,
+        }
+    }
+}
+
 impl FeatureAction for PlacementAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
@@ -70,16 +91,18 @@ impl FeatureAction for PlacementAction {
                 name,
                 replicas,
                 reason,
-            } => change.scale_function(&name, replicas, &reason),
+                reason_i18n,
+            } => change.scale_function(&name, replicas, &Message::from_parts(reason, reason_i18n)),
             Self::Rescale {
                 name,
                 relies_on,
                 scaled_by_load,
                 replicas,
                 reason,
+                reason_i18n,
             } => {
                 change.check_unchanged(&name, relies_on, scaled_by_load)?;
-                change.scale_function(&name, replicas, &reason)
+                change.scale_function(&name, replicas, &Message::from_parts(reason, reason_i18n))
             }
             Self::Assign {
                 relies_on,
@@ -113,7 +136,9 @@ impl fmt::Display for PlacementAction {
             Self::ScaleFunction { name, replicas, .. } | Self::Rescale { name, replicas, .. } => {
                 write!(f, "scale {name} to {replicas}")
             }
-            Self::Assign { place, drain, .. } => write!(f, "place {} and drain {}", place.len(), drain.len()),
+            Self::Assign { place, drain, .. } => {
+                write!(f, "place {} replicas and drain {}", place.len(), drain.len())
+            }
             Self::ReplicaPhases { node, changes, gone } => {
                 write!(
                     f,

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{Cpu, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
+use api::{Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, message, sync::Phase};
 
 use crate::{
     functions::Function,
@@ -112,9 +112,11 @@ impl Change<'_> {
     fn place(&mut self, placement: Placement) {
         self.state.next_replica += 1;
         let id = ReplicaId(self.state.next_replica);
-        let text = format!(
-            "Replica {id} was placed on {}.",
-            self.state.node_name(placement.node)
+        let text = message!(
+            "placement.replica-placed",
+            "Replica {id} was placed on {node}.",
+            id,
+            node = self.state.node_name(placement.node)
         );
         if !self.is_scaled_by_load(&placement.function) {
             self.record(Some(placement.function.clone()), Some(placement.node), text);
@@ -128,6 +130,7 @@ impl Change<'_> {
             cpu: placement.cpu,
             phase: Phase::Starting,
             reason: String::new(),
+            reason_i18n: None,
             restarts: 0,
             since: self.at,
         };
@@ -158,7 +161,7 @@ impl Change<'_> {
         }
         let replica = Arc::make_mut(replica);
         replica.phase = Phase::Draining;
-        replica.reason = String::new();
+        replica.set_reason(Message::default());
         replica.since = self.at;
         self.desired_changed(node);
         if serving {
@@ -216,22 +219,38 @@ impl Change<'_> {
         }
         let replica = Arc::make_mut(replica);
         let before = std::mem::replace(&mut replica.phase, change.phase);
-        replica.reason = change.reason;
+        replica.set_reason(Message::from_parts(change.reason, change.reason_i18n));
         replica.restarts = change.restarts;
         if before == change.phase {
             return;
         }
         replica.since = self.at;
-        let (function, reason) = (replica.function.clone(), replica.reason.clone());
+        let (function, reason) = (replica.function.clone(), replica.reason());
         if before == Phase::Ready || change.phase == Phase::Ready {
             self.routes_changed();
         }
         let node_name = self.state.node_name(node);
         let text = match change.phase {
             Phase::Ready if self.is_scaled_by_load(&function) => return,
-            Phase::Ready => format!("Replica {id} is ready on {node_name}."),
-            Phase::Failing if reason.is_empty() => format!("Replica {id} fails on {node_name}."),
-            Phase::Failing => format!("Replica {id} fails on {node_name}: {reason}."),
+            Phase::Ready => message!(
+                "placement.replica-ready",
+                "Replica {id} is ready on {node}.",
+                id,
+                node = node_name
+            ),
+            Phase::Failing if reason.is_empty() => message!(
+                "placement.replica-failed",
+                "Replica {id} failed on {node}.",
+                id,
+                node = node_name
+            ),
+            Phase::Failing => message!(
+                "placement.replica-failed-because",
+                "Replica {id} failed on {node}: {reason}.",
+                id,
+                node = node_name,
+                reason
+            ),
             Phase::Starting | Phase::Frozen | Phase::Stopped | Phase::Draining => return,
         };
         self.record(Some(function), Some(node), text);

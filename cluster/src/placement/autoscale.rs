@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Cpu, FunctionName, NodeId};
+use api::{Cpu, FunctionName, Message, NodeId, message};
 
 pub use alert::after_alert;
 pub use policy::{Measure, Policy, Target};
@@ -109,11 +109,11 @@ impl Autoscaler {
                 let load = loads.get(name).copied().unwrap_or_default();
                 let history = self.histories.entry(name.clone()).or_default();
                 let (replicas, reason) = history.look(&mut draft, function, &policy, load, now)?;
-                Some(Action::Placement(PlacementAction::ScaleFunction {
-                    name: name.clone(),
+                Some(Action::Placement(PlacementAction::scale(
+                    name.clone(),
                     replicas,
                     reason,
-                }))
+                )))
             })
             .collect()
     }
@@ -152,7 +152,7 @@ impl History {
         policy: &Policy,
         load: Load,
         now: Moment,
-    ) -> Option<(u32, String)> {
+    ) -> Option<(u32, Message)> {
         let lasting = Load {
             in_flight: load
                 .in_flight
@@ -171,9 +171,19 @@ impl History {
             let allowed = recommended.min(draft.state.most_replicas(&function.spec, function.wanted));
             let fitting = fitting(draft, function, allowed);
             let reason = if fitting < allowed {
-                format!("{reason}; no more than {fitting} fit on the Pis")
+                message!(
+                    "scaling.limited-by-nodes",
+                    "{reason}; the Pis only have room for {most}",
+                    reason,
+                    most = fitting
+                )
             } else if allowed < recommended {
-                format!("{reason}; the quota of its namespace leaves it no more than {allowed}")
+                message!(
+                    "scaling.limited-by-quota",
+                    "{reason}; the namespace's quota only allows {most}",
+                    reason,
+                    most = allowed
+                )
             } else {
                 reason
             };
@@ -187,7 +197,15 @@ impl History {
             let seconds = policy.window.as_secs();
             (
                 most,
-                format!("{most} would have been enough for the last {seconds} s"),
+                message!(
+                    "scaling.load-dropped",
+                    [
+                        "1 replica would have been enough for the last {seconds} s",
+                        "{count} replicas would have been enough for the last {seconds} s"
+                    ],
+                    count = most,
+                    seconds
+                ),
             )
         })
     }

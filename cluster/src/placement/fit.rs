@@ -11,7 +11,7 @@ mod tests;
 use std::sync::Arc;
 
 use api::{
-    FunctionName, FunctionSpec, Timestamp,
+    FunctionName, FunctionSpec, Message, Timestamp, ToMessage,
     fit::{Fit, FitQuestion, NameIs, Room, RoomLimit},
     ids::DEFAULT_NAMESPACE,
     images::{ImageFacts, ImageSource, ImageVariant, built_in},
@@ -46,6 +46,15 @@ pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion)
     question.functions.iter().map(|one| trial.fit(one)).collect()
 }
 
+fn with_problem(fit: Fit, problem: &impl ToMessage) -> Fit {
+    let (problem, problem_i18n) = problem.message().into_parts();
+    Fit {
+        problem: Some(problem),
+        problem_i18n,
+        ..fit
+    }
+}
+
 /// The bramble with the deployments so far.
 struct Trial<'a> {
     before: &'a State,
@@ -71,8 +80,7 @@ impl Trial<'_> {
             room: None,
         };
         if self.state.namespace(namespace).is_none() {
-            fit.problem = Some(Refusal::NoSuchNamespace(namespace.to_owned()).to_string());
-            return fit;
+            return with_problem(fit, &Refusal::NoSuchNamespace(namespace.to_owned()));
         }
         let replaces = fit.name == NameIs::Taken && !self.question.new;
         if replaces && let Some(room) = self.as_deployed(written) {
@@ -86,20 +94,20 @@ impl Trial<'_> {
         }
         let mut spec = match FunctionSpec::check(&deployment, namespace) {
             Ok(spec) => spec,
-            Err(error) => {
-                fit.problem = Some(error.to_string());
-                return fit;
-            }
+            Err(error) => return with_problem(fit, &error),
         };
         let is_missing = |secret: &String| self.state.secret(&SecretName::new(namespace, secret)).is_none();
         fit.missing_secrets = spec.secrets.extract_if(.., is_missing).collect();
         let lacks_source = deployment.source.is_none() && source::is_missing(&self.state, &spec);
         let spec = self.state.bounded(Arc::new(spec));
         let (image, image_known) = self.image(&spec);
-        fit.problem = match lacks_source {
+        let problem = match lacks_source {
             true => Some(source::needed_by(&spec.image)),
             false => self.deploy(&spec).err(),
         };
+        if let Some(problem) = problem {
+            fit = with_problem(fit, &problem);
+        }
         let deployed = self.state.function(&spec.name).filter(|_| fit.problem.is_none());
         let wanted = deployed.map_or(spec.scale_min().unwrap_or(1), |function| function.wanted);
         let request = PlacementRequest {
@@ -134,19 +142,19 @@ impl Trial<'_> {
         Some(self.room(request, function.wanted, true, image_known))
     }
 
-    fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), String> {
+    fn deploy(&mut self, spec: &Arc<FunctionSpec>) -> Result<(), Message> {
         let action = Action::Function(FunctionAction::PutFunction {
             spec: Arc::clone(spec),
             expect: Expect::Any,
         });
-        permissions::check(&self.state, self.user, &action).map_err(|denied| denied.to_string())?;
+        permissions::check(&self.state, self.user, &action).map_err(|denied| denied.message())?;
         let outcome = self
             .state
             .apply(Command::by_user(self.user, Timestamp::default(), action));
         outcome
             .into_result()
             .map(drop)
-            .map_err(|refusal| refusal.to_string())
+            .map_err(|refusal| refusal.message())
     }
 
     /// The image of `spec` and whether it is known; if not, one that suits every node.

@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, NodeId, ReplicaId, sync::Phase};
+use api::{FunctionName, NodeId, ReplicaId, message, sync::Phase};
 
 pub use rebalance::Rebalancer;
 
@@ -78,12 +78,9 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     for (name, function) in state.functions() {
         let waiting = observed.waiting.get(name).copied().unwrap_or(0);
         if function.wanted == 0 && waiting > 0 && state.start_blocker(function).is_none() {
-            plan.actions
-                .push(Action::Placement(PlacementAction::ScaleFunction {
-                    name: name.clone(),
-                    replicas: function.replicas_when_woken(),
-                    reason: "a call waits for a replica".to_owned(),
-                }));
+            let reason = message!("scaling.woken", "a call is waiting for a replica");
+            let wake = PlacementAction::scale(name.clone(), function.replicas_when_woken(), reason);
+            plan.actions.push(wake.into());
             continue;
         }
         let its = replicas.remove(name).unwrap_or_default();

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Cpu, FunctionName, Memory, NodeId, ReplicaId, Timestamp, sync::Phase};
+use api::{Cpu, FunctionName, Memory, Message, MessageId, NodeId, ReplicaId, Timestamp, sync::Phase};
 use serde::{Deserialize, Serialize};
 
-use crate::{nodes::NodePhase, state::State};
+use crate::{
+    nodes::NodePhase,
+    state::{State, message_ids::stored},
+};
 
 /// One replica: its placement, and the last report of its node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +28,9 @@ pub struct Replica {
     /// The reason for the phase, as a sentence. May be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
     /// How often its node restarted it.
     #[serde(default)]
     pub restarts: u32,
@@ -33,6 +39,15 @@ pub struct Replica {
 }
 
 impl Replica {
+    /// Returns the reason for the phase, which may be empty.
+    pub(crate) fn reason(&self) -> Message {
+        Message::from_parts(&self.reason, self.reason_i18n.clone())
+    }
+
+    pub(crate) fn set_reason(&mut self, reason: Message) {
+        (self.reason, self.reason_i18n) = stored(reason);
+    }
+
     /// Whether it is draining: no longer desired, but its node has not yet reported it gone.
     pub fn is_draining(&self) -> bool {
         self.phase == Phase::Draining
@@ -62,9 +77,25 @@ pub struct PhaseChange {
     /// The reason, in a plain sentence; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
     /// How often it was restarted after it died.
     #[serde(default)]
     pub restarts: u32,
+}
+
+impl PhaseChange {
+    /// Creates a change. `reason` may be empty.
+    pub fn new(phase: Phase, reason: impl Into<Message>, restarts: u32) -> Self {
+        let (reason, reason_i18n) = stored(reason.into());
+        Self {
+            phase,
+            reason,
+            reason_i18n,
+            restarts,
+        }
+    }
 }
 
 impl State {

@@ -3,22 +3,25 @@
 //! It filters the nodes, ranks the rest, and returns the reason for each rejection so that users can see why a replica
 //! does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
+mod reason;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    fmt,
 };
 
 use api::{
-    Cpu, Devices, FunctionSpec, Memory, NodeId, Platform, ReplicaId,
+    FunctionSpec, Memory, NodeId, Platform, ReplicaId,
     images::{ImageFacts, built_in},
     node::EngineKind,
     source::Runtime,
     spec::{Constraint, ConstraintKey},
 };
 
+pub use reason::Reason;
+
 use crate::{
-    functions::Function,
+    functions::{Function, images},
     nodes::{Node, NodePhase, reports::Reports},
     placement::{
         Replica,
@@ -61,181 +64,6 @@ impl<'a> PlacementRequest<'a> {
     /// The image, if it was found.
     fn found(self) -> Option<&'a ImageFacts> {
         self.image.filter(|facts| facts.problem.is_none())
-    }
-}
-
-/// Why a node cannot take a replica. Prints as a sentence to follow the node's name and a colon.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// It does not report to the leader.
-    OutOfReach,
-    /// It was admitted, and has not reported yet.
-    Joining,
-    /// It is cordoned.
-    Cordoned,
-    /// It was ordered to shut down or reboot.
-    SwitchedOff,
-    /// It runs only built-in functions.
-    BuiltInOnly {
-        /// Its engine.
-        engine: EngineKind,
-        /// The requested image.
-        image: String,
-    },
-    /// Its program is older than what the function needs: source code in place of an image, or rules for its network.
-    Outdated {
-        /// Version of its program.
-        version: String,
-    },
-    /// It cannot run the image's platforms.
-    Platform {
-        /// The best platform that the node runs, if it reports any.
-        node: Option<Platform>,
-        /// The image's platforms.
-        image: Vec<Platform>,
-    },
-    /// Its memory pages are too large for the image's program.
-    PageSize {
-        /// The node's page size, in bytes.
-        node: u32,
-        /// The largest page size that the program supports, in bytes.
-        image: u32,
-    },
-    /// The image has not been looked up yet.
-    ImageUnknown,
-    /// The image was not found.
-    NoImage(String),
-    /// It does not satisfy a constraint.
-    Constraint(String),
-    /// It lacks devices that the function requests.
-    NoDevices {
-        /// Its engine.
-        engine: EngineKind,
-        /// The missing devices.
-        lacking: Devices,
-    },
-    /// No admin has permitted functions to use the requested devices there.
-    DevicesNotAllowed {
-        /// The node's name, for the command that permits it.
-        node: String,
-        /// The devices that are not permitted.
-        refused: Devices,
-        /// All devices that would have to be permitted.
-        wanted: Devices,
-    },
-    /// Not enough memory is left.
-    Memory {
-        /// The request of one replica.
-        wanted: Memory,
-        /// The node's unrequested memory.
-        free: Memory,
-        /// The node's memory for replicas.
-        of: Memory,
-    },
-    /// Not enough CPU is left.
-    Cpu {
-        /// The request of one replica.
-        wanted: Cpu,
-        /// The node's unrequested CPU.
-        free: Cpu,
-        /// The node's CPU for replicas.
-        of: Cpu,
-    },
-    /// Its programs use more memory than they should.
-    ShortOfMemory,
-    /// Nothing can be written to its card any more.
-    CardFailed,
-}
-
-impl Reason {
-    /// Whether the node lacks only room that other replicas have.
-    pub fn is_temporary(&self) -> bool {
-        match self {
-            Self::Memory { wanted, of, .. } => wanted <= of,
-            Self::Cpu { wanted, of, .. } => wanted <= of,
-            _ => false,
-        }
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfReach => f.write_str("is unplugged or out of reach"),
-            Self::Joining => f.write_str("was admitted and has not reported yet"),
-            Self::Cordoned => f.write_str("is cordoned"),
-            Self::SwitchedOff => f.write_str("is switched off, or about to be"),
-            Self::BuiltInOnly { engine, image } => write!(
-                f,
-                "its engine ({engine}) runs only built-in functions, not {image}; install Docker on it, or use an \
-                 image of bramble/"
-            ),
-            Self::Outdated { version } => write!(
-                f,
-                "runs Bramble {version}, which is too old for this function; update it"
-            ),
-            Self::Platform { node, image } => {
-                let made_for = image
-                    .iter()
-                    .map(Platform::to_string)
-                    .collect::<Vec<_>>()
-                    .join(", ");
-                match node {
-                    Some(node) if matches!(node.architecture(), "arm" | "386") => write!(
-                        f,
-                        "this image has no {node}, which this 32-bit Pi needs; it is made for {made_for}"
-                    ),
-                    Some(node) => write!(
-                        f,
-                        "this image has no {node}, which this Pi needs; it is made for {made_for}"
-                    ),
-                    None => write!(f, "runs no containers; the image is made for {made_for}"),
-                }
-            }
-            Self::PageSize { node, image } => write!(
-                f,
-                "its memory pages have {} KiB, and the image's program is linked for {} KiB; link it with \
-                 -z max-page-size=65536, or start the node with a kernel of smaller pages (kernel=kernel8.img in \
-                 config.txt)",
-                node / 1024,
-                image / 1024
-            ),
-            Self::ImageUnknown => f.write_str("waits until the image is found"),
-            Self::NoImage(problem) => f.write_str(problem),
-            Self::Constraint(text) => write!(f, "does not match the constraint {text}"),
-            Self::NoDevices {
-                engine: EngineKind::Process,
-                lacking,
-            } => write!(
-                f,
-                "its engine (process) gives functions no devices, and the function asks for {lacking}; install Docker \
-                 on it"
-            ),
-            Self::NoDevices { lacking, .. } => {
-                write!(f, "has no {lacking}, which the function asks for")
-            }
-            Self::DevicesNotAllowed {
-                node,
-                refused,
-                wanted,
-            } => write!(
-                f,
-                "has {refused}, but functions may not use it; an admin allows it with `bramble nodes devices {node} --allow {}`",
-                wanted.typed()
-            ),
-            Self::Memory { wanted, free, of } => {
-                write!(f, "no memory left: {wanted} wanted, {free} of {of} free")
-            }
-            Self::Cpu { wanted, free, of } => {
-                write!(f, "no CPU left: {wanted} wanted, {free} of {of} free")
-            }
-            Self::ShortOfMemory => {
-                f.write_str("is short of memory, and takes no new replicas until some is free again")
-            }
-            Self::CardFailed => f.write_str(
-                "nothing can be written to its card any more; restart it, and replace the card if that does not help",
-            ),
-        }
     }
 }
 
@@ -430,7 +258,7 @@ pub fn not_found(request: PlacementRequest<'_>) -> Option<Reason> {
     if request.is_built_in() || request.found().is_some() {
         return None;
     }
-    let problem = request.image.and_then(|facts| facts.problem.clone());
+    let problem = request.image.and_then(images::problem);
     Some(problem.map_or(Reason::ImageUnknown, Reason::NoImage))
 }
 

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, sync::Phase};
+use api::{FunctionName, message, sync::Phase};
 
 use crate::{
     PlacementAction,
@@ -84,14 +84,14 @@ impl Idle {
             if idle >= limit || is_crowded && idle >= IDLE.min(limit) {
                 let seconds = idle.as_secs();
                 let reason = match idle >= limit {
-                    true => format!("nobody has called it for {seconds} s"),
-                    false => format!("nobody has called it for {seconds} s, and others need its memory"),
+                    true => message!("scaling.idle", "it has not been called for {seconds} s", seconds),
+                    false => message!(
+                        "scaling.idle-and-crowded",
+                        "it has not been called for {seconds} s, and other functions need its memory",
+                        seconds
+                    ),
                 };
-                actions.push(Action::Placement(PlacementAction::ScaleFunction {
-                    name: name.clone(),
-                    replicas: 0,
-                    reason,
-                }));
+                actions.push(Action::Placement(PlacementAction::scale(name.clone(), 0, reason)));
             }
         }
         actions

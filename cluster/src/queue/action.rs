@@ -6,13 +6,15 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Timestamp};
+use api::{FunctionName, Message, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     queue::QueuedCall,
     roles::{Permission, Requirement},
-    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+    state::{
+        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
+    },
 };
 
 /// A change to queued calls and MQTT subscriptions.
@@ -38,6 +40,9 @@ pub enum QueueAction {
         /// The calls that failed permanently, with the reasons.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         failed: BTreeMap<u64, String>,
+        /// The message ids of `failed`, for translation.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        failed_i18n: BTreeMap<u64, MessageId>,
     },
     /// Retry dead letters.
     RetryCalls {
@@ -51,6 +56,23 @@ pub enum QueueAction {
     },
 }
 
+impl QueueAction {
+    /// Creates a [`Self::SettleCalls`].
+    pub fn settle(done: BTreeSet<u64>, reasons: BTreeMap<u64, Message>) -> Self {
+        let (mut failed, mut failed_i18n) = (BTreeMap::new(), BTreeMap::new());
+        for (number, reason) in reasons {
+            let (text, id) = stored(reason);
+            failed.insert(number, text);
+            failed_i18n.extend(id.map(|id| (number, id)));
+        }
+        Self::SettleCalls {
+            done,
+            failed,
+            failed_i18n,
+        }
+    }
+}
+
 impl FeatureAction for QueueAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
@@ -60,7 +82,11 @@ impl FeatureAction for QueueAction {
                 calls,
                 fired,
             } => change.queue_calls(file, bytes, calls, fired),
-            Self::SettleCalls { done, failed } => change.settle_calls(&done, failed),
+            Self::SettleCalls {
+                done,
+                failed,
+                failed_i18n,
+            } => change.settle_calls(&done, failed, failed_i18n),
             Self::RetryCalls { calls } => change.retry_calls(&calls),
             Self::RecordMqtt { record } => change.state.mqtt = Some(record),
         }
@@ -73,7 +99,7 @@ impl FeatureAction for QueueAction {
             Self::QueueCalls { calls, .. } => {
                 Requirement::functions_in(calls.iter().map(|call| call.function.namespace()))
             }
-            Self::SettleCalls { done, failed } => {
+            Self::SettleCalls { done, failed, .. } => {
                 Requirement::functions_in(done.iter().chain(failed.keys()).filter_map(namespace_of))
             }
             Self::RetryCalls { calls } => Requirement::functions_in(calls.iter().filter_map(namespace_of)),
@@ -97,10 +123,15 @@ impl fmt::Display for QueueAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::QueueCalls { calls, .. } => write!(f, "queue {} calls", calls.len()),
-            Self::SettleCalls { done, failed } => {
-                write!(f, "{} queued calls ended, {} given up", done.len(), failed.len())
+            Self::SettleCalls { done, failed, .. } => {
+                write!(
+                    f,
+                    "settle queued calls: {} done, {} failed",
+                    done.len(),
+                    failed.len()
+                )
             }
-            Self::RetryCalls { calls } => write!(f, "try {} queued calls again", calls.len()),
+            Self::RetryCalls { calls } => write!(f, "retry {} queued calls", calls.len()),
             Self::RecordMqtt { .. } => f.write_str("record the MQTT subscriptions"),
         }
     }

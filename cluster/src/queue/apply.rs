@@ -5,10 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Timestamp};
+use api::{FunctionName, Message, MessageId, Timestamp, message};
 
 use crate::queue::{CallBatch, Queue, QueuedCall};
-use crate::state::apply::Change;
+use crate::state::{apply::Change, message_ids::stored};
 
 impl Change<'_> {
     pub(crate) fn queue(&mut self) -> &mut Queue {
@@ -39,15 +39,27 @@ impl Change<'_> {
         }
     }
 
-    pub(crate) fn settle_calls(&mut self, done: &BTreeSet<u64>, failed: BTreeMap<u64, String>) {
+    pub(crate) fn settle_calls(
+        &mut self,
+        done: &BTreeSet<u64>,
+        failed: BTreeMap<u64, String>,
+        mut ids: BTreeMap<u64, MessageId>,
+    ) {
         for number in done {
             self.change_call(*number, |_| None);
         }
         for (number, reason) in failed {
-            let text = format!("One of its queued calls was given up: {reason}.");
+            let reason = Message::from_parts(reason, ids.remove(&number));
+            let text = message!(
+                "queue.dead-letter",
+                "A queued call failed permanently: {reason}.",
+                reason
+            );
+            let (reason, failed_i18n) = stored(reason);
             let function = self.change_call(number, |call| {
                 Some(QueuedCall {
                     failed: Some(reason),
+                    failed_i18n,
                     ..call
                 })
             });
@@ -60,7 +72,7 @@ impl Change<'_> {
     pub(crate) fn retry_calls(&mut self, numbers: &BTreeSet<u64>) {
         self.queue().retries += 1;
         for number in numbers {
-            self.change_call(*number, |call| Some(QueuedCall { failed: None, ..call }));
+            self.change_call(*number, |call| Some(QueuedCall::new(call.id, call.function)));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::FunctionName;
+use api::{FunctionName, message};
 
 use super::{Answer, Queue, RetryPolicy, Settled, Verdict, slots::Slots};
 use crate::{
@@ -163,7 +163,7 @@ impl Dispatcher {
         self.attempts.insert(number, attempts);
         let verdict = match state.function(&name) {
             None if answer.by_gateway && attempts >= ATTEMPTS_IF_UNKNOWN => {
-                Verdict::GivenUp("there is no such function".to_owned())
+                Verdict::GivenUp(message!("queue.function-missing", "the function does not exist"))
             }
             function => RetryPolicy::of(function.map(|function| &*function.spec)).judge(answer, attempts),
         };

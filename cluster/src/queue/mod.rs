@@ -21,9 +21,9 @@ mod tests;
 pub mod topics;
 pub mod triggers;
 
-use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, Revision, Timestamp};
+use api::{FunctionName, Message, MessageId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::state::State;
@@ -74,6 +74,27 @@ pub struct QueuedCall {
     /// The reason for the failure, if this is a dead letter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
+    /// The message id of `failed`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_i18n: Option<MessageId>,
+}
+
+impl QueuedCall {
+    /// Creates a call that has not failed.
+    pub fn new(id: String, function: FunctionName) -> Self {
+        Self {
+            id,
+            function,
+            failed: None,
+            failed_i18n: None,
+        }
+    }
+
+    /// Returns the reason to show if this is a dead letter. It contains no credentials.
+    pub fn failure(&self) -> Option<Message> {
+        let reason = Message::from_parts(self.failed.as_ref()?, self.failed_i18n.clone());
+        Some(without_credentials(reason))
+    }
 }
 
 impl Queue {
@@ -120,10 +141,13 @@ impl CallBatch {
 
 /// Returns a reason or an event with its callback URL reduced to the origin. Versions before 0.7 stored the whole URL, whose user
 /// name, path and query may hold credentials.
-pub fn without_credentials(text: &str) -> Cow<'_, str> {
+///
+/// If that changes the text, the id is dropped, because its arguments contain the URL too.
+pub(crate) fn without_credentials(message: Message) -> Message {
+    // This matches what releases stored, so it must not be reworded.
     const BEFORE_URL: &str = "its result could not be sent to ";
-    let parts = || {
-        let (before, rest) = text.split_once(BEFORE_URL)?;
+    let redacted = || {
+        let (before, rest) = message.split_once(BEFORE_URL)?;
         let (url, cause) = rest.split_once(": ")?;
         let (scheme, rest) = url.split_once("://")?;
         let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
@@ -135,7 +159,9 @@ pub fn without_credentials(text: &str) -> Cow<'_, str> {
         };
         Some(format!("{before}{BEFORE_URL}{scheme}://{host}: {cause}"))
     };
-    parts().map_or(Cow::Borrowed(text), Cow::Owned)
+    redacted()
+        .filter(|text| message != *text)
+        .map_or(message, Message::from)
 }
 
 impl State {

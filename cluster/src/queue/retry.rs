@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use api::{FunctionSpec, text::duration};
+use api::{FunctionSpec, Message, message, text::duration};
 
 /// Statuses after which a call is tried again, without an annotation: the function or its node was busy or broken.
 const CODES: [u16; 6] = [408, 429, 500, 502, 503, 504];
@@ -34,7 +34,7 @@ pub enum Verdict {
     /// It is tried again after this pause.
     Again(Duration),
     /// It failed permanently, for this reason.
-    GivenUp(String),
+    GivenUp(Message),
 }
 
 /// How failed calls of a function are tried again.
@@ -74,13 +74,14 @@ impl RetryPolicy {
             return Verdict::Done;
         }
         if attempts >= self.attempts {
-            let times = match attempts {
-                1 => "once".to_owned(),
-                times => format!("{times} times"),
-            };
-            return Verdict::GivenUp(format!(
-                "it failed {times}, the last time with status {}",
-                answer.status
+            return Verdict::GivenUp(message!(
+                "queue.attempts-exhausted",
+                [
+                    "it failed with status {status}",
+                    "it failed {count} times, most recently with status {status}"
+                ],
+                count = attempts,
+                status = answer.status
             ));
         }
         let doubled = self.min_wait.saturating_mul(1 << (attempts - 1).min(16));

@@ -5,6 +5,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use api::Message;
+
 use crate::{
     QueueAction,
     access::shares::{Resource, share},
@@ -17,7 +19,7 @@ pub struct Settled {
     /// Calls that are done.
     pub done: BTreeSet<u64>,
     /// The calls that failed permanently, with the reasons.
-    pub failed: BTreeMap<u64, String>,
+    pub failed: BTreeMap<u64, Message>,
 }
 
 impl Settled {
@@ -41,10 +43,8 @@ impl Settled {
         let displaced = newly_failed
             .into_iter()
             .flat_map(|(account, count)| displaced(state, account, count));
-        Action::Queue(QueueAction::SettleCalls {
-            done: self.done.iter().copied().chain(displaced).collect(),
-            failed: self.failed.clone(),
-        })
+        let done = self.done.iter().copied().chain(displaced).collect();
+        QueueAction::settle(done, self.failed.clone()).into()
     }
 }
 

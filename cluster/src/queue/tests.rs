@@ -15,11 +15,7 @@ const BUSY: Answer = Answer {
 const FINE: Answer = Answer { status: 200, ..BUSY };
 
 fn queued(functions: &[&str]) -> Action {
-    let call = |function: &&str| QueuedCall {
-        id: format!("call of {function}"),
-        function: name(function),
-        failed: None,
-    };
+    let call = |function: &&str| QueuedCall::new(format!("call of {function}"), name(function));
     Action::Queue(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 100,
@@ -129,7 +125,7 @@ fn a_call_that_fails_is_tried_again_after_longer_and_longer_pauses_and_then_kept
             }
             verdict => {
                 let reason = "it failed 10 times, the last time with status 503";
-                assert_eq!(verdict, Verdict::GivenUp(reason.to_owned()));
+                assert_eq!(verdict, Verdict::GivenUp(reason.into()));
                 break;
             }
         }
@@ -159,7 +155,7 @@ fn a_deleted_call_does_not_run_and_one_that_runs_ends_without_a_trace() {
     let mut leader = Leader::new(bramble().does(queued(&["env", "env"])));
     assert_eq!(leader.next(), [0]);
     let (done, failed) = ([0, 1].into(), BTreeMap::new());
-    leader.world.apply(QueueAction::SettleCalls { done, failed });
+    leader.world.apply(QueueAction::settle(done, failed));
     leader.answer(0, BUSY);
     leader.now += 60_000;
     assert!(leader.next().is_empty());
@@ -216,7 +212,7 @@ fn the_oldest_failed_calls_make_room() {
     let calls: Vec<&str> = vec!["env"; MAX_FAILED + 1];
     let mut world = bramble().does(queued(&calls));
     let all = |range: std::ops::Range<u64>| Settled {
-        failed: range.map(|number| (number, "no".to_owned())).collect(),
+        failed: range.map(|number| (number, "no".into())).collect(),
         ..Settled::default()
     };
     let most = MAX_FAILED as u64;
@@ -229,12 +225,9 @@ fn the_oldest_failed_calls_make_room() {
 #[test]
 fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
     let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
-    let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".to_owned())).collect();
+    let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".into())).collect();
     // Version 0.6 kept more of them than a pupil's share allows.
-    let earlier = QueueAction::SettleCalls {
-        done: [].into(),
-        failed: fail(0..101),
-    };
+    let earlier = QueueAction::settle([].into(), fail(0..101));
     let world = bramble()
         .class(&["ada", "ben"])
         .does(queued(&calls))
@@ -268,7 +261,7 @@ fn a_call_of_a_function_that_does_not_exist_is_given_up_after_half_a_minute() {
     }
     assert_eq!(
         leader.answer(0, unknown),
-        Verdict::GivenUp("there is no such function".to_owned())
+        Verdict::GivenUp("the function does not exist".into())
     );
 }
 
@@ -316,7 +309,14 @@ fn a_callback_url_that_a_release_stored_is_shown_without_credentials() {
         ("https://example.org: no answer", "https://example.org: no answer"),
     ] {
         let reason = |rest| format!("its result could not be sent to {rest}");
-        assert_eq!(without_credentials(&reason(stored)), reason(shown));
+        let message = api::message!("example.reason", "{text}", text = reason(stored));
+        let redacted = without_credentials(message);
+        assert_eq!(redacted, reason(shown));
+        assert_eq!(
+            redacted.id().is_some(),
+            stored == shown,
+            "the id contains the URL too"
+        );
     }
 }
 
@@ -331,7 +331,7 @@ fn calls_of_a_misspelt_or_noisy_function_do_not_displace_those_of_its_neighbours
         let mut world = world.does(queued(&calls));
         for number in 0..41 {
             let settled = Settled {
-                failed: [(number, "no".to_owned())].into(),
+                failed: [(number, "no".into())].into(),
                 ..Settled::default()
             };
             world.apply(settled.action(&world.state));

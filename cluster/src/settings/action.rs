@@ -103,23 +103,23 @@ impl fmt::Display for SettingsAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::SetLights { settings } => {
-                write!(f, "set the brightness of the lights to {} %", settings.brightness)
+                write!(f, "set the status light brightness to {}%", settings.brightness)
             }
             Self::SetSleep { after_s: Some(after) } => write!(f, "let functions sleep after {after} s"),
-            Self::SetSleep { after_s: None } => f.write_str("let functions sleep only by their labels"),
-            Self::SetGateway { .. } => f.write_str("set how gateways work"),
-            Self::SetStickBackups { sticks: Some(_) } => f.write_str("back up to USB sticks"),
-            Self::SetStickBackups { sticks: None } => f.write_str("no longer back up to USB sticks"),
-            Self::SetPortalName { .. } => f.write_str("set the name of the portal"),
+            Self::SetSleep { after_s: None } => f.write_str("let only functions with a sleep label sleep"),
+            Self::SetGateway { .. } => f.write_str("change the gateway settings"),
+            Self::SetStickBackups { sticks: Some(_) } => f.write_str("enable backups to USB sticks"),
+            Self::SetStickBackups { sticks: None } => f.write_str("disable backups to USB sticks"),
+            Self::SetPortalName { .. } => f.write_str("set the portal name"),
             Self::SetTimeZone { .. } => f.write_str("set the time zone"),
-            Self::SetShowCode { code: Some(_) } => f.write_str("make a link for the projector"),
-            Self::SetShowCode { code: None } => f.write_str("end the link for the projector"),
+            Self::SetShowCode { code: Some(_) } => f.write_str("create a projector link"),
+            Self::SetShowCode { code: None } => f.write_str("revoke the projector link"),
             Self::ChangeHttps { change } => f.write_str(match change {
-                HttpsChange::Authority(_) => "store the authority for HTTPS",
-                HttpsChange::Given(Some(_)) => "store a certificate for HTTPS",
-                HttpsChange::Given(None) => "remove the certificate for HTTPS",
+                HttpsChange::Authority(_) => "store the HTTPS certificate authority",
+                HttpsChange::Given(Some(_)) => "store an HTTPS certificate",
+                HttpsChange::Given(None) => "remove the HTTPS certificate",
                 HttpsChange::Only(true) => "serve only HTTPS",
-                HttpsChange::Only(false) => "serve HTTP beside HTTPS",
+                HttpsChange::Only(false) => "serve both HTTP and HTTPS",
             }),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{gateway::GatewaySettings, light::LightSettings};
+use api::{gateway::GatewaySettings, light::LightSettings, message};
 
 use crate::{
     settings::{https::HttpsChange, sticks::StickBackups},
@@ -14,11 +14,8 @@ impl Change<'_> {
     pub(crate) fn set_gateway(&mut self, settings: GatewaySettings) {
         if std::mem::replace(&mut self.state.settings.gateway, settings.clone()) != settings {
             self.routes_changed();
-            self.record(
-                None,
-                None,
-                "The settings of the gateways were changed.".to_owned(),
-            );
+            let text = message!("settings.gateway-changed", "The gateway settings were changed.");
+            self.record(None, None, text);
         }
     }
 
@@ -31,11 +28,21 @@ impl Change<'_> {
             return;
         }
         self.state.settings.lights = settings;
-        let mut text = format!("Lights shine at {} %", settings.brightness);
-        if let Some(quiet) = settings.quiet {
-            text.push_str(&format!(", and not at all from {quiet}"));
-        }
-        self.record(None, None, text + ".");
+        let percent = settings.brightness;
+        let text = match settings.quiet {
+            None => message!(
+                "settings.lights-changed",
+                "The status lights were set to {percent}% brightness.",
+                percent
+            ),
+            Some(quiet) => message!(
+                "settings.lights-changed-quiet",
+                "The status lights were set to {percent}% brightness, with quiet hours {quiet}.",
+                percent,
+                quiet
+            ),
+        };
+        self.record(None, None, text);
     }
 
     /// Every node gets new orders, because these specify whether its replicas may sleep.
@@ -48,26 +55,43 @@ impl Change<'_> {
         }
         let text = match after_s {
             Some(after) => {
-                format!("Functions without a label for it sleep once nobody has called them for {after} s.")
+                message!(
+                    "settings.sleep-enabled",
+                    "Functions without a sleep label now sleep after {seconds} s without calls.",
+                    seconds = after
+                )
             }
-            None => "Only functions with a label for it sleep.".to_owned(),
+            None => message!(
+                "settings.sleep-disabled",
+                "Functions now sleep only if they have a sleep label."
+            ),
         };
         self.record(None, None, text);
     }
 
     pub(crate) fn set_stick_backups(&mut self, sticks: Option<StickBackups>) {
         let text = match &sticks {
-            Some(_) => "Backups go to any USB stick that is plugged into a Pi.",
-            None => "Backups no longer go to USB sticks.",
+            Some(_) => message!(
+                "settings.stick-backups-enabled",
+                "Backups are now saved to any USB stick that is plugged into a Pi."
+            ),
+            None => message!(
+                "settings.stick-backups-disabled",
+                "Backups are no longer saved to USB sticks."
+            ),
         };
         self.state.settings.sticks = sticks;
-        self.record(None, None, text.to_owned());
+        self.record(None, None, text);
     }
 
     pub(crate) fn set_portal_name(&mut self, name: Option<String>) {
         if self.state.settings.portal_name != name {
             self.state.settings.portal_name = name;
-            let text = format!("The portal is now called {}.", self.state.shown_name());
+            let text = message!(
+                "settings.portal-renamed",
+                "The portal was renamed to {name}.",
+                name = self.state.shown_name()
+            );
             self.record(None, None, text);
         }
     }
@@ -75,8 +99,11 @@ impl Change<'_> {
     pub(crate) fn set_time_zone(&mut self, zone: Option<String>) {
         if self.state.settings.time_zone != zone {
             let text = match &zone {
-                Some(zone) => format!("The time zone is now {zone}."),
-                None => "The time zone is that of the cards again.".to_owned(),
+                Some(zone) => message!("settings.time-zone-changed", "The time zone is now {zone}.", zone),
+                None => message!(
+                    "settings.time-zone-reset",
+                    "The time zone was reset to the one set on the SD cards."
+                ),
             };
             self.state.settings.time_zone = zone;
             self.record(None, None, text);
@@ -86,11 +113,17 @@ impl Change<'_> {
     pub(crate) fn set_show_code(&mut self, code: Option<String>) {
         if self.state.settings.show_code != code {
             let text = match code {
-                Some(_) => "There is a new link for the projector.",
-                None => "The link for the projector no longer works.",
+                Some(_) => message!(
+                    "settings.projector-link-created",
+                    "A new projector link was created."
+                ),
+                None => message!(
+                    "settings.projector-link-revoked",
+                    "The projector link was revoked."
+                ),
             };
             self.state.settings.show_code = code;
-            self.record(None, None, text.to_owned());
+            self.record(None, None, text);
         }
     }
 
@@ -105,15 +138,27 @@ impl Change<'_> {
             HttpsChange::Given(given) if https.given != given => {
                 https.given = given;
                 Some(match https.given {
-                    Some(_) => "HTTPS has a new certificate.",
-                    None => "The given certificate for HTTPS was removed.",
+                    Some(_) => message!(
+                        "settings.certificate-uploaded",
+                        "A new HTTPS certificate was uploaded."
+                    ),
+                    None => message!(
+                        "settings.certificate-removed",
+                        "The uploaded HTTPS certificate was removed."
+                    ),
                 })
             }
             HttpsChange::Only(only) if https.only != only => {
                 https.only = only;
                 Some(match only {
-                    true => "Only HTTPS is served from now on.",
-                    false => "HTTP is served again, beside HTTPS.",
+                    true => message!(
+                        "settings.https-only-enabled",
+                        "The bramble now serves only HTTPS."
+                    ),
+                    false => message!(
+                        "settings.https-only-disabled",
+                        "The bramble now serves both HTTP and HTTPS."
+                    ),
                 })
             }
             _ => return,
@@ -121,7 +166,7 @@ impl Change<'_> {
         https.revision = self.revision;
         self.routes_changed();
         if let Some(text) = text {
-            self.record(None, None, text.to_owned());
+            self.record(None, None, text);
         }
     }
 }

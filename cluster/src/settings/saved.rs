@@ -5,7 +5,7 @@
 
 use std::{fmt, mem::discriminant};
 
-use api::{gateway::GatewaySettings, light::LightSettings};
+use api::{Message, ToMessage, gateway::GatewaySettings, light::LightSettings, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -86,16 +86,22 @@ impl SavedSetting {
     }
 }
 
+impl ToMessage for SavedSetting {
+    fn message(&self) -> Message {
+        match self {
+            Self::Gateway(_) => message!("backup.item-gateway", "the gateway settings"),
+            Self::Lights(_) => message!("backup.item-lights", "the status light settings"),
+            Self::Sleep(_) => message!("backup.item-sleep", "the sleep setting"),
+            Self::Sticks(_) => message!("backup.item-sticks", "the USB backup setting"),
+            Self::PortalName(_) => message!("backup.item-portal-name", "the portal name"),
+            Self::TimeZone(_) => message!("backup.item-time-zone", "the time zone"),
+            Self::Certificate(_) => message!("backup.item-certificate", "the HTTPS certificate"),
+        }
+    }
+}
+
 impl fmt::Display for SavedSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Gateway(_) => "the settings of the gateways",
-            Self::Lights(_) => "the settings of the lights",
-            Self::Sleep(_) => "the setting for sleep",
-            Self::Sticks(_) => "the setting for backups to USB sticks",
-            Self::PortalName(_) => "the name of the portal",
-            Self::TimeZone(_) => "the time zone",
-            Self::Certificate(_) => "the certificate for HTTPS",
-        })
+        f.write_str(&self.message())
     }
 }

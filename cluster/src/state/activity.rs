@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::{FunctionName, NodeId, Timestamp};
+use api::{FunctionName, Message, MessageId, NodeId, Timestamp, ToMessage};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{State, apply::Change, command::Actor};
+use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
 
-/// How many events are kept: some days of a quiet bramble, under 100 KB in a snapshot.
+/// The maximum number of events: several days of a quiet bramble, and typically about 120 KB in a snapshot.
 pub const MAX_EVENTS: usize = 400;
 
 /// How long the same event is not recorded again.
@@ -28,6 +28,15 @@ pub struct Event {
     pub node: Option<NodeId>,
     /// The description, as a sentence.
     pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
+}
+
+impl ToMessage for Event {
+    fn message(&self) -> Message {
+        Message::from_parts(&self.text, self.text_i18n.clone())
+    }
 }
 
 impl State {
@@ -38,9 +47,13 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Adds an event to the activity list. One that the bramble itself recorded lately is not repeated: a crash loop
+    /// Adds an event to the activity list. The bramble's own events are not repeated within [`QUIET`], because a crash loop
     /// would push out everything else.
-    pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, text: String) {
+    ///
+    /// Repeats are recognised by their text, since commands from a release have no ids. When you reword an event, keep its
+    /// arguments, so that the same events count as repeats.
+    pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
+        let (text, text_i18n) = stored(message);
         let lately = |event: &Arc<Event>| self.at.since(event.time) < QUIET && event.text == text;
         let activity = &mut self.state.activity;
         if *self.actor == Actor::Bramble && activity.iter().rev().take(16).any(lately) {
@@ -55,6 +68,7 @@ impl Change<'_> {
             function,
             node,
             text,
+            text_i18n,
         }));
     }
 }

@@ -67,14 +67,6 @@ impl Limits {
     }
 }
 
-/// The refusal of one more of something that there are `most` of.
-pub(crate) fn too_many(what: &str, most: usize) -> Refusal {
-    Refusal::TooMany {
-        what: what.to_owned(),
-        most: u32::try_from(most).unwrap_or(u32::MAX),
-    }
-}
-
 impl Change<'_> {
     /// Refuses users' changes once the bramble has ended: they would be lost.
     fn checked(&mut self, action: Action) -> Result<(), Refusal> {

@@ -9,6 +9,8 @@ pub mod activity;
 pub(crate) mod apply;
 pub mod command;
 pub(crate) mod flat_enum;
+pub(crate) mod limit;
+pub(crate) mod message_ids;
 pub mod outcome;
 pub mod versions;
 

@@ -3,14 +3,14 @@
 use std::{error::Error, fmt};
 
 use api::{
-    Egress, FunctionName, NodeId, Revision, Timestamp, ids::DEFAULT_NAMESPACE, join::BrambleId, namespaces,
-    versioned::Versioned,
+    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, ids::DEFAULT_NAMESPACE,
+    join::BrambleId, message, namespaces, versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::{
     functions::{secrets::SecretName, source},
-    state::command::Actor,
+    state::{command::Actor, limit},
 };
 
 /// The result of a command.
@@ -99,8 +99,8 @@ pub enum Refusal {
     NoSuchNamespace(String),
     /// The namespace that every bramble has cannot be removed.
     DefaultNamespace,
-    /// A limit of the namespace would be exceeded: which, and who can help, in a sentence.
-    Quota(String),
+    /// The change would exceed a limit of the namespace.
+    Quota(Message),
     /// The function asks to reach more than its namespace allows.
     Egress {
         /// The requested egress.
@@ -116,7 +116,7 @@ pub enum Refusal {
     AlreadyJoined(String),
     /// There are as many of something as there can be.
     TooMany {
-        /// The kind of object, such as `users`.
+        /// The kind of object, such as `users`. It identifies the limit between versions, so it is never reworded.
         what: String,
         /// The most there can be.
         most: u32,
@@ -149,88 +149,160 @@ pub enum Stale {
     Unfounded,
 }
 
+impl ToMessage for Stale {
+    fn message(&self) -> Message {
+        match self {
+            Self::Function(name) => message!(
+                "placement.stale-function",
+                "function {name} was changed in the meantime",
+                name
+            ),
+            Self::Node(id) => message!(
+                "placement.stale-node",
+                "node {id} was changed in the meantime",
+                id
+            ),
+            Self::Room(id) => message!(
+                "placement.stale-capacity",
+                "node {id} no longer has enough capacity",
+                id
+            ),
+            Self::Unfounded => message!(
+                "placement.missing-precondition",
+                "the plan is missing a precondition for one of its functions or nodes"
+            ),
+        }
+    }
+}
+
+impl ToMessage for Refusal {
+    fn message(&self) -> Message {
+        match self {
+            Self::AlreadyFounded => {
+                message!("nodes.already-founded", "this bramble has already been founded")
+            }
+            Self::AlreadyExists(name) => message!(
+                "functions.already-exists",
+                "function {name} already exists; update it instead",
+                name
+            ),
+            Self::NoSuchFunction(name) => message!("functions.not-found", "function {name} not found", name),
+            Self::NameTaken(name) => message!("nodes.name-taken", "another Pi is already named {name}", name),
+            Self::NoSuchNode(id) => message!("nodes.id-not-found", "node {id} not found in this bramble", id),
+            Self::StillThere(name) => message!(
+                "nodes.still-online",
+                "{name} is still online and cannot be replaced: unplug or remove it first",
+                name
+            ),
+            Self::NoSuchUser(name) => message!("access.user-not-found", "user {name} not found", name),
+            Self::NoSuchImage(name) => message!(
+                "images.not-pushed",
+                "image {name} has not been pushed to this bramble",
+                name
+            ),
+            Self::SecretExists(name) => message!(
+                "secrets.already-exists",
+                "secret {name} already exists; update it instead",
+                name = name.name()
+            ),
+            Self::NoSuchSecret(name) => message!(
+                "secrets.not-found",
+                "unable to find secret: {name}; create it first",
+                name = name.name()
+            ),
+            Self::NoSource(name) => message!(
+                "source.runs-image",
+                "function {name} runs an image and has no source code",
+                name
+            ),
+            Self::SourceChanged { at, by, .. } => message!(
+                "source.changed-meanwhile",
+                "{user} changed this function at {time}",
+                user = by,
+                time = at.to_rfc3339()
+            ),
+            Self::NoRoomForSource => message!(
+                "source.storage-full",
+                "the source code of all functions, including earlier versions, is limited to {size} MB: remove functions that you no longer need",
+                size = source::MAX_BYTES >> 20
+            ),
+            Self::UserExists(name) => message!(
+                "access.user-exists",
+                "user {name} already exists; choose another name",
+                name
+            ),
+            Self::LastAdmin(name) => message!(
+                "access.last-admin",
+                "{name} is the last admin: make another user an admin first",
+                name
+            ),
+            Self::NeedsPassword(name) => message!(
+                "access.needs-password",
+                "{name} has no password, so anyone with the lesson code can sign in as {name}: set a password when you grant these permissions",
+                name
+            ),
+            Self::NamespaceExists(name) => message!(
+                "namespaces.already-exists",
+                "namespace {name} already exists; choose another name",
+                name
+            ),
+            Self::NoSuchNamespace(name) => message!(
+                "namespaces.not-found",
+                "namespace {name} not found: an admin can create it",
+                name
+            ),
+            Self::DefaultNamespace => message!(
+                "namespaces.is-default",
+                "{name} is the default namespace and cannot be removed",
+                name = DEFAULT_NAMESPACE
+            ),
+            Self::Quota(message) => message.clone(),
+            Self::Egress { asked, allowed } => message!(
+                "namespaces.egress-denied",
+                "the annotation {annotation} requests {asked}, but the egress of this namespace is limited to {allowed}: request less, or ask an admin to allow it",
+                annotation = namespaces::ANNOTATION,
+                asked,
+                allowed
+            ),
+            Self::LessonExists => message!(
+                "lessons.code-taken",
+                "another lesson already uses this code; choose a different one"
+            ),
+            Self::NoSuchLesson => message!(
+                "lessons.code-not-found",
+                "no lesson has this code; the lesson may have ended"
+            ),
+            Self::AlreadyJoined(name) => message!(
+                "lessons.already-joined",
+                "{name} has already joined this lesson",
+                name
+            ),
+            Self::TooMany { what, most } => limit::reached(what, *most),
+            Self::AnotherKey => message!(
+                "secrets.different-key",
+                "the bramble's secrets are encrypted with a different key"
+            ),
+            Self::ModifiedByUser => message!(
+                "nodes.bramble-in-use",
+                "this bramble is in use, and its functions and settings would be lost"
+            ),
+            Self::Dissolved(into) => message!(
+                "nodes.bramble-dissolving",
+                "this bramble was dissolved, and its nodes are joining bramble {into}: wait a minute, then open that bramble's portal",
+                into
+            ),
+            Self::Stale(stale) => stale.message(),
+            Self::Unknown => message!(
+                "nodes.unknown-refusal",
+                "the leader refused the change for a reason that this version does not recognise: update this node"
+            ),
+        }
+    }
+}
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::AlreadyFounded => f.write_str("this bramble is already founded"),
-            Self::AlreadyExists(name) => write!(f, "function {name} already exists; update it instead"),
-            Self::NoSuchFunction(name) => write!(f, "function {name} not found"),
-            Self::NameTaken(name) => write!(f, "another Pi is called {name}"),
-            Self::NoSuchNode(id) => write!(f, "no node {id} in this bramble"),
-            Self::StillThere(name) => {
-                write!(f, "{name} is up and cannot be replaced: unplug it, or remove it")
-            }
-            Self::NoSuchUser(name) => write!(f, "user {name} not found"),
-            Self::NoSuchImage(name) => write!(f, "image {name} not found among those sent to this bramble"),
-            Self::SecretExists(name) => {
-                write!(f, "secret {} already exists; update it instead", name.name())
-            }
-            Self::NoSuchSecret(name) => {
-                write!(f, "unable to find secret: {}; create it first", name.name())
-            }
-            Self::NoSource(name) => write!(f, "function {name} has no source code: it runs an image"),
-            Self::SourceChanged { at, by, .. } => {
-                write!(f, "{by} changed this function at {}", at.to_rfc3339())
-            }
-            Self::NoRoomForSource => write!(
-                f,
-                "the source code of all functions, with its earlier versions, may have {} MB together: remove functions that \
-                 are no longer needed",
-                source::MAX_BYTES >> 20
-            ),
-            Self::UserExists(name) => write!(f, "there is a user {name} already: choose another name"),
-            Self::LastAdmin(name) => write!(f, "{name} is the last admin: make somebody else an admin first"),
-            Self::NeedsPassword(name) => write!(
-                f,
-                "{name} has no password, and whoever knows the code of the lesson can come in as {name}: choose a password together \
-                 with these rights"
-            ),
-            Self::NamespaceExists(name) => {
-                write!(f, "there is a namespace {name} already: choose another name")
-            }
-            Self::NoSuchNamespace(name) => write!(f, "namespace {name} not found: an admin can create it"),
-            Self::DefaultNamespace => write!(
-                f,
-                "every bramble has the namespace {DEFAULT_NAMESPACE}: it cannot be removed"
-            ),
-            Self::Quota(sentence) => f.write_str(sentence),
-            Self::Egress { asked, allowed } => write!(
-                f,
-                "the annotation {} asks for {asked}, and functions of this namespace reach no more than {allowed}: ask for less, or \
-                 have an admin allow it",
-                namespaces::ANNOTATION
-            ),
-            Self::LessonExists => f.write_str("another lesson has this code: choose another one"),
-            Self::NoSuchLesson => f.write_str("no lesson has this code: it may have ended"),
-            Self::AlreadyJoined(name) => write!(f, "{name} has joined this lesson already"),
-            Self::TooMany { what, most } => {
-                write!(
-                    f,
-                    "there can be {most} {what}: remove some that are no longer needed"
-                )
-            }
-            Self::AnotherKey => f.write_str("the bramble's secrets are sealed with another key"),
-            Self::ModifiedByUser => {
-                f.write_str("this bramble is in use, and its functions and settings would be lost")
-            }
-            Self::Dissolved(into) => write!(
-                f,
-                "this bramble has ended, and its nodes are joining another one ({into}): open that one's portal in a minute"
-            ),
-            Self::Stale(Stale::Function(name)) => {
-                write!(f, "function {name} changed since the plan was made")
-            }
-            Self::Stale(Stale::Node(id)) => write!(f, "node {id} changed since the plan was made"),
-            Self::Stale(Stale::Room(id)) => {
-                write!(f, "node {id} has run out of room since the plan was made")
-            }
-            Self::Stale(Stale::Unfounded) => {
-                f.write_str("the plan has no precondition for a function or a node that it uses")
-            }
-            Self::Unknown => {
-                f.write_str("the leader gives a reason that this node does not know: update this node")
-            }
-        }
+        f.write_str(&self.message())
     }
 }
 

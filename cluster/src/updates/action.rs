@@ -41,10 +41,10 @@ impl fmt::Display for UpdateAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ChangeUpdate { change } => match change {
-                UpdateChange::Start { version, .. } => write!(f, "bring version {version} to all nodes"),
+                UpdateChange::Start { version, .. } => write!(f, "update all nodes to version {version}"),
                 UpdateChange::Turn { node, .. } => write!(f, "update node {node}"),
                 UpdateChange::Stop { reason, .. } => write!(f, "stop the update: {reason}"),
-                UpdateChange::SetAddress { .. } => f.write_str("set the address for updates"),
+                UpdateChange::SetAddress { .. } => f.write_str("set the update URL"),
             },
         }
     }

@@ -1,8 +1,9 @@
 //! State transitions for updates.
 
-use crate::state::apply::Change;
+use api::{Message, message};
+
 use crate::{
-    state::outcome::Refusal,
+    state::{apply::Change, message_ids::stored, outcome::Refusal},
     updates::{Update, UpdateChange},
 };
 
@@ -17,8 +18,14 @@ impl Change<'_> {
                     source,
                     turn: None,
                     stopped: None,
+                    stopped_i18n: None,
                 });
-                self.record(None, None, format!("All Pis are to run Bramble {version}."));
+                let text = message!(
+                    "updates.started",
+                    "An update of all Pis to Bramble {version} was started.",
+                    version
+                );
+                self.record(None, None, text);
             }
             UpdateChange::Turn { number, node } => {
                 let found = self.state.node(node).ok_or(Refusal::NoSuchNode(node))?;
@@ -26,18 +33,32 @@ impl Change<'_> {
                 if let Some(update) = self.update(number) {
                     update.turn = Some(node);
                     let version = update.version;
-                    self.record(None, Some(node), format!("{name} gets Bramble {version}."));
+                    let text = message!(
+                        "updates.node-turn",
+                        "{name} is updating to Bramble {version}.",
+                        name,
+                        version
+                    );
+                    self.record(None, Some(node), text);
                 }
             }
-            UpdateChange::Stop { number, reason } => {
+            UpdateChange::Stop {
+                number,
+                reason,
+                reason_i18n,
+            } => {
                 if let Some(update) = self.update(number) {
-                    update.stopped = Some(reason.clone());
+                    let reason = Message::from_parts(reason, reason_i18n);
+                    let (stopped, id) = stored(reason.clone());
+                    (update.stopped, update.stopped_i18n) = (Some(stopped), id);
                     let version = update.version;
-                    self.record(
-                        None,
-                        None,
-                        format!("The update to Bramble {version} stopped: {reason}."),
+                    let text = message!(
+                        "updates.stopped",
+                        "The update to Bramble {version} stopped: {reason}.",
+                        version,
+                        reason
                     );
+                    self.record(None, None, text);
                 }
             }
             UpdateChange::SetAddress { address } => self.state.updates.address = address,

@@ -16,8 +16,8 @@ mod tests;
 use std::{collections::BTreeSet, time::Duration};
 
 use api::{
-    FunctionName, NodeId,
-    updates::{UpdateOrder, Version},
+    FunctionName, Message, MessageId, NodeId, message,
+    updates::{UpdateOrder, UpdateReport, Version},
     v1,
 };
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,7 @@ use crate::{
     state::{
         State,
         action::Action,
+        message_ids::stored,
         versions::{Release, controllers_without},
     },
     time::Moment,
@@ -87,6 +88,9 @@ pub struct Update {
     /// The reason why the update stopped, as a sentence without a full stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+    /// The message id of `stopped`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_i18n: Option<MessageId>,
 }
 
 /// A change of what is replicated about updates.
@@ -113,12 +117,27 @@ pub enum UpdateChange {
         number: u64,
         /// Why: a sentence without a full stop.
         reason: String,
+        /// The message id of `reason`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason_i18n: Option<MessageId>,
     },
     /// Set the address that is asked for newer versions.
     SetAddress {
         /// The address; `None` forgets it.
         address: Option<String>,
     },
+}
+
+impl UpdateChange {
+    /// Creates a [`Self::Stop`].
+    pub fn stop(number: u64, reason: impl Into<Message>) -> Self {
+        let (reason, reason_i18n) = stored(reason.into());
+        Self::Stop {
+            number,
+            reason,
+            reason_i18n,
+        }
+    }
 }
 
 /// The leader's next step in an update.
@@ -129,7 +148,7 @@ pub enum UpdateStep {
     /// Transfer leadership to this voter: the leader's own turn is next.
     HandOver(NodeId),
     /// Wait, for the reason in this sentence.
-    Wait(String),
+    Wait(Message),
     /// Nothing: no update is under way, or all nodes that are up run its version.
     Nothing,
 }
@@ -161,6 +180,12 @@ fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
     here.find(|name| !elsewhere.contains(name) && has_several(name))
 }
 
+/// Returns a node's report as a clause about the node `name`.
+fn progress(name: &str, report: &UpdateReport) -> Message {
+    let report = Message::from_parts(&report.words, report.words_i18n.clone());
+    message!("updates.node-report", "{name} {report}", name, report)
+}
+
 /// The next step of the leader at `now`.
 pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment) -> UpdateStep {
     let Some(update) = state.updates().wanted() else {
@@ -172,15 +197,20 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
         let name = &node.facts.name;
         let report = reports.update_report(id).filter(|report| report.number == number);
         return match report {
-            _ if node.phase == NodePhase::Down => UpdateStep::Wait(format!(
-                "{name} starts again. If it stays silent, plug it in, or remove it: then the others go on."
+            _ if node.phase == NodePhase::Down => UpdateStep::Wait(message!(
+                "updates.node-restarting",
+                "{name} is restarting. If it does not come back, plug it in or remove it so that the update can continue.",
+                name
             )),
-            Some(report) if report.failed => UpdateStep::Propose(UpdateChange::Stop {
-                number,
-                reason: format!("{name} {}", report.words),
-            }),
-            Some(report) => UpdateStep::Wait(format!("{name} {}.", report.words)),
-            None => UpdateStep::Wait(format!("{name} gets it.")),
+            Some(report) if report.failed => {
+                UpdateStep::Propose(UpdateChange::stop(number, progress(name, report)))
+            }
+            Some(report) => UpdateStep::Wait(message!(
+                "updates.node-status",
+                "{status}.",
+                status = progress(name, report)
+            )),
+            None => UpdateStep::Wait(message!("updates.node-updating", "{name} is updating.", name)),
         };
     }
     let nodes = state.nodes().iter().map(|(id, node)| (*id, node.as_ref()));
@@ -194,9 +224,11 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
         && now.since(reports.reports_since(before)) < SETTLE
         && let Some(function) = unserved_without(state, id)
     {
-        return UpdateStep::Wait(format!(
-            "{} waits until {function} is ready on another Pi, too.",
-            node.facts.name
+        return UpdateStep::Wait(message!(
+            "updates.waiting-for-function",
+            "{name} is waiting until {function} is also ready on another Pi.",
+            name = node.facts.name,
+            function
         ));
     }
     if members.voters.contains(&id) && members.voters.len() > 1 {
@@ -205,16 +237,22 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
             .filter(|voter| *voter != id && is_up(state, *voter))
             .collect();
         if members.voters_before.is_some() || others.len() * 2 <= members.voters.len() {
-            return UpdateStep::Wait(format!(
-                "{} waits until enough other controllers are on: changes need more than half of them. Plug them in, or remove them.",
-                node.facts.name
+            return UpdateStep::Wait(message!(
+                "updates.waiting-for-controllers",
+                "{name} is waiting until enough other controllers are online, because changes need more than half of them. Plug in or remove the offline controllers.",
+                name = node.facts.name
             ));
         }
         if id == members.leader {
             let successor = others
                 .into_iter()
                 .find(|successor| members.caught_up.contains(successor));
-            let wait = || UpdateStep::Wait("Another controller is about to lead.".to_owned());
+            let wait = || {
+                UpdateStep::Wait(message!(
+                    "updates.handing-over",
+                    "Another controller is about to become the leader."
+                ))
+            };
             return successor.map_or_else(wait, UpdateStep::HandOver);
         }
     }
@@ -225,19 +263,23 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
 ///
 /// # Errors
 /// A sentence, if none of them would be newer afterwards, or one would be older.
-pub fn check(state: &State, version: Version) -> Result<(), String> {
+pub fn check(state: &State, version: Version) -> Result<(), Message> {
     let nodes = state.nodes().values();
     let newest = nodes.max_by_key(|node| runs(node));
     if let Some(node) = newest.filter(|node| runs(node) > version) {
-        return Err(format!(
-            "this is Bramble {version}, and {} runs {} already: choose a newer file",
-            node.facts.name,
-            runs(node)
+        return Err(message!(
+            "updates.file-is-older",
+            "this file contains Bramble {version}, but {name} already runs {newer}: choose a newer file",
+            version,
+            name = node.facts.name,
+            newer = runs(node)
         ));
     }
     match state.nodes().values().all(|node| runs(node) == version) {
-        true => Err(format!(
-            "all Pis run Bramble {version} already: choose a newer file"
+        true => Err(message!(
+            "updates.already-installed",
+            "all Pis already run Bramble {version}: choose a newer file",
+            version
         )),
         false => Ok(()),
     }
@@ -256,20 +298,25 @@ pub fn on_stick(state: &State, reports: &Reports) -> Option<(Version, NodeId)> {
     found.filter(|(version, _)| is_newer(state, *version)).max()
 }
 
-fn stick_sentence(state: &State, version: Version, node: NodeId) -> String {
+fn stick_sentence(state: &State, version: Version, node: NodeId) -> Message {
     let node = state.node_name(node);
-    format!("bramble-{version}.update is on the USB stick in {node}.")
+    message!(
+        "updates.on-stick",
+        "bramble-{version}.update is on the USB stick in {node}.",
+        version,
+        node
+    )
 }
 
 /// Returns an event about the USB stick in `node`, if it holds a newer version.
 pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
     let version = reports.update_on_stick(node)?;
     let sentence = stick_sentence(state, version, node);
-    let note = Action::Backup(BackupAction::NoteBackup {
-        text: format!("{sentence} To bring it to all Pis, open Settings, Updates."),
-        node: Some(node),
-        saved: false,
-    });
+    let hint = message!(
+        "updates.install-from-stick",
+        "To install it on all Pis, open Settings > Updates."
+    );
+    let note = BackupAction::note(Message::join(" ", [sentence, hint]), Some(node), false).into();
     (is_newer(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
 }
 
@@ -312,11 +359,12 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
     let on_stick = on_stick(state, reports);
     let mut sentences = latest.map_or_else(Vec::new, |update| sentences(state, update, &next));
     sentences.extend(on_stick.map(|(version, node)| stick_sentence(state, version, node)));
+    let (sentences, sentences_i18n) = Message::unzip(sentences);
     v1::Updates {
         version: latest.map(|update| update.version.to_string()),
         phase,
         sentences,
-        sentences_i18n: Vec::new(),
+        sentences_i18n,
         nodes: nodes.collect(),
         on_stick: on_stick.map(|(version, _)| version.to_string()),
         address: updates.address.clone(),
@@ -324,41 +372,53 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
 }
 
 /// How `update` goes, if `next` is next.
-fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<String> {
+fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> {
     let older = state
         .nodes()
         .iter()
         .filter(|(_, node)| runs(node) < update.version);
     let (too_old, older): (Vec<_>, Vec<_>) = older.partition(|(_, node)| is_too_old(node));
     let all = state.nodes().len();
-    let mut sentences = vec![format!(
-        "{} of {all} Pis run Bramble {} or later.",
-        all - older.len() - too_old.len(),
-        update.version
+    let mut sentences = vec![message!(
+        "updates.progress",
+        [
+            "Bramble {version} or later is running on {updated} of 1 Pi.",
+            "Bramble {version} or later is running on {updated} of {count} Pis."
+        ],
+        version = update.version,
+        updated = all - older.len() - too_old.len(),
+        count = all
     )];
     if let UpdateStep::Wait(words) = next {
         sentences.push(words.clone());
     }
     if let Some(reason) = &update.stopped {
-        sentences.push(format!("No further Pi gets it: {reason}."));
+        let reason = Message::from_parts(reason, update.stopped_i18n.clone());
+        sentences.push(message!(
+            "updates.no-further-nodes",
+            "No more Pis will be updated: {reason}.",
+            reason
+        ));
     } else {
         let off = older
             .iter()
             .filter(|(id, node)| node.phase == NodePhase::Down && update.turn != Some(**id));
         let off: Vec<&str> = off.map(|(_, node)| node.facts.name.as_str()).collect();
         if !off.is_empty() {
-            sentences.push(format!(
-                "Off, and updated when they are back: {}.",
-                off.join(", ")
+            sentences.push(message!(
+                "updates.nodes-offline",
+                [
+                    "{names} is offline and will be updated when it is back.",
+                    "{names} are offline and will be updated when they are back."
+                ],
+                count = off.len(),
+                names = off.join(", ")
             ));
         }
     }
     if !too_old.is_empty() {
         let names: Vec<&str> = too_old.iter().map(|(_, node)| node.facts.name.as_str()).collect();
-        sentences.push(format!(
-            "Too old to update themselves: {}. Install the package there, or flash the card.",
-            names.join(", ")
-        ));
+        sentences.push(message!("updates.nodes-too-old", ["{names} runs a version that is too old to update automatically. Install the package on it, or reflash its SD card.", "{names} run a version that is too old to update automatically. Install the package on them, or reflash their SD cards."], count = names.len(), names = names.join(", ")));
     }
     sentences
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::{
+    Message, message,
     sensors::{Card, CardKind, Link, Sensors},
     v1::{Fact, Node},
     words::{bytes, duration},
@@ -13,18 +14,14 @@ pub fn about(node: &Node) -> Vec<Fact> {
     let mut facts = Facts::default();
     facts.board(node);
     facts.system(node);
-    facts.add(
-        "Up for",
-        node.uptime_seconds.map(|up| duration(Duration::from_secs(up))),
-    );
-    facts.add("Temperature", node.temperature_c.map(|c| format!("{c:.0} °C")));
+    let uptime = node.uptime_seconds.map(|up| duration(Duration::from_secs(up)));
+    facts.add(message!("facts.uptime", "Uptime"), uptime);
+    let temperature = node.temperature_c.map(|c| format!("{c:.0} °C"));
+    facts.add(message!("facts.temperature", "Temperature"), temperature);
     if let Some(sensors) = &node.sensors {
         facts.sensors(sensors);
     }
-    facts.add(
-        "Disk",
-        node.disk_free_bytes.map(|free| format!("{} free", bytes(free))),
-    );
+    facts.add(message!("facts.disk", "Disk"), node.disk_free_bytes.map(free));
     facts.devices(node);
     facts.0
 }
@@ -33,141 +30,145 @@ pub fn about(node: &Node) -> Vec<Fact> {
 struct Facts(Vec<Fact>);
 
 impl Facts {
-    fn add(&mut self, title: &str, words: Option<String>) {
-        self.0
-            .extend(words.filter(|words| !words.is_empty()).map(|words| Fact {
-                title: title.to_owned(),
-                title_i18n: None,
+    /// Adds a fact that lists `parts`, unless there are none.
+    fn add(&mut self, title: Message, parts: impl IntoIterator<Item = impl Into<Message>>) {
+        let (title, title_i18n) = title.into_parts();
+        let (words, words_i18n) = Message::join(", ", parts.into_iter().map(Into::into)).into_parts();
+        if !words.is_empty() {
+            self.0.push(Fact {
+                title,
+                title_i18n,
                 words,
-                words_i18n: None,
-            }));
+                words_i18n,
+            });
+        }
     }
 
     fn board(&mut self, node: &Node) {
         let details = &node.details;
-        let mut board = vec![node.board.clone()];
-        board.extend(
-            details
-                .version
-                .as_ref()
-                .map(|version| format!("version {version}")),
-        );
-        board.extend(details.revision.as_ref().map(|code| format!("revision {code}")));
-        self.add("Board", Some(board.join(", ")));
-        self.add("Serial number", node.serial.clone());
+        let mut board = vec![match node.board.as_str() {
+            "unknown board" => message!("facts.unknown-board", "unknown board"),
+            name => name.into(),
+        }];
+        if let Some(version) = &details.version {
+            board.push(message!("facts.board-version", "version {version}", version));
+        }
+        if let Some(code) = &details.revision {
+            board.push(message!("facts.board-revision", "revision {code}", code));
+        }
+        self.add(message!("facts.board", "Board"), board);
+        self.add(message!("facts.serial", "Serial number"), node.serial.clone());
 
-        let mut processor: Vec<String> = details.processor.iter().cloned().collect();
-        processor.push(match node.cores {
-            1 => "1 core".to_owned(),
-            cores => format!("{cores} cores"),
-        });
-        let megahertz = node.sensors.as_ref().and_then(|sensors| sensors.frequency_mhz);
-        processor.extend(megahertz.map(|mhz| format!("{mhz} MHz at this moment")));
-        self.add("Processor", Some(processor.join(", ")));
+        let mut processor = Vec::from_iter(details.processor.as_deref().map(Message::from));
+        processor.push(message!(
+            "facts.core-count",
+            ["1 core", "{count} cores"],
+            count = node.cores
+        ));
+        if let Some(mhz) = node.sensors.as_ref().and_then(|sensors| sensors.frequency_mhz) {
+            processor.push(message!("facts.frequency", "currently {mhz} MHz", mhz));
+        }
+        self.add(message!("facts.processor", "Processor"), processor);
 
         let mut memory = Vec::new();
-        memory.extend(
-            details
-                .memory_fitted
-                .map(|fitted| format!("{} fitted", bytes(fitted.bytes()))),
-        );
-        memory.push(format!("{} usable", bytes(node.memory_bytes)));
-        memory.extend(
-            node.memory_available_bytes
-                .map(|free| format!("{} free", bytes(free))),
-        );
-        self.add("Memory", Some(memory.join(", ")));
+        if let Some(size) = details.memory_fitted.map(|fitted| bytes(fitted.bytes())) {
+            memory.push(message!("facts.memory-installed", "{size} installed", size));
+        }
+        let size = bytes(node.memory_bytes);
+        memory.push(message!("facts.memory-usable", "{size} usable", size));
+        memory.extend(node.memory_available_bytes.map(free));
+        self.add(message!("facts.memory", "Memory"), memory);
     }
 
     fn system(&mut self, node: &Node) {
-        let pages = match node.page_bytes {
-            0 => String::new(),
-            page => format!(", pages of {}", bytes(page.into())),
-        };
-        self.add("System", Some(format!("{}{pages}", node.os)));
-        let run_by = format!("Bramble {}, {} engine", node.version, node.engine);
-        self.add("Program", Some(run_by));
-        self.add("Runs images for", Some(node.platforms.join(", ")));
-        self.add("Address", Some(node.address.clone()));
+        let mut system = vec![Message::from(node.os.as_str())];
+        if node.page_bytes > 0 {
+            let size = bytes(node.page_bytes.into());
+            system.push(message!("facts.page-size", "page size {size}", size));
+        }
+        self.add(message!("facts.system", "System"), system);
+        let software = message!(
+            "facts.version-and-engine",
+            "Bramble {version}, {engine} engine",
+            version = node.version,
+            engine = node.engine
+        );
+        self.add(message!("facts.software", "Software"), [software]);
+        self.add(
+            message!("facts.platforms", "Image platforms"),
+            node.platforms.clone(),
+        );
+        self.add(message!("facts.address", "Address"), [node.address.as_str()]);
     }
 
     fn sensors(&mut self, sensors: &Sensors) {
-        let power = Latched {
-            now: sensors.under_voltage,
-            ago_s: sensors.under_voltage_ago_s,
-            before: sensors.under_voltage_before,
-        };
-        let power = power.told("too weak at this moment", "too weak", "strong enough");
-        let unknown = sensors.leave_power_open().then(|| "not measured".to_owned());
-        self.add("Power supply", power.or(unknown));
-        let speed = Latched {
-            now: sensors.throttled,
-            ago_s: sensors.throttled_ago_s,
-            before: sensors.throttled_before,
-        };
-        self.add(
-            "Cores",
-            speed.told("slowed at this moment", "slowed", "at full speed"),
-        );
-        self.add(
-            "Waited for memory",
-            sensors
-                .memory_pressure_percent
-                .map(|percent| format!("{percent:.1} % of the last minute")),
-        );
-        self.add(
-            "Memory limits",
-            sensors
-                .memory_limits
-                .map(|kept| if kept { "kept" } else { "not kept" }.to_owned()),
-        );
+        self.add(message!("facts.power", "Power supply"), power(sensors));
+        self.add(message!("facts.cpu-speed", "CPU speed"), speed(sensors));
+        let pressure = sensors.memory_pressure_percent.map(|percent| {
+            let percent = format!("{percent:.1}");
+            message!("facts.pressure-percent", "{percent}% of the last minute", percent)
+        });
+        self.add(message!("facts.pressure", "Memory pressure"), pressure);
+        let limits = sensors.memory_limits.map(|enforced| match enforced {
+            true => message!("facts.limits-enforced", "enforced"),
+            false => message!("facts.limits-not-enforced", "not enforced"),
+        });
+        self.add(message!("facts.limits", "Memory limits"), limits);
         if let Some(card) = &sensors.card {
             self.card(card);
         }
-        let links: Vec<String> = sensors.links.iter().map(link).collect();
-        self.add("Network", Some(links.join("; ")));
-        self.add(
-            "Clock",
-            sensors
-                .clock_set
-                .map(|set| if set { "set" } else { "not set" }.to_owned()),
-        );
-        let read_only = "mounted read only".to_owned();
-        self.add("System's files", sensors.root_read_only.then_some(read_only));
+        let links = Message::join("; ", sensors.links.iter().map(link));
+        self.add(message!("facts.network", "Network"), [links]);
+        let clock = sensors.clock_set.map(|set| match set {
+            true => message!("facts.clock-set", "set"),
+            false => message!("facts.clock-not-set", "not set"),
+        });
+        self.add(message!("facts.clock", "Clock"), clock);
+        if sensors.root_read_only {
+            let read_only = message!("facts.read-only", "mounted read-only");
+            self.add(message!("facts.root", "Root file system"), [read_only]);
+        }
     }
 
     fn card(&mut self, card: &Card) {
         let title = match card.kind {
-            CardKind::Sd => "SD card",
-            CardKind::Emmc => "eMMC",
-            CardKind::Disk => "Storage",
+            CardKind::Sd => message!("facts.sd-card", "SD card"),
+            CardKind::Emmc => "eMMC".into(),
+            CardKind::Disk => message!("facts.storage", "Storage"),
         };
         let name = card.name.as_ref().unwrap_or(&card.device);
-        let mut words = vec![match &card.maker {
+        let mut parts = vec![Message::from(match &card.maker {
             Some(maker) => format!("{maker} {name}"),
             None => name.clone(),
-        }];
-        words.extend(Some(card.size_bytes).filter(|size| *size > 0).map(bytes));
-        words.extend(card.made.as_ref().map(|made| format!("made {made}")));
-        words.extend(
-            card.serial
-                .as_ref()
-                .map(|serial| format!("serial number {serial}")),
-        );
-        self.add(title, Some(words.join(", ")));
+        })];
+        if card.size_bytes > 0 {
+            parts.push(bytes(card.size_bytes).into());
+        }
+        if let Some(date) = &card.made {
+            parts.push(message!("facts.card-date", "manufactured {date}", date));
+        }
+        if let Some(serial) = &card.serial {
+            parts.push(message!("facts.card-serial", "serial number {serial}", serial));
+        }
+        self.add(title, parts);
 
         let mut written = Vec::new();
-        written.extend(
-            card.written_since_boot_bytes
-                .map(|sum| format!("{} since its start", bytes(sum))),
-        );
-        written.extend(card.written_ever_bytes.map(|sum| format!("{} ever", bytes(sum))));
-        self.add("Written", Some(written.join(", ")));
-        let speed = card.write_p50_us.zip(card.write_p99_us).map(|(usual, most)| {
-            let (usual, most) = (milliseconds(usual), milliseconds(most));
-            format!("{usual} until a small write is safe, {most} in 1 of 100")
+        if let Some(size) = card.written_since_boot_bytes.map(bytes) {
+            written.push(message!("facts.written-since-boot", "{size} since boot", size));
+        }
+        if let Some(size) = card.written_ever_bytes.map(bytes) {
+            written.push(message!("facts.written-in-total", "{size} in total", size));
+        }
+        self.add(message!("facts.written", "Data written"), written);
+        let latency = card.write_p50_us.zip(card.write_p99_us).map(|(median, slowest)| {
+            message!(
+                "facts.latency-times",
+                "typically {median} for a small write, {slowest} for the slowest 1%",
+                median = milliseconds(median),
+                slowest = milliseconds(slowest)
+            )
         });
-        self.add("Speed", speed);
+        self.add(message!("facts.latency", "Write latency"), latency);
     }
 
     fn devices(&mut self, node: &Node) {
@@ -176,48 +177,88 @@ impl Facts {
             return;
         }
         let allowed = match node.devices_allowed.is_empty() {
-            true => "functions may use none".to_owned(),
-            false => format!("functions may use {}", node.devices_allowed),
+            true => message!("facts.no-devices-allowed", "none allowed for functions"),
+            false => message!(
+                "facts.devices-allowed",
+                "functions may use {devices}",
+                devices = node.devices_allowed
+            ),
         };
         let offered = match offers.is_empty() {
-            true => "none".to_owned(),
-            false => offers.to_string(),
+            true => message!("facts.no-devices", "none"),
+            false => offers.to_string().into(),
         };
-        self.add("Devices", Some(format!("{offered}; {allowed}")));
+        self.add(
+            message!("facts.devices", "Devices"),
+            [Message::join("; ", [offered, allowed])],
+        );
     }
 }
 
-/// A temporary condition that is still reported after it has passed.
-struct Latched {
-    now: Option<bool>,
-    ago_s: Option<u64>,
-    before: bool,
+fn free(size: u64) -> Message {
+    message!("facts.free", "{size} free", size = bytes(size))
 }
 
-impl Latched {
-    /// `None` if the machine does not measure it.
-    fn told(&self, bad_now: &str, bad: &str, good: &str) -> Option<String> {
-        let now = self.now?;
-        Some(match (now, self.ago_s) {
-            (true, _) => bad_now.to_owned(),
-            (false, Some(ago)) => format!("{good}; {bad} {} ago", duration(Duration::from_secs(ago))),
-            (false, None) if self.before => format!("{good}; {bad} at some time since its start"),
-            (false, None) => good.to_owned(),
-        })
-    }
+/// Describes the power supply, including earlier undervoltage.
+fn power(sensors: &Sensors) -> Option<Message> {
+    let Some(is_weak) = sensors.under_voltage else {
+        return sensors
+            .leave_power_open()
+            .then(|| message!("facts.power-not-measured", "not measured"));
+    };
+    Some(match sensors.under_voltage_ago_s.map(Duration::from_secs) {
+        _ if is_weak => message!("facts.power-weak", "currently too weak"),
+        Some(ago) => message!(
+            "facts.power-weak-ago",
+            "OK; too weak {time} ago",
+            time = duration(ago)
+        ),
+        None if sensors.under_voltage_before => {
+            message!("facts.power-weak-before", "OK; too weak at some point since boot")
+        }
+        None => message!("facts.power-ok", "OK"),
+    })
 }
 
-fn link(link: &Link) -> String {
+/// Describes the CPU's speed, including earlier throttling.
+fn speed(sensors: &Sensors) -> Option<Message> {
+    let is_throttled = sensors.throttled?;
+    Some(match sensors.throttled_ago_s.map(Duration::from_secs) {
+        _ if is_throttled => message!("facts.throttled", "currently throttled"),
+        Some(ago) => message!(
+            "facts.throttled-ago",
+            "full speed; throttled {time} ago",
+            time = duration(ago)
+        ),
+        None if sensors.throttled_before => message!(
+            "facts.throttled-before",
+            "full speed; throttled at some point since boot"
+        ),
+        None => message!("facts.full-speed", "full speed"),
+    })
+}
+
+fn link(link: &Link) -> Message {
     let name = &link.name;
     match (link.up, link.wireless) {
-        (false, _) => format!("{name}: not connected"),
+        (false, _) => message!("facts.link-down", "{name}: not connected", name),
         (true, false) => match link.speed_mbit {
-            Some(speed) => format!("{name}: cable, {speed} Mbit/s"),
-            None => format!("{name}: cable"),
+            Some(speed) => message!(
+                "facts.link-wired-speed",
+                "{name}: wired, {speed} Mbit/s",
+                name,
+                speed
+            ),
+            None => message!("facts.link-wired", "{name}: wired", name),
         },
         (true, true) => match link.signal_dbm {
-            Some(signal) => format!("{name}: Wi-Fi, signal {signal} dBm"),
-            None => format!("{name}: Wi-Fi"),
+            Some(signal) => message!(
+                "facts.link-wifi-signal",
+                "{name}: Wi-Fi, signal {signal} dBm",
+                name,
+                signal
+            ),
+            None => message!("facts.link-wifi", "{name}: Wi-Fi", name),
         },
     }
 }

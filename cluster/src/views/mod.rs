@@ -8,14 +8,14 @@ mod why;
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    FunctionName, NodeId, NodeVitals, Timestamp,
+    FunctionName, Message, NodeId, NodeVitals, Timestamp, ToMessage, message,
     openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
-    sync::Phase,
+    sync::{Phase, ReplicaReport},
     v1,
 };
 
 use crate::{
-    functions::Function,
+    functions::{Function, images},
     leader::{memory::LeaderMemory, usage},
     nodes::{Node, NodePhase},
     placement::{
@@ -72,14 +72,14 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
     let function = state.function(name)?;
     let placements = state.replicas_of(name).map(|(id, replica)| {
         let report = memory.report(replica.node, id);
-        let said = report.filter(|report| report.phase == replica.phase);
+        let (reason, reason_i18n) = reason(state, replica, report).into_parts();
         v1::Placement {
             replica: id,
             node: state.node_name(replica.node),
             node_id: replica.node,
             phase: replica.phase,
-            reason: said.map_or_else(|| reason(state, replica), |report| report.reason.clone()),
-            reason_i18n: None,
+            reason,
+            reason_i18n,
             restarts: replica.restarts,
             version: replica.version,
             address: report
@@ -92,6 +92,8 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         .activity()
         .rev()
         .filter(|event| event.function.as_ref() == Some(name));
+    let (sentences, sentences_i18n) = Message::unzip(sentences(state, memory, name));
+    let (why, why_i18n) = Message::unzip(why::why(state, memory, name, function));
     Some(v1::Function {
         status: FunctionStatus {
             usage: function_usage(state, memory, name),
@@ -100,10 +102,10 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         version: function.version,
         placements: placements.collect(),
         refusals: refusals(state, memory, name, function),
-        sentences: sentences(state, memory, name),
-        sentences_i18n: Vec::new(),
-        why: why::why(state, memory, name, function),
-        why_i18n: Vec::new(),
+        sentences,
+        sentences_i18n,
+        why,
+        why_i18n,
         events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
         invocations_by_code: memory.ended_by_code(name, function),
         trigger: None,
@@ -114,17 +116,21 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
     })
 }
 
-fn reason(state: &State, replica: &Replica) -> String {
+/// Returns the reason for a replica's phase, which may be empty. Its node's `report` is more recent than the state.
+fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Message {
+    if let Some(report) = report.filter(|report| report.phase == replica.phase) {
+        return Message::from_parts(&report.reason, report.reason_i18n.clone());
+    }
     match state.node(replica.node) {
         Some(Node {
             phase: NodePhase::Down,
             power,
             ..
         }) => match power {
-            Some(_) => "its Pi is switched off".to_owned(),
-            None => "its Pi is unplugged or out of reach".to_owned(),
+            Some(_) => message!("status.node-switched-off", "its Pi is switched off"),
+            None => message!("status.node-offline", "its Pi is unplugged or unreachable"),
         },
-        _ => replica.reason.clone(),
+        _ => replica.reason(),
     }
 }
 
@@ -163,10 +169,13 @@ fn refusals(
     name: &FunctionName,
     function: &Function,
 ) -> Vec<v1::Refusal> {
-    let refusal = |(node, reason): (&NodeId, &Reason)| v1::Refusal {
-        node: state.node_name(*node),
-        reason: reason.to_string(),
-        reason_i18n: None,
+    let refusal = |(node, reason): (&NodeId, &Reason)| {
+        let (reason, reason_i18n) = reason.message().into_parts();
+        v1::Refusal {
+            node: state.node_name(*node),
+            reason,
+            reason_i18n,
+        }
     };
     unplaceable(state, memory, name, function)
         .iter()
@@ -188,10 +197,10 @@ pub fn problem(
     name: &FunctionName,
     now: Moment,
     wall: Timestamp,
-) -> Option<String> {
+) -> Option<Message> {
     let function = state.function(name)?;
     if state.start_blocker(function).is_some() {
-        return Some(sentences(state, memory, name).join(" "));
+        return Some(Message::join(" ", sentences(state, memory, name)));
     }
     let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let mut running = state
@@ -214,91 +223,140 @@ pub fn problem(
             return None;
         }
     }
-    Some(sentences(state, memory, name).join(" "))
+    Some(Message::join(" ", sentences(state, memory, name)))
 }
 
 /// The status of the function `name`, in sentences for users.
-pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<String> {
+pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<Message> {
     let Some(function) = state.function(name) else {
         return Vec::new();
     };
     let mut sentences = Vec::new();
     let wanted = state.wanted(function);
     if let Some(reason) = state.start_blocker(function) {
-        sentences.push(format!("It has no replicas: {reason}."));
+        sentences.push(message!(
+            "status.blocked",
+            "It has no replicas: {reason}.",
+            reason
+        ));
     } else if wanted == 0 {
-        sentences.push("It is scaled to zero: the next call starts a replica.".to_owned());
+        sentences.push(message!(
+            "status.scaled-to-zero",
+            "It is scaled to zero. The next call starts a replica."
+        ));
     } else {
         let ready = state
             .replicas_of(name)
             .filter(|(_, replica)| state.is_serving(replica))
             .count();
-        let verb = if wanted == 1 { "replica is" } else { "replicas are" };
-        sentences.push(format!("{} of {wanted} {verb} ready.", count(ready).min(wanted)));
+        sentences.push(message!(
+            "status.ready",
+            [
+                "{ready} of 1 replica is ready.",
+                "{ready} of {count} replicas are ready."
+            ],
+            ready = count(ready).min(wanted),
+            count = wanted
+        ));
     }
     for (_, replica) in state
         .replicas_of(name)
         .filter(|(_, replica)| replica.phase == Phase::Failing)
     {
-        let because = if replica.reason.is_empty() {
-            String::new()
-        } else {
-            format!(": {}", replica.reason)
-        };
-        sentences.push(format!(
-            "One fails on {}{because}.",
-            state.node_name(replica.node)
-        ));
+        let (node, reason) = (state.node_name(replica.node), replica.reason());
+        sentences.push(match reason.is_empty() {
+            true => message!("status.failing", "A replica is failing on {node}.", node),
+            false => message!(
+                "status.failing-because",
+                "A replica is failing on {node}: {reason}.",
+                node,
+                reason
+            ),
+        });
     }
     let old = state
         .replicas_of(name)
         .filter(|(_, r)| r.version != function.version && !r.is_draining())
         .count();
     if old > 0 {
-        sentences.push(format!("{old} still run an older version."));
+        sentences.push(message!(
+            "status.older-version",
+            [
+                "1 replica still runs an older version.",
+                "{count} replicas still run an older version."
+            ],
+            count = old
+        ));
     }
     if let Some(typed) = function.spec.too_small_memory_limit() {
         let least = api::spec::MIN_MEMORY_LIMIT;
-        sentences.push(format!(
-            "Its memory limit is raised from {typed} to {least}, the minimum that Docker allows."
+        sentences.push(message!(
+            "status.memory-limit-raised",
+            "Its memory limit is raised from {typed} to {least}, the minimum that Docker allows.",
+            typed,
+            least
         ));
     }
     if function.lacks_image() && !state.nodes().is_empty() {
-        sentences.push(
-            match function.image.as_ref().and_then(|facts| facts.problem.as_ref()) {
-                Some(problem) => format!("It waits for its image: {problem}."),
-                None => "Its image is being looked up.".to_owned(),
-            },
-        );
+        sentences.push(match function.image.as_deref().and_then(images::problem) {
+            Some(problem) => message!(
+                "status.waiting-for-image",
+                "It is waiting for its image: {problem}.",
+                problem
+            ),
+            None => message!("status.looking-up-image", "Its image is being looked up."),
+        });
         return sentences;
     }
     let refusals = unplaceable(state, memory, name, function);
     if !refusals.is_empty() {
         let missing = wanted - placed(state, name, function);
-        sentences.push(format!(
-            "{missing} cannot be placed. {}",
-            no_room(state, &refusals)
+        sentences.push(message!(
+            "status.unplaceable",
+            [
+                "1 replica cannot be placed. {explanation}",
+                "{count} replicas cannot be placed. {explanation}"
+            ],
+            count = missing,
+            explanation = no_room(state, &refusals)
         ));
     } else if wanted > 0 && state.nodes().is_empty() {
-        sentences.push("None can be placed: the bramble has no Pi.".to_owned());
+        sentences.push(message!(
+            "status.no-nodes",
+            "No replica can be placed, because the bramble has no Pis."
+        ));
     }
     sentences
 }
 
 /// Explains the lack of room: in one sentence if all nodes lack memory, otherwise per node.
-fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> String {
+fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
     let lack = |reason: &Reason| match reason {
         Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),
         _ => None,
     };
     let lacks: Option<Vec<_>> = refusals.values().map(lack).collect();
     if let Some((free, wanted)) = lacks.into_iter().flatten().max() {
-        return format!(
-            "No Pi has {wanted} of memory free; the most is {free}. Ask for less memory, or run fewer replicas."
+        return message!(
+            "status.not-enough-memory",
+            "No Pi has {wanted} of memory free; the most available is {free}. Request less memory, or run fewer replicas.",
+            wanted,
+            free
         );
     }
-    let each = |(node, reason): (&NodeId, &Reason)| format!("{}: {reason}", state.node_name(*node));
-    format!("{}.", refusals.iter().map(each).collect::<Vec<_>>().join("; "))
+    let each = |(node, reason): (&NodeId, &Reason)| {
+        message!(
+            "status.node-reason",
+            "{node}: {reason}",
+            node = state.node_name(*node),
+            reason
+        )
+    };
+    message!(
+        "status.node-reasons",
+        "{reasons}.",
+        reasons = Message::join("; ", refusals.iter().map(each))
+    )
 }
 
 /// All nodes, by name.
@@ -315,6 +373,8 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
         if vitals.is_some() && runs && memory.stuck.contains(id) {
             problems.insert(0, crate::nodes::autopilot::Progress::warning());
         }
+        let warnings = vitals.map(|vitals| warnings(&problems, vitals));
+        let (warnings, warnings_i18n) = Message::unzip(warnings.unwrap_or_default());
         v1::Node {
             name: facts.name.clone(),
             id: *id,
@@ -352,10 +412,8 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             address: facts.address.to_string(),
             version: facts.version.clone(),
             replicas: count(state.replicas_on(*id).count()),
-            warnings: vitals
-                .map(|vitals| warnings(&problems, vitals))
-                .unwrap_or_default(),
-            warnings_i18n: Vec::new(),
+            warnings,
+            warnings_i18n,
             problems,
             sensors: vitals.map(|vitals| vitals.sensors.clone()),
             replaces: state
@@ -376,9 +434,11 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
 }
 
 /// All warnings of a node, in sentences.
-fn warnings(problems: &[api::sensors::Warning], vitals: &NodeVitals) -> Vec<String> {
-    let machine = problems.iter().map(ToString::to_string);
-    machine.chain(vitals.warnings.iter().cloned()).collect()
+fn warnings(problems: &[api::sensors::Warning], vitals: &NodeVitals) -> Vec<Message> {
+    let machine = problems.iter().map(ToMessage::message);
+    machine
+        .chain(Message::zip(&vitals.warnings, &vitals.warnings_i18n))
+        .collect()
 }
 
 /// The activity list, newest first.
@@ -388,13 +448,14 @@ pub fn events(state: &State) -> Vec<v1::Event> {
 
 fn event(state: &State, event: &Event) -> v1::Event {
     let node = event.node.and_then(|id| state.node(id));
+    let (text, text_i18n) = crate::queue::without_credentials(event.message()).into_parts();
     v1::Event {
         time: event.time.to_rfc3339(),
         actor: event.actor.to_string(),
         function: event.function.as_ref().map(ToString::to_string),
         node: node.map(|node| node.facts.name.clone()),
-        text: crate::queue::without_credentials(&event.text).into_owned(),
-        text_i18n: None,
+        text,
+        text_i18n,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    Cpu, FunctionName, Memory,
+    Cpu, FunctionName, Memory, Message,
     openfaas::{FunctionStatus, FunctionUsage},
     sync::Phase,
     v1,
@@ -29,14 +29,15 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
     let summary = |(name, function): (&FunctionName, &std::sync::Arc<Function>)| {
         let its = replicas.get(name).map(Vec::as_slice).unwrap_or_default();
         let ready = its.iter().filter(|replica| state.is_serving(replica)).count();
+        let (sentence, sentence_i18n) = sentence(state, memory, name).into_parts();
         v1::FunctionSummary {
             function: FunctionStatus {
                 usage: used.get(name).map(roughly),
                 ..status(state, memory, name, function)
             },
             status: phase(state, memory, name, function, its, count(ready)),
-            sentence: sentence(state, memory, name),
-            sentence_i18n: None,
+            sentence,
+            sentence_i18n,
             ready: count(ready),
             nodes: its.iter().map(|replica| state.node_name(replica.node)).collect(),
             placements: its
@@ -63,7 +64,7 @@ fn roughly(used: &Amounts) -> FunctionUsage {
 }
 
 /// The problem, if there is one; otherwise the number of ready replicas.
-fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> String {
+fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
     let sentences = sentences(state, memory, name);
     let worst = sentences.get(1).or(sentences.first());
     worst.cloned().unwrap_or_default()

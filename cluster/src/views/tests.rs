@@ -130,11 +130,7 @@ fn a_memory_limit_that_docker_would_refuse_is_raised_in_orders_and_reported() {
 #[test]
 fn a_failing_replica_says_why() {
     let world = bramble().nodes(1).deployed("env").planned();
-    let change = crate::placement::PhaseChange {
-        phase: Phase::Failing,
-        reason: "ran out of memory (limit 16 MiB)".to_owned(),
-        restarts: 3,
-    };
+    let change = crate::placement::PhaseChange::new(Phase::Failing, "ran out of memory (limit 16 MiB)", 3);
     let world = world.does(PlacementAction::ReplicaPhases {
         node: pi(1),
         changes: [(ReplicaId(1), change)].into(),
@@ -272,13 +268,8 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
         let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
         why.iter().any(|why| why.ends_with(words))
     };
-    let scale = |replicas, reason: &str| {
-        Action::Placement(PlacementAction::ScaleFunction {
-            name: name("env"),
-            replicas,
-            reason: reason.to_owned(),
-        })
-    };
+    let scale =
+        |replicas, reason: &str| Action::Placement(PlacementAction::scale(name("env"), replicas, reason));
     let mut world = bramble()
         .nodes(3)
         .deployed("env")
@@ -300,7 +291,7 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
 /// Returns the problem reported to a waiting call of `env`, a minute after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
-    problem(&world.state, &heard(world), &name("env"), moment(1), wall)
+    problem(&world.state, &heard(world), &name("env"), moment(1), wall).map(String::from)
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Explains a function's status to users, with causes and fixes.
 
-use api::{FunctionName, sync::Phase};
+use api::{FunctionName, Message, ToMessage, message, sync::Phase};
 
 use super::{reason, sentences};
 use crate::{
@@ -16,29 +16,57 @@ pub(super) fn why(
     memory: &LeaderMemory,
     name: &FunctionName,
     function: &Function,
-) -> Vec<String> {
+) -> Vec<Message> {
     let mut why = sentences(state, memory, name);
     why.extend(scaling(state, name, function));
     for (id, replica) in state.replicas_of(name) {
         let node = state.node_name(replica.node);
-        let report = memory.report(replica.node, id);
-        let said = report.filter(|report| report.phase == replica.phase);
-        let because = said.map_or_else(|| reason(state, replica), |report| report.reason.clone());
+        let because = reason(state, replica, memory.report(replica.node, id));
         match replica.phase {
-            Phase::Starting if because.is_empty() => why.push(format!("Replica {id} is starting on {node}.")),
-            Phase::Starting => why.push(format!("Replica {id} is starting on {node}: {because}.")),
-            Phase::Draining => why.push(format!(
-                "Replica {id} on {node} finishes its calls and then stops."
+            Phase::Starting if because.is_empty() => why.push(message!(
+                "status.replica-starting",
+                "Replica {id} is starting on {node}.",
+                id,
+                node
             )),
-            Phase::Frozen => why.push(format!("Replica {id} sleeps on {node}: a call wakes it.")),
-            Phase::Stopped => why.push(format!("Replica {id} is stopped on {node}.")),
+            Phase::Starting => why.push(message!(
+                "status.replica-starting-because",
+                "Replica {id} is starting on {node}: {reason}.",
+                id,
+                node,
+                reason = because
+            )),
+            Phase::Draining => why.push(message!(
+                "status.replica-draining",
+                "Replica {id} on {node} is finishing its calls and will then stop.",
+                id,
+                node
+            )),
+            Phase::Frozen => why.push(message!(
+                "status.replica-asleep",
+                "Replica {id} is asleep on {node}. The next call wakes it.",
+                id,
+                node
+            )),
+            Phase::Stopped => why.push(message!(
+                "status.replica-stopped",
+                "Replica {id} is stopped on {node}.",
+                id,
+                node
+            )),
             // Failing ones are covered by the sentences above.
             Phase::Ready | Phase::Failing => {}
         }
         if replica.restarts > 0 {
-            why.push(format!(
-                "Replica {id} on {node} was restarted {}.",
-                times(replica.restarts)
+            why.push(message!(
+                "status.replica-restarted",
+                [
+                    "Replica {id} on {node} was restarted once.",
+                    "Replica {id} on {node} was restarted {count} times."
+                ],
+                id,
+                node,
+                count = replica.restarts
             ));
         }
     }
@@ -48,14 +76,7 @@ pub(super) fn why(
     });
     let removed: Vec<_> = removed.map(String::as_str).collect();
     if !removed.is_empty() {
-        let (noun, verb, them) = match removed.len() {
-            1 => ("secret", "was", "it"),
-            _ => ("secrets", "were", "them"),
-        };
-        why.push(format!(
-            "The {noun} {} {verb} removed after the deployment, so no new replica can start. Create {them} again, or deploy the function without {them}.",
-            removed.join(", ")
-        ));
+        why.push(message!("status.secrets-removed", ["The secret {names} was removed after the deployment, so no new replica can start. Create it again, or deploy the function without it.", "The secrets {names} were removed after the deployment, so no new replica can start. Create them again, or deploy the function without them."], count = removed.len(), names = removed.join(", ")));
     }
     let down = state
         .nodes()
@@ -68,7 +89,11 @@ pub(super) fn why(
         .count()
         < usize::try_from(state.wanted(function)).unwrap_or(usize::MAX);
     if short && !down.is_empty() {
-        why.push(format!("{} cannot be reached. Is the power on?", down.join(", ")));
+        why.push(message!(
+            "status.nodes-unreachable",
+            "{names} cannot be reached. Is the power on?",
+            names = down.join(", ")
+        ));
     }
     let ended = memory.ended_by_code(name, function);
     let failed: u64 = ended
@@ -78,26 +103,17 @@ pub(super) fn why(
         .sum();
     if failed > 0 {
         let all: u64 = ended.values().sum();
-        why.push(format!(
-            "{failed} of the last {all} calls failed with a status of 500 or above; the logs may say why."
-        ));
+        why.push(message!("status.calls-failed", "{failed} of the last {all} calls failed with a status of 500 or above. Check the logs for the cause.", failed, all));
     }
     why
 }
 
 /// Returns the event that explains the current number of replicas, unless a user chose that number.
-fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<String> {
+fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Message> {
     let mut events = state.activity().rev();
+    // Events that a release stored have no id, so this matches the text.
     let event = events
         .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
     let is_in_force = event.actor == Actor::Bramble && event.time >= function.updated;
-    is_in_force.then(|| event.text.clone())
-}
-
-fn times(number: u32) -> String {
-    match number {
-        1 => "once".to_owned(),
-        2 => "twice".to_owned(),
-        more => format!("{more} times"),
-    }
+    is_in_force.then(|| event.message())
 }

@@ -306,11 +306,9 @@ impl History {
                 expect: Expect::Any,
             }),
             Event::Write { function, mib, text } => self.does(write(function, mib, text)),
-            Event::Scale { function, replicas } => self.does(PlacementAction::ScaleFunction {
-                name: function_name(function),
-                replicas,
-                reason: String::new(),
-            }),
+            Event::Scale { function, replicas } => {
+                self.does(PlacementAction::scale(function_name(function), replicas, ""))
+            }
             Event::RemoveFunction { function } => self.does(FunctionAction::RemoveFunction {
                 name: function_name(function),
             }),
@@ -406,11 +404,7 @@ impl History {
                 1 => Phase::Starting,
                 _ => Phase::Ready,
             };
-            let change = PhaseChange {
-                phase,
-                reason: String::new(),
-                restarts: 0,
-            };
+            let change = PhaseChange::new(phase, "", 0);
             (*id, change)
         });
         let draining = its.iter().filter(|(_, draining)| *draining && gone);

@@ -102,11 +102,7 @@ async fn create(
     let v1::NewBackup { passphrase } = read_json(&body)?;
     let key = new_key(&auth, &headers, &passphrase).await?;
     let (name, file) = backups.back_up(&key).await?;
-    let note = BackupAction::NoteBackup {
-        text: "A backup was made.".to_owned(),
-        node: None,
-        saved: false,
-    };
+    let note = BackupAction::note("A backup was made.", None, false);
     // Without a leader nothing can be noted, and a backup is wanted all the more.
     tokio::spawn(async move { _ = bramble.change(&user, note).await });
     let headers = [

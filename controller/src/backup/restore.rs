@@ -141,7 +141,12 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
 
 /// Returns the confirmation prompt for a bramble that is in use.
 fn question(changes: &Changes) -> String {
-    let named: Vec<_> = changes.kept.iter().take(NAMED).map(String::as_str).collect();
+    let named: Vec<_> = changes
+        .kept
+        .iter()
+        .take(NAMED)
+        .map(api::Message::as_str)
+        .collect();
     let more = match changes.kept.len().saturating_sub(NAMED) {
         0 => String::new(),
         more => format!(" and {more} more"),
@@ -155,7 +160,7 @@ fn question(changes: &Changes) -> String {
     };
     format!(
         "This bramble is in use. Restoring adds {}, and changes and removes nothing.{kept}",
-        changes.added.join(", ")
+        api::Message::join(", ", changes.added.clone())
     )
 }
 
@@ -262,8 +267,8 @@ impl Backups {
         let calls = backup.calls.into_iter().filter(&is_missing).count();
         match calls {
             0 => {}
-            1 => changes.added.push("1 queued call".to_owned()),
-            count => changes.added.push(format!("{count} queued calls")),
+            1 => changes.added.push("1 queued call".into()),
+            count => changes.added.push(format!("{count} queued calls").into()),
         }
         if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
@@ -289,13 +294,12 @@ impl Backups {
         }
         let made = backup.about.at.to_rfc3339();
         if !changes.added.is_empty() {
-            let (bramble, added) = (&backup.about.bramble, changes.added.join(", "));
+            let (bramble, added) = (
+                &backup.about.bramble,
+                api::Message::join(", ", changes.added.clone()),
+            );
             let text = format!("A backup of {bramble}, made {made}, was restored: {added}.");
-            let note = BackupAction::NoteBackup {
-                text,
-                node: None,
-                saved: false,
-            };
+            let note = BackupAction::note(text, None, false);
             self.bramble.change(user, note).await?;
         }
         if calls > 0 {
@@ -308,13 +312,15 @@ impl Backups {
                 .change(user, BackupAction::Restore { revision, items })
                 .await?;
         }
+        let (added, added_i18n) = api::Message::unzip(changes.added);
+        let (kept, kept_i18n) = api::Message::unzip(changes.kept);
         Ok(v1::Restored {
             bramble: backup.about.bramble,
             made,
-            added: changes.added,
-            added_i18n: Vec::new(),
-            kept: changes.kept,
-            kept_i18n: Vec::new(),
+            added,
+            added_i18n,
+            kept,
+            kept_i18n,
             images: backup.about.images.into_iter().collect(),
         })
     }

@@ -36,11 +36,11 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = backups.bramble.state();
-    let note = Action::Backup(BackupAction::NoteBackup {
-        text: sentence(&state.node_name(from), &report),
-        node: Some(from),
-        saved: report.saved,
-    });
+    let note = Action::Backup(BackupAction::note(
+        sentence(&state.node_name(from), &report),
+        Some(from),
+        report.saved,
+    ));
     let is_known = controllers_without(&state, &note).is_empty();
     drop(state);
     if is_known {

@@ -108,7 +108,7 @@ impl Bramble {
 /// Returns the action that deletes these calls.
 pub(crate) fn delete_calls(done: BTreeSet<u64>) -> Action {
     let failed = BTreeMap::new();
-    Action::Queue(QueueAction::SettleCalls { done, failed })
+    QueueAction::settle(done, failed).into()
 }
 
 /// Explains why a change failed. If this node's card is the cause, the message includes the node's `name`, because the user may

@@ -89,7 +89,7 @@ impl RejectedPeers {
         };
         let Some(text) = text else { return };
         info!(from = %rejected_peer.from, why = rejected_peer.why, "refused an attempt to join");
-        let (bramble, action) = (bramble.clone(), Action::Node(NodeAction::NoteAttempt { text }));
+        let (bramble, action) = (bramble.clone(), Action::Node(NodeAction::note_attempt(text)));
         tokio::spawn(async move { bramble.propose_and_log(action).await });
     }
 }

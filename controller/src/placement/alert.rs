@@ -79,11 +79,7 @@ async fn scale(bramble: &Bramble, user: &str, alert: &Alert) -> Result<(), ApiEr
             return Ok(());
         };
         let replicas = after_alert(function, alert.status == "firing");
-        let action = Action::Placement(PlacementAction::ScaleFunction {
-            name: function.spec.name.clone(),
-            replicas,
-            reason: String::new(),
-        });
+        let action = Action::Placement(PlacementAction::scale(function.spec.name.clone(), replicas, ""));
         if replicas == function.wanted {
             return Ok(permissions::check(&state, user, &action)?);
         }

@@ -46,11 +46,7 @@ async fn scale(
         .ok_or_else(|| {
             ApiError::bad_request(format!("replicas must be a number from 0 to {MAX_REPLICAS}"))
         })?;
-    let action = PlacementAction::ScaleFunction {
-        name: name.clone(),
-        replicas,
-        reason: String::new(),
-    };
+    let action = PlacementAction::scale(name.clone(), replicas, "");
     bramble.change(&who.user, action).await?;
     let state = bramble.state();
     let words = state

@@ -217,11 +217,7 @@ impl Queue {
             .or_else(|| path.strip_prefix("/function/"));
         let target = rest.and_then(|rest| super::http::target(rest).ok());
         let (function, path) = target.ok_or("the gateway takes results only at /function/NAME")?;
-        let call = QueuedCall {
-            id: super::http::call_id(&headers),
-            function,
-            failed: None,
-        };
+        let call = QueuedCall::new(super::http::call_id(&headers), function);
         let request = StoredRequest { path, headers, body };
         let queued = self.queue_call(call, request, None).await;
         queued

@@ -14,7 +14,7 @@ use cluster::{
         Permission::{ChangeFunctions, ViewFunctions},
         allows,
     },
-    queue::{CallBatch, QueuedCall, without_credentials},
+    queue::{CallBatch, QueuedCall},
 };
 use http::{HeaderName, StatusCode, header};
 use schemars::JsonSchema;
@@ -117,6 +117,7 @@ async fn list(
 
 fn view(queue: &Queue, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
     let (runs, attempts) = queue.dispatcher().progress(number);
+    let (reason, reason_i18n) = call.failure().unwrap_or_default().into_parts();
     v1::QueuedCall {
         number,
         id: call.id.clone(),
@@ -128,8 +129,8 @@ fn view(queue: &Queue, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1:
             (None, false) => v1::CallState::Waiting,
         },
         attempts,
-        reason: without_credentials(call.failed.as_deref().unwrap_or_default()).into_owned(),
-        reason_i18n: None,
+        reason,
+        reason_i18n,
     }
 }
 

@@ -37,7 +37,7 @@ enum Ended {
     /// A call; with its result, if that is wanted somewhere.
     Call(u64, Answer, Option<Box<CallResult>>),
     /// The delivery of a result.
-    Callback(u64, Option<CallbackSlot>, Result<(), String>),
+    Callback(u64, Option<CallbackSlot>, Result<(), api::Message>),
     /// The change of the state, and whether it was made.
     Settled(Settled, bool),
 }
@@ -111,7 +111,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
                             let called_back = queue.call_back(number, *result, may_retry).await;
                             let outcome = match verdict {
                                 Verdict::GivenUp(reason) => Err(reason),
-                                _ => called_back,
+                                _ => called_back.map_err(Into::into),
                             };
                             Ended::Callback(number, slot, outcome)
                         });

@@ -107,11 +107,7 @@ async fn enqueue(
     if is_superfluous {
         return Ok((StatusCode::ACCEPTED, answer, gateway::RUNS_BY_ITSELF).into_response());
     }
-    let call = QueuedCall {
-        id: call_id(&answer),
-        function,
-        failed: None,
-    };
+    let call = QueuedCall::new(call_id(&answer), function);
     let request = StoredRequest { path, headers, body };
     match queue.queue_call(call, request, None).await {
         Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),

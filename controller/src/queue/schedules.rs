@@ -80,11 +80,7 @@ pub(super) async fn queue_event(
 ) -> Result<(), QueueError> {
     let own = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let answer = queue.gateway.sign_queued(&mut headers, own);
-    let call = QueuedCall {
-        id: super::http::call_id(&answer),
-        function: function.clone(),
-        failed: None,
-    };
+    let call = QueuedCall::new(super::http::call_id(&answer), function.clone());
     let request = StoredRequest {
         path: format!("/function/{function}"),
         headers,

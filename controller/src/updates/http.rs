@@ -120,10 +120,7 @@ async fn stop(
     let latest = bramble.state().updates().latest.clone();
     let update = latest.filter(|update| update.stopped.is_none());
     let update = update.ok_or_else(|| ApiError::conflict("there is no update to stop"))?;
-    let change = UpdateChange::Stop {
-        number: update.number,
-        reason: format!("{user} stopped it"),
-    };
+    let change = UpdateChange::stop(update.number, format!("{user} stopped it"));
     bramble
         .change(&user, UpdateAction::ChangeUpdate { change })
         .await?;

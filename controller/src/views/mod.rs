@@ -73,6 +73,6 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, now, wall));
     problem.map_or_else(
         || StatusCode::NO_CONTENT.into_response(),
-        IntoResponse::into_response,
+        |problem| String::from(problem).into_response(),
     )
 }

@@ -399,11 +399,11 @@ impl Bramble {
         let name = load::name(function);
         let action = match self.world.luck.u8(0..20) {
             0..7 => self.some_deployment(function),
-            7..14 => Action::Placement(PlacementAction::ScaleFunction {
+            7..14 => Action::Placement(PlacementAction::scale(
                 name,
-                replicas: self.world.luck.u32(0..2 + u32::from(self.scenario.nodes) * 2),
-                reason: String::new(),
-            }),
+                self.world.luck.u32(0..2 + u32::from(self.scenario.nodes) * 2),
+                "",
+            )),
             14..16 if function >= load::QUEUED => Action::Function(FunctionAction::RemoveFunction { name }),
             16 => Action::Queue(QueueAction::RetryCalls {
                 calls: self.failed_calls(),

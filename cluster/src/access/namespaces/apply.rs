@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Egress, FunctionName, FunctionSpec, NodeId, Quota, ReplicaId, ids::DEFAULT_NAMESPACE};
+use api::{Egress, FunctionName, FunctionSpec, NodeId, Quota, ReplicaId, ids::DEFAULT_NAMESPACE, message};
 
 use crate::{
     access::{
@@ -11,8 +11,9 @@ use crate::{
     },
     lessons::Pupil,
     state::{
-        apply::{Change, too_many},
+        apply::Change,
         command::Expect,
+        limit::{self, too_many},
         outcome::Refusal,
     },
 };
@@ -82,17 +83,16 @@ impl Change<'_> {
         expect: Expect,
     ) -> Result<Reached, Refusal> {
         let before = self.state.namespace(&name);
-        let did = match (&before, expect) {
+        let text = match (&before, expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::NamespaceExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchNamespace(name)),
-            (Some(_), _) => "was changed",
-            (None, _) => "was created",
+            (Some(_), _) => message!("namespaces.changed", "Namespace {name} was changed.", name),
+            (None, _) => message!("namespaces.created", "Namespace {name} was created.", name),
         };
         let (created, pupil) = match before {
             Some(before) => (before.created, before.pupil.clone()),
             None => (self.at, None),
         };
-        let text = format!("The namespace {name} {did}.");
         let namespace = Namespace {
             created,
             pupil,
@@ -124,7 +124,7 @@ impl Change<'_> {
     pub(crate) fn store_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
         let namespaces = &mut self.state.namespaces;
         if !namespaces.contains_key(&name) && namespaces.len() >= MAX_NAMESPACES {
-            return Err(too_many("namespaces", MAX_NAMESPACES));
+            return Err(too_many(limit::NAMESPACES, MAX_NAMESPACES));
         }
         namespaces.insert(name, Arc::new(namespace));
         Ok(())
@@ -148,7 +148,11 @@ impl Change<'_> {
         }
         self.check_namespace(name)?;
         self.delete_namespace(name);
-        let text = format!("The namespace {name} was removed, with its functions and secrets.");
+        let text = message!(
+            "namespaces.removed",
+            "Namespace {name} was removed, including its functions and secrets.",
+            name
+        );
         self.record(None, None, text);
         Ok(())
     }

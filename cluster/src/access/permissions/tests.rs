@@ -59,11 +59,7 @@ fn id(token: &str) -> SessionId {
 
 #[test]
 fn each_change_is_open_to_some_and_closed_to_others() {
-    let call = |function: &str| QueuedCall {
-        id: function.to_owned(),
-        function: name(function),
-        failed: None,
-    };
+    let call = |function: &str| QueuedCall::new(function.to_owned(), name(function));
     let world = world().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 1,

@@ -27,7 +27,7 @@ fn limited(world: World, quota: Quota) -> World {
 fn refused(world: &mut World, function: &str) -> Option<String> {
     let (spec, expect) = (spec(function), Expect::Any);
     match world.apply(FunctionAction::PutFunction { spec, expect }) {
-        Outcome::Refused(Refusal::Quota(sentence)) => Some(sentence),
+        Outcome::Refused(Refusal::Quota(sentence)) => Some(sentence.into()),
         Outcome::Applied(_) => None,
         other => panic!("{other}"),
     }
@@ -138,11 +138,7 @@ fn what_is_there_when_a_quota_is_lowered_may_stay_and_shrink_and_not_grow() {
         .deployed("env.shop")
         .scaled("env.shop", 4)
         .scaled("env.shop", 3);
-    let more = PlacementAction::ScaleFunction {
-        name: name("env.shop"),
-        replicas: 4,
-        reason: String::new(),
-    };
+    let more = PlacementAction::scale(name("env.shop"), 4, "");
     assert!(matches!(world.apply(more), Outcome::Refused(Refusal::Quota(_))));
     assert_eq!(world.state.used("shop").replicas, Some(3));
 }

@@ -272,11 +272,7 @@ fn one_pupils_keys_leave_room_for_the_others() {
 
 #[test]
 fn calls_for_namespaces_that_do_not_exist_have_one_share_together() {
-    let call = |number| QueuedCall {
-        id: String::new(),
-        function: name(&format!("env.nowhere-{number}")),
-        failed: None,
-    };
+    let call = |number| QueuedCall::new(String::new(), name(&format!("env.nowhere-{number}")));
     let world = bramble().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
         bytes: 312 * KIB,

@@ -30,11 +30,7 @@ fn a_function_is_created_only_where_there_is_none_and_updated_only_where_there_i
     let there = Outcome::Refused(Refusal::AlreadyExists(name("env")));
     assert_eq!(world.apply(put("env", Expect::Absent)), there);
     assert_eq!(
-        world.apply(PlacementAction::ScaleFunction {
-            name: name("sleep"),
-            replicas: 1,
-            reason: String::new(),
-        }),
+        world.apply(PlacementAction::scale(name("sleep"), 1, "")),
         Outcome::Refused(Refusal::NoSuchFunction(name("sleep")))
     );
 }
@@ -76,6 +72,7 @@ fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
             scaled_by_load: function.scaled_by_load,
             replicas,
             reason: "9 requests in flight, 3 for each replica".to_owned(),
+            reason_i18n: None,
         })
     };
     let mut world = bramble().deployed("env").scaled("env", 3);

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use api::{
     FunctionName, NodeId,
     images::{Cleaned, ImageFacts},
+    message,
 };
 
+use super::problem;
 use crate::state::apply::Change;
 use crate::state::outcome::{Refusal, Stale};
 
@@ -29,17 +31,22 @@ impl Change<'_> {
             return Err(Refusal::Stale(Stale::Function(name.clone())));
         }
         let had_a_problem = before.is_some_and(|before| before.problem.is_some());
-        let problem = facts.problem.clone();
+        let problem = problem(&facts);
         let image = function.spec.image.clone();
         Arc::make_mut(function).image = Some(facts);
         match problem {
-            Some(problem) => self.record(Some(name.clone()), None, format!("{name} waits: {problem}.")),
-            None if had_a_problem => {
-                self.record(
-                    Some(name.clone()),
-                    None,
-                    format!("The image of {name} was found: {image}."),
+            Some(problem) => {
+                let text = message!(
+                    "images.function-waiting",
+                    "{name} is waiting for its image: {problem}.",
+                    name,
+                    problem
                 );
+                self.record(Some(name.clone()), None, text);
+            }
+            None if had_a_problem => {
+                let text = message!("images.found", "Image {image} was found for {name}.", image, name);
+                self.record(Some(name.clone()), None, text);
             }
             None => {}
         }
@@ -47,7 +54,8 @@ impl Change<'_> {
     }
 
     pub(crate) fn put_image(&mut self, name: String, facts: Arc<ImageFacts>) {
-        self.record(None, None, format!("Image {name} was sent to the bramble."));
+        let text = message!("images.pushed", "Image {name} was pushed to the bramble.", name);
+        self.record(None, None, text);
         self.state.pushed.insert(name, facts);
     }
 
@@ -55,16 +63,18 @@ impl Change<'_> {
         if self.state.pushed.remove(name).is_none() {
             return Err(Refusal::NoSuchImage(name.to_owned()));
         }
-        self.record(None, None, format!("Image {name} was removed."));
+        let text = message!("images.removed", "Image {name} was removed.", name);
+        self.record(None, None, text);
         Ok(())
     }
 
     pub(crate) fn note_cleaned(&mut self, node: NodeId, cleaned: &Cleaned) {
-        let text = format!(
-            "{} removed {} that nothing used, to make room: {} MB.",
-            self.state.node_name(node),
-            cleaned.images.join(", "),
-            cleaned.freed_bytes / 1_000_000
+        let text = message!(
+            "images.cleaned",
+            "{node} freed {size} MB by removing unused images: {images}.",
+            node = self.state.node_name(node),
+            size = cleaned.freed_bytes / 1_000_000,
+            images = cleaned.images.join(", ")
         );
         self.record(None, Some(node), text);
     }

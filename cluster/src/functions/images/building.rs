@@ -6,8 +6,9 @@ use std::{
 };
 
 use api::{
-    Memory, NodeId, Platform, Timestamp,
+    Memory, Message, NodeId, Platform, Timestamp,
     images::{HeldImage, ImageFacts, ImageSource, space_to_load},
+    message,
 };
 
 use super::{variant, with_docker};
@@ -39,7 +40,7 @@ pub fn builders(
     state: &State,
     reports: &Reports,
     build: PlannedBuild<'_>,
-) -> Result<BTreeMap<Platform, NodeId>, String> {
+) -> Result<BTreeMap<Platform, NodeId>, Message> {
     let short = reports.short_of_memory();
     let needed = space_to_load(build.context_bytes);
     let mut best = BTreeMap::new();
@@ -71,17 +72,19 @@ pub fn builders(
         *known = (*known).max(rank);
     }
     if let Some(platform) = full.into_iter().find(|platform| !best.contains_key(*platform)) {
-        return Err(format!(
-            "no node with {platform} has room to build: {} MB are needed; remove images with `bramble image remove`, or \
-             use a larger card",
-            needed / 1_000_000
+        return Err(message!(
+            "builds.no-node-has-space",
+            "no {platform} node has the {size} MB of disk space that the build needs; remove images with `bramble image remove`, or use a larger SD card",
+            platform,
+            size = needed / 1_000_000
         ));
     }
     if best.is_empty() {
         let there_are: Vec<_> = there_are.into_iter().collect();
-        return Err(format!(
-            "no node can build for these platforms; the bramble has {}",
-            there_are.join(" and ")
+        return Err(message!(
+            "builds.no-node-for-platforms",
+            "no node can build for these platforms; the available platforms are {platforms}",
+            platforms = there_are.join(", ")
         ));
     }
     let builders = best.into_iter();

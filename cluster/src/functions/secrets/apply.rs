@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::NodeId;
+use api::{NodeId, message};
 
 use crate::{
     functions::secrets::{Keyring, Secret, SecretName},
@@ -30,8 +30,11 @@ impl Change<'_> {
         };
         self.state.secrets.insert(name.clone(), Arc::new(secret));
         self.secret_changed(&name);
-        let did = if there { "was changed" } else { "was created" };
-        self.record(None, None, format!("The secret {name} {did}."));
+        let text = match there {
+            true => message!("secrets.changed", "Secret {name} was changed.", name),
+            false => message!("secrets.created", "Secret {name} was created.", name),
+        };
+        self.record(None, None, text);
         Ok(())
     }
 
@@ -40,7 +43,8 @@ impl Change<'_> {
         if self.state.secrets.remove(name).is_none() {
             return Err(Refusal::NoSuchSecret(name.clone()));
         }
-        self.record(None, None, format!("The secret {name} was removed."));
+        let text = message!("secrets.removed", "Secret {name} was removed.", name);
+        self.record(None, None, text);
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, NodeId, source::Source};
+use api::{FunctionName, FunctionSpec, NodeId, ToMessage, message, source::Source};
 
 use crate::{
     access::shares::{Exhausted, Resource},
@@ -82,7 +82,7 @@ impl Change<'_> {
             let current = bytes(others.filter_map(|(_, function)| function.source.as_ref()));
             if (current + new.bytes()) as u64 > budget {
                 let (resource, share) = (Resource::Source, Some((name.namespace().to_owned(), budget)));
-                return Err(Refusal::Quota(Exhausted { resource, share }.to_string()));
+                return Err(Refusal::Quota(Exhausted { resource, share }.message()));
             }
         }
         let mut kept = function.map_or_else(Vec::new, |function| retained_versions(new, function));
@@ -98,7 +98,11 @@ impl Change<'_> {
 
     /// Does nothing if the function has this source code already.
     fn set_source(&mut self, name: &FunctionName, source: Arc<Source>, earlier: Vec<Arc<SourceVersion>>) {
-        let function = self.state.functions.get_mut(name).expect("it was looked up");
+        let function = self
+            .state
+            .functions
+            .get_mut(name)
+            .expect("the caller has checked that the function exists");
         if function
             .source
             .as_ref()
@@ -143,9 +147,9 @@ impl Change<'_> {
 
     /// Records only one event for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
-        let text = format!("The code of {name} was changed.");
+        let text = message!("source.changed", "The code of {name} was changed.", name);
         let lately = |event: &Event| {
-            event.text == text && event.actor == *self.actor && self.at.since(event.time) < QUIET
+            text == event.text && event.actor == *self.actor && self.at.since(event.time) < QUIET
         };
         if !self.state.activity().any(lately) {
             self.record(Some(name.clone()), None, text);

@@ -221,7 +221,7 @@ fn a_node_with_an_older_program_runs_no_source_code_and_says_so() {
     let world = bramble().nodes(1).does(deploy("", "one")).planned();
     assert!(world.state.replicas().is_empty());
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let sentences = views::sentences(&world.state, &memory, &name("hello")).join(" ");
+    let sentences = Message::join(" ", views::sentences(&world.state, &memory, &name("hello")));
     assert!(sentences.contains("runs Bramble 0.1.0"), "{sentences}");
 }
 

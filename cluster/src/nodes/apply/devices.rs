@@ -1,6 +1,6 @@
 //! The state transition that lets functions use a node's devices.
 
-use api::{Devices, NodeId};
+use api::{Devices, NodeId, message};
 
 use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
@@ -15,8 +15,17 @@ impl Change<'_> {
         }
         let name = &node.facts.name;
         let text = match devices.is_empty() {
-            true => format!("Functions may no longer use devices of {name}."),
-            false => format!("Functions may use {devices} of {name}."),
+            true => message!(
+                "nodes.devices-revoked",
+                "Functions can no longer use the devices on {name}.",
+                name
+            ),
+            false => message!(
+                "nodes.devices-allowed",
+                "Functions can now use {devices} on {name}.",
+                devices,
+                name
+            ),
         };
         node.devices_allowed = devices;
         node.epoch = revision;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::join::BrambleId;
+use api::{join::BrambleId, message};
 
 use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
@@ -24,11 +24,12 @@ impl Change<'_> {
             Arc::make_mut(node).generation = revision;
         }
         self.routes_changed();
-        self.record(
-            None,
-            None,
-            format!("This bramble ended: its nodes go over to the bramble {into}."),
+        let text = message!(
+            "nodes.dissolved",
+            "This bramble was dissolved, and its Pis are joining bramble {into}.",
+            into
         );
+        self.record(None, None, text);
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The state transition that makes a node identify itself with its status light.
 
-use api::{NodeId, Timestamp};
+use api::{NodeId, Timestamp, message};
 
 use crate::state::apply::Change;
 use crate::state::outcome::Refusal;
@@ -16,7 +16,12 @@ impl Change<'_> {
         match until {
             Some(until) => {
                 self.state.identify.insert(id, until);
-                self.record(None, Some(id), format!("{name} shows which board it is."));
+                let text = message!(
+                    "nodes.identifying",
+                    "{name} is blinking its status light to identify itself.",
+                    name
+                );
+                self.record(None, Some(id), text);
             }
             None => {
                 self.state.identify.remove(&id);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{NodeId, power::PowerAction};
+use api::{NodeId, message, power::PowerAction};
 
 use crate::state::apply::Change;
 use crate::{nodes::power::PowerOrder, state::outcome::Refusal};
@@ -16,9 +16,10 @@ impl Change<'_> {
         }
         (node.cordoned, node.drained) = (true, true);
         node.epoch = revision;
-        let text = format!(
-            "{} takes no more replicas, and its own move to other Pis.",
-            node.facts.name
+        let text = message!(
+            "nodes.draining",
+            "{name} is being drained: it accepts no new replicas, and its current ones are moving to other Pis.",
+            name = node.facts.name
         );
         self.record(None, Some(id), text);
         Ok(())
@@ -29,10 +30,28 @@ impl Change<'_> {
         if let Some(id) = nodes.keys().find(|id| self.state.node(**id).is_none()) {
             return Err(Refusal::NoSuchNode(*id));
         }
-        let names = nodes.keys().map(|id| self.state.node_name(*id));
-        let (only, text) = match &names.collect::<Vec<_>>()[..] {
-            [name] => (nodes.keys().next().copied(), format!("{name} is to {action}.")),
-            names => (None, format!("{} Pis are to {action}.", names.len())),
+        let only = nodes.keys().next().copied().filter(|_| nodes.len() == 1);
+        let text = match (only.map(|id| self.state.node_name(id)), action) {
+            (Some(name), PowerAction::Shutdown) => message!(
+                "nodes.shutdown-requested",
+                "A shutdown of {name} was requested.",
+                name
+            ),
+            (Some(name), PowerAction::Reboot) => message!(
+                "nodes.reboot-requested",
+                "A reboot of {name} was requested.",
+                name
+            ),
+            (None, PowerAction::Shutdown) => message!(
+                "nodes.shutdown-of-several-requested",
+                "A shutdown of {count} Pis was requested.",
+                count = nodes.len()
+            ),
+            (None, PowerAction::Reboot) => message!(
+                "nodes.reboot-of-several-requested",
+                "A reboot of {count} Pis was requested.",
+                count = nodes.len()
+            ),
         };
         for (id, incarnation) in nodes {
             let revision = self.revision;

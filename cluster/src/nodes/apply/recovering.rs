@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{NodeId, Revision, Timestamp};
+use api::{NodeId, Revision, Timestamp, message};
 
 use crate::state::apply::Change;
 use crate::state::{State, command::Actor};
@@ -62,11 +62,12 @@ impl Change<'_> {
         }
         let name = self.state.node_name(on);
         self.routes_changed();
-        self.record(
-            None,
-            Some(on),
-            format!("The bramble was recovered from the copy on {name}."),
+        let text = message!(
+            "nodes.recovered",
+            "The bramble was recovered from the copy on {name}.",
+            name
         );
+        self.record(None, Some(on), text);
     }
 }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{
-    NodeId,
+    NodeId, message,
     sensors::{Severity, Warning},
 };
 
@@ -51,14 +51,18 @@ impl Progress {
 
     /// The warning for a node whose controller is stuck.
     pub(crate) fn warning() -> Warning {
-        Warning {
-            code: "controller-behind".to_owned(),
-            severity: Severity::Serious,
-            sentence: "The controller on this Pi is not catching up with the others, so it cannot stand in for them."
-                .to_owned(), sentence_i18n: None,
-            cure: "Check its network connection and its card, and update it if it runs an older version.".to_owned(), cure_i18n: None,
-            light: None,
-        }
+        Warning::new(
+            "controller-behind",
+            Severity::Serious,
+            message!(
+                "nodes.controller-behind",
+                "The controller on this Pi is not catching up with the others, so it cannot take over from them."
+            ),
+            message!(
+                "nodes.controller-behind-fix",
+                "Check its network connection and SD card, and update it if it runs an older version."
+            ),
+        )
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionSpec, text::duration};
+use api::{FunctionSpec, Message, message, text::duration};
 
 use super::Load;
 use crate::functions::Mobility;
@@ -110,29 +110,65 @@ impl Policy {
     }
 
     /// The number of replicas for `load`, and why.
-    pub fn recommend(&self, load: Load) -> (u32, String) {
+    pub fn recommend(&self, load: Load) -> (u32, Message) {
         let needs = self.targets.iter().map(|target| target.need(load));
         let (needed, reason) = needs
             .max_by_key(|(needed, _)| *needed)
-            .unwrap_or((self.min, String::new()));
+            .unwrap_or((self.min, Message::default()));
         (needed.clamp(self.min, self.max), reason)
     }
 }
 
 impl Target {
-    fn need(&self, load: Load) -> (u32, String) {
-        let (amount, what) = match self.measure {
-            Measure::InFlight => (f64::from(load.in_flight), "requests in flight"),
-            Measure::PerSecond => (load.per_second, "requests per second"),
-            Measure::Cpu => (load.cpu.millis().into(), "milli-CPU"),
-            Measure::Queued => (load.queued.into(), "queued calls"),
+    fn need(&self, load: Load) -> (u32, Message) {
+        let amount = match self.measure {
+            Measure::InFlight => f64::from(load.in_flight),
+            Measure::PerSecond => load.per_second,
+            Measure::Cpu => load.cpu.millis().into(),
+            Measure::Queued => load.queued.into(),
         };
         #[expect(
             clippy::cast_possible_truncation,
-            reason = "more than fits into the number is more than any maximum"
+            reason = "the cast saturates, and the result is clamped to the maximum"
         )]
         let needed = (amount / self.per_replica).ceil() as u32;
         let each = (self.per_replica * 10.0).round() / 10.0;
-        (needed, format!("{amount:.0} {what}, {each} for each replica"))
+        let count = format!("{amount:.0}");
+        let reason = match self.measure {
+            Measure::InFlight => message!(
+                "scaling.in-flight",
+                [
+                    "1 request in flight, with a target of {each} per replica",
+                    "{count} requests in flight, with a target of {each} per replica"
+                ],
+                count,
+                each
+            ),
+            Measure::PerSecond => message!(
+                "scaling.per-second",
+                [
+                    "1 request per second, with a target of {each} per replica",
+                    "{count} requests per second, with a target of {each} per replica"
+                ],
+                count,
+                each
+            ),
+            Measure::Cpu => message!(
+                "scaling.cpu",
+                "{count} millicores in use, with a target of {each} per replica",
+                count,
+                each
+            ),
+            Measure::Queued => message!(
+                "scaling.queued",
+                [
+                    "1 queued call, with a target of {each} per replica",
+                    "{count} queued calls, with a target of {each} per replica"
+                ],
+                count,
+                each
+            ),
+        };
+        (needed, reason)
     }
 }

@@ -86,11 +86,7 @@ impl Scaled {
 fn a_decision_has_a_word() {
     let mut world = bramble().nodes(1).deployed("env");
     for (replicas, word) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
-        let action = Action::Placement(PlacementAction::ScaleFunction {
-            name: name("env"),
-            replicas,
-            reason: String::new(),
-        });
+        let action = Action::Placement(PlacementAction::scale(name("env"), replicas, ""));
         assert_eq!(decision(&world.state, &action), Some((name("env"), word)));
         world = world.does(action);
     }
@@ -201,7 +197,7 @@ fn labels_choose_measure_target_limits_and_window() {
         cpu: Cpu::from_millis(700),
         ..load
     };
-    let why = "700 milli-CPU, 450 for each replica".to_owned();
+    let why = "700 millicores in use, with a target of 450 per replica".into();
     assert_eq!(cpu.recommend(load), (2, why));
     let queue = labelled(r#""com.openfaas.scale.type":"queue""#).unwrap();
     let load = Load { queued: 91, ..load };

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use api::{Cpu, FunctionName, Memory, NodeId, fit::NodeRoom, spec::MAX_REPLICAS};
+use api::{Cpu, FunctionName, Memory, Message, NodeId, ToMessage, fit::NodeRoom, spec::MAX_REPLICAS};
 
 use crate::placement::{
     capacity::{self, Amounts},
@@ -57,6 +57,7 @@ impl<'a> Nodes<'a> {
     pub(super) fn room(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
         let room = |place: Place| {
             let reason = place.reason.filter(|_| place.most == 0);
+            let message = reason.as_ref().map(Reason::message);
             NodeRoom {
                 name: self.draft.state.node_name(place.id),
                 most: place.most,
@@ -64,8 +65,8 @@ impl<'a> Nodes<'a> {
                     Some(Reason::Memory { free, .. }) => Some(free.bytes()),
                     _ => None,
                 },
-                reason: reason.as_ref().map(Reason::to_string),
-                reason_i18n: None,
+                reason_i18n: message.as_ref().and_then(Message::id).cloned(),
+                reason: message.map(String::from),
             }
         };
         let mut all: Vec<_> = self.places(request, stays).into_iter().map(room).collect();

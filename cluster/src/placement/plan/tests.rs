@@ -19,11 +19,8 @@ fn new_version_fails(world: World) -> World {
     let starting = world.state.replicas().iter().filter(|(_, r)| r.version == newest);
     let all: Vec<_> = starting.map(|(id, replica)| (*id, replica.node)).collect();
     all.into_iter().fold(world, |world, (id, node)| {
-        let change = crate::placement::PhaseChange {
-            phase: Phase::Failing,
-            reason: "exits with code 1 right after its start".to_owned(),
-            restarts: 1,
-        };
+        let change =
+            crate::placement::PhaseChange::new(Phase::Failing, "exits with code 1 right after its start", 1);
         world.does(PlacementAction::ReplicaPhases {
             node,
             changes: [(id, change)].into(),
@@ -480,11 +477,7 @@ fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
         "it goes on: the device may come back"
     );
     let id = *world.state.replicas().keys().next().unwrap();
-    let change = crate::placement::PhaseChange {
-        phase: Phase::Failing,
-        reason: String::new(),
-        restarts: 1,
-    };
+    let change = crate::placement::PhaseChange::new(Phase::Failing, "", 1);
     let world = world.does(PlacementAction::ReplicaPhases {
         node: pi(1),
         changes: [(id, change)].into(),

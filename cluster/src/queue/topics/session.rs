@@ -8,7 +8,7 @@ use std::{
     mem::take,
 };
 
-use api::{FunctionName, topic};
+use api::{FunctionName, message, topic};
 
 use super::{
     delivery::{Delivery, Message},
@@ -263,7 +263,7 @@ impl Session {
     }
 
     /// Why the messages of a function's `filter` do not arrive, if they do not.
-    pub(crate) fn problem(&self, filter: &str) -> Option<String> {
+    pub(crate) fn problem(&self, filter: &str) -> Option<api::Message> {
         let is_settling = self.record.inherited && self.unchanged_s < INHERITED_S;
         let covers = |other: &str| {
             let may_stand_in =
@@ -275,16 +275,26 @@ impl Session {
             return None;
         }
         Some(match self.refused.get(filter) {
-            Some(Refusal { is_fatal: true, .. }) => format!(
-                "the broker closes the connection when this bramble subscribes to {filter}: check the broker's log"
+            Some(Refusal { is_fatal: true, .. }) => message!(
+                "mqtt.subscription-disconnects",
+                "the broker closes the connection when this bramble subscribes to {filter}: check the broker's log",
+                filter
             ),
-            Some(_) => format!("the broker does not let this user read {filter}"),
-            None => format!("this bramble is subscribing to {filter}"),
+            Some(_) => message!(
+                "mqtt.subscription-denied",
+                "the broker does not allow this user to subscribe to {filter}",
+                filter
+            ),
+            None => message!(
+                "mqtt.subscribing",
+                "this bramble is subscribing to {filter}",
+                filter
+            ),
         })
     }
 
     /// Returns a notice if the broker's lack of subscription identifiers affects `filter`.
-    pub(crate) fn notice(&self, filter: &str) -> Option<String> {
+    pub(crate) fn notice(&self, filter: &str) -> Option<api::Message> {
         if self.record.identifiers {
             return None;
         }
@@ -294,11 +304,15 @@ impl Session {
             .collect();
         match overlapping[..] {
             _ if self.refused.contains_key(filter) => None,
-            [only] if only != filter && topic::is_shared(filter) => Some(format!(
-                "{filter} overlaps another topic, so it gets every message instead of a share: use a broker with MQTT 5"
+            [only] if only != filter && topic::is_shared(filter) => Some(message!(
+                "mqtt.overlap-unshared",
+                "{filter} overlaps another topic, so it receives every message instead of a share: use a broker that supports MQTT 5",
+                filter
             )),
-            [_, _, ..] => Some(format!(
-                "{filter} overlaps another topic and the broker denies a filter that covers both, so a message may arrive twice"
+            [_, _, ..] => Some(message!(
+                "mqtt.overlap-duplicates",
+                "{filter} overlaps another topic and the broker denies a filter that covers both, so a message may arrive twice",
+                filter
             )),
             _ => None,
         }

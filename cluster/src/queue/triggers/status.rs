@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, FunctionSpec, Timestamp, topic,
+    FunctionName, FunctionSpec, Message, MessageId, Timestamp, ToMessage, message, topic,
     v1::{DroppedRuns, Trigger},
 };
 
@@ -21,7 +21,7 @@ pub struct Memory {
     /// Whether the leader is connected to the broker.
     pub is_connected: bool,
     /// Why the last connection to the broker failed or ended.
-    pub connection_error: Option<String>,
+    pub connection_error: Option<Message>,
     pub(super) runs: BTreeMap<FunctionName, Runs>,
 }
 
@@ -39,8 +39,8 @@ pub(super) struct Runs {
 
 impl Memory {
     /// Returns the connection problem, if the broker is not connected.
-    pub fn broker_problem(&self) -> Option<String> {
-        let connecting = || "this bramble is connecting to the broker".to_owned();
+    pub fn broker_problem(&self) -> Option<Message> {
+        let connecting = || message!("mqtt.connecting", "this bramble is connecting to the broker");
         (!self.is_connected).then(|| self.connection_error.clone().unwrap_or_else(connecting))
     }
 
@@ -50,18 +50,31 @@ impl Memory {
     }
 
     /// Counts a run for which no call could be queued.
-    pub fn note_dropped(&mut self, state: &State, name: &FunctionName, now: Timestamp, reason: String) {
+    pub fn note_dropped(
+        &mut self,
+        state: &State,
+        name: &FunctionName,
+        now: Timestamp,
+        reason: impl Into<Message>,
+    ) {
+        let (reason, reason_i18n) = reason.into().into_parts();
         let dropped = &mut self.runs_mut(state, name).dropped;
         *dropped = Some(DroppedRuns {
             count: dropped.as_ref().map_or(0, |dropped| dropped.count) + 1,
             last: now.to_rfc3339(),
             reason,
-            reason_i18n: None,
+            reason_i18n,
         });
     }
 
     /// Counts a scheduled run for which no call could be queued. The schedule continues with the next run.
-    pub fn note_skipped(&mut self, state: &State, name: &FunctionName, due: Timestamp, reason: String) {
+    pub fn note_skipped(
+        &mut self,
+        state: &State,
+        name: &FunctionName,
+        due: Timestamp,
+        reason: impl Into<Message>,
+    ) {
         self.note_dropped(state, name, due, reason);
         self.runs_mut(state, name).skipped = Some(due);
     }
@@ -97,9 +110,9 @@ pub struct Clock<'a> {
 /// The parts of a status.
 #[derive(Default)]
 struct Findings {
-    by: Vec<String>,
-    problems: Vec<String>,
-    notices: Vec<String>,
+    by: Vec<Message>,
+    problems: Vec<Message>,
+    notices: Vec<Message>,
 }
 
 /// Returns the status of the function's triggers, or `None` if it has none.
@@ -109,14 +122,20 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     let mut found = Findings::default();
     let mut next = None;
     if let Some(schedule) = spec.written_schedule() {
-        found.by.push(format!("the schedule {schedule}"));
+        found.by.push(message!(
+            "triggers.by-schedule",
+            "the schedule {schedule}",
+            schedule
+        ));
     }
     if let Err(error) = spec.check_schedule() {
-        found.problems.push(error.to_string());
+        found.problems.push(error.message());
     } else if spec.has_dormant_schedule() {
-        let problem = "the schedule is off, because it was deployed without the topic cron-function before Bramble 0.7: deploy the \
-                       function again to turn it on";
-        found.problems.push(problem.to_owned());
+        let problem = message!(
+            "triggers.schedule-dormant",
+            "the schedule is disabled, because the function was deployed before Bramble 0.7 without the topic cron-function: redeploy the function to enable it"
+        );
+        found.problems.push(problem);
     }
     if let Some(schedule) = spec.schedule() {
         let (last, after) = since(state, memory, name, function, clock.now);
@@ -124,41 +143,60 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         let problem = if !schedule.needs_clock() {
             None
         } else if after.is_none() {
-            Some("the clock of the Pi that leads is not set yet: it needs the Internet for that")
+            Some(message!(
+                "triggers.clock-not-set",
+                "the leader's clock is not set yet: connect the bramble to the internet"
+            ))
         } else if next.is_none() && found.problems.is_empty() {
-            Some("the schedule never runs, because daylight saving time skips its hour: choose another hour")
+            Some(message!(
+                "triggers.hour-skipped",
+                "the schedule never runs, because daylight saving time skips its hour: choose another hour"
+            ))
         } else {
-            clock.is_restored.then_some(
-                "the leader's clock was only restored from its last shutdown, so the schedule may run at the wrong time: connect \
-                 the bramble to the Internet to set the clock",
+            clock.is_restored.then(||
+                message!("triggers.clock-restored", "the leader's clock has continued from its last shutdown, so the schedule may run at the wrong time: connect the bramble to the internet to set the clock"),
             )
         };
-        found.problems.extend(problem.map(str::to_owned));
+        found.problems.extend(problem);
     }
     found.add_topics(state, memory, spec);
     if found.by.is_empty() && found.problems.is_empty() {
         return None;
     }
     if let Some(suspension) = state.suspension(name) {
-        found.problems.push(suspension.to_string());
+        found.problems.push(suspension.message());
     }
-    let sentences = |parts: Vec<String>| (!parts.is_empty()).then(|| parts.join(". "));
     let last = state.queue().fired(name).max(runs.and_then(|runs| runs.message));
+    let (by, by_i18n) = match &found.by[..] {
+        [schedule, topics] => message!(
+            "triggers.by-both",
+            "{schedule}, and by {topics}",
+            schedule,
+            topics
+        ),
+        [one] => one.clone(),
+        _ => message!("triggers.by-cron-topic", "the cron topic"),
+    }
+    .into_parts();
+    let (problem, problem_i18n) = joined(found.problems);
+    let (notice, notice_i18n) = joined(found.notices);
     Some(Trigger {
-        by: match &found.by[..] {
-            [schedule, topics] => format!("{schedule}, and by {topics}"),
-            [one] => one.clone(),
-            _ => "the cron topic".to_owned(),
-        },
-        by_i18n: None,
+        by,
+        by_i18n,
         last: last.map(Timestamp::to_rfc3339),
         next: next.map(Timestamp::to_rfc3339),
-        problem: sentences(found.problems),
-        problem_i18n: None,
-        notice: sentences(found.notices),
-        notice_i18n: None,
+        problem,
+        problem_i18n,
+        notice,
+        notice_i18n,
         dropped: runs.and_then(|runs| runs.dropped.clone()),
     })
+}
+
+/// Joins `parts` into an optional text and its id.
+fn joined(parts: Vec<Message>) -> (Option<String>, Option<MessageId>) {
+    let (text, id) = Message::join(". ", parts).into_parts();
+    (Some(text).filter(|text| !text.is_empty()), id)
 }
 
 impl Findings {
@@ -166,25 +204,37 @@ impl Findings {
         let topics: Vec<_> = spec.topics().collect();
         // Stored topics may contain control characters, which a terminal would act on.
         let list = topics.join(", ").replace(char::is_control, "\u{FFFD}");
-        let named = match topics.len() {
-            0 => return,
-            1 => format!("topic {list}"),
-            _ => format!("topics {list}"),
-        };
-        if !topics::has_broker(state) {
-            let secret = topics::BROKER;
-            self.by.push(format!(
-                "the {named} of a connector, or of MQTT once there is the secret {secret}"
-            ));
-            let notice = "no MQTT broker is configured, so only an external connector can deliver messages";
-            self.notices.push(notice.to_owned());
+        let count = topics.len();
+        if count == 0 {
             return;
         }
-        self.by.push(format!("the MQTT {named}"));
+        if !topics::has_broker(state) {
+            self.by.push(message!(
+                "triggers.by-connector",
+                [
+                    "the topic {list} (through a connector, or through MQTT once the secret {secret} exists)",
+                    "the topics {list} (through a connector, or through MQTT once the secret {secret} exists)"
+                ],
+                count,
+                list,
+                secret = topics::BROKER
+            ));
+            self.notices.push(message!(
+                "mqtt.no-broker",
+                "no MQTT broker is configured, so only an external connector can deliver messages"
+            ));
+            return;
+        }
+        self.by.push(message!(
+            "triggers.by-mqtt",
+            ["the MQTT topic {list}", "the MQTT topics {list}"],
+            count,
+            list
+        ));
         let session = memory.session.as_ref().filter(|_| memory.is_connected);
         for filter in topics {
             if let Err(error) = topic::check(filter) {
-                self.problems.push(error.to_string());
+                self.problems.push(error.message());
             } else if let Some(session) = session {
                 self.problems.extend(session.problem(filter));
                 self.notices.extend(session.notice(filter));

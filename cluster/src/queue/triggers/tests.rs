@@ -65,7 +65,7 @@ fn clock(now: &str) -> Clock<'static> {
 
 fn shown(state: &State, now: &str) -> Option<Trigger> {
     let memory = Memory {
-        connection_error: Some("no broker".to_owned()),
+        connection_error: Some("no broker".into()),
         ..Memory::default()
     };
     trigger(state, &memory, &name("bell"), clock(now))

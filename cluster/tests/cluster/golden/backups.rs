@@ -98,11 +98,11 @@ fn backups_are_written_as_they_always_were() {
     let set = Action::Settings(SettingsAction::SetStickBackups {
         sticks: Some(sticks()),
     });
-    let note = Action::Backup(BackupAction::NoteBackup {
-        text: "The USB stick in pi-3b-plus-7f2a can be taken out.".to_owned(),
-        node: Some(id()),
-        saved: true,
-    });
+    let note = Action::Backup(BackupAction::note(
+        "The USB stick in pi-3b-plus-7f2a can be taken out.",
+        Some(id()),
+        true,
+    ));
     let restore = Action::Backup(BackupAction::Restore {
         revision: Revision(42),
         items: items(),

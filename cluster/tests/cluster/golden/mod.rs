@@ -109,11 +109,7 @@ fn assign(version: u64, place: u32, drain: &[u64]) -> Action {
 }
 
 fn phases() -> Action {
-    let change = |phase, reason: &str| PhaseChange {
-        phase,
-        reason: reason.to_owned(),
-        restarts: 1,
-    };
+    let change = |phase, reason: &str| PhaseChange::new(phase, reason, 1);
     Action::Placement(PlacementAction::ReplicaPhases {
         node: id(),
         changes: BTreeMap::from([
@@ -197,11 +193,7 @@ fn actions() -> Vec<(&'static str, Action)> {
         ("replica-phases", phases()),
         (
             "scale-function",
-            Action::Placement(PlacementAction::ScaleFunction {
-                name: name(),
-                replicas: 3,
-                reason: String::new(),
-            }),
+            Action::Placement(PlacementAction::scale(name(), 3, "")),
         ),
         ("put-image-facts", image_facts()),
         ("pin-image", pin_image(5, None)),
@@ -329,9 +321,9 @@ fn later_actions() -> Vec<(&'static str, Action)> {
         ),
         (
             "note-attempt",
-            Action::Node(NodeAction::NoteAttempt {
-                text: "Somebody at 192.168.1.66 was not let in: the join key is another.".to_owned(),
-            }),
+            Action::Node(NodeAction::note_attempt(
+                "Somebody at 192.168.1.66 was not let in: the join key is another.",
+            )),
         ),
         (
             "set-controller",
@@ -421,11 +413,7 @@ fn ended() -> (State, Action) {
 
 /// Calls that run later.
 fn queueing() -> Vec<(&'static str, Action)> {
-    let call = |id: &str| QueuedCall {
-        id: id.to_owned(),
-        function: name(),
-        failed: None,
-    };
+    let call = |id: &str| QueuedCall::new(id.to_owned(), name());
     let queue = Action::Queue(QueueAction::QueueCalls {
         file: "000102030405060708090a0b0c0d0e0f".to_owned(),
         bytes: 300,
@@ -435,6 +423,7 @@ fn queueing() -> Vec<(&'static str, Action)> {
     let settle = Action::Queue(QueueAction::SettleCalls {
         done: [0].into(),
         failed: [(1, "it failed once".to_owned()), (2, "it failed once".to_owned())].into(),
+        failed_i18n: BTreeMap::new(),
     });
     let retry = Action::Queue(QueueAction::RetryCalls { calls: [2].into() });
     vec![
@@ -581,6 +570,7 @@ fn every_command_is_written_as_it_always_was() {
         scaled_by_load: true,
         replicas: 4,
         reason: "10 requests in flight, 3 for each replica".to_owned(),
+        reason_i18n: None,
     });
     let others = [
         ("dissolve", dissolve),

@@ -16,10 +16,7 @@ fn changes() -> [(&'static str, UpdateChange); 4] {
         number: 1,
         node: id(),
     };
-    let stop = UpdateChange::Stop {
-        number: 1,
-        reason: "pi-4b-0001 went back to 0.5.0".to_owned(),
-    };
+    let stop = UpdateChange::stop(1, "pi-4b-0001 went back to 0.5.0");
     let address = UpdateChange::SetAddress {
         address: Some("https://example.org/bramble.update".to_owned()),
     };

@@ -113,7 +113,9 @@ fn a_bramble_in_use_is_changed_only_after_its_people_know_what_happens() {
         question(&changes),
         "This bramble is in use. Restoring adds 2 settings, and changes and removes nothing."
     );
-    changes.kept = (0..14).map(|number| format!("the user {number}")).collect();
+    changes.kept = (0..14)
+        .map(|number| format!("the user {number}").into())
+        .collect();
     let asked = question(&changes);
     assert!(asked.ends_with("the user 11 and 2 more."), "{asked}");
 }

@@ -105,12 +105,12 @@ impl Client<'_> {
             with_session(queue, |session, _| session.disconnected(ended.is_err()));
             let mut memory = queue.triggers();
             if let Err(reason) = &ended {
-                if memory.connection_error.as_ref() != Some(reason) {
+                if memory.connection_error.as_deref() != Some(reason) {
                     warn!(reason, "no messages from the MQTT broker");
                 }
                 pause = RETRY;
             }
-            memory.connection_error = ended.err();
+            memory.connection_error = ended.err().map(Into::into);
         }
     }
 
@@ -283,8 +283,8 @@ async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
                 is_set: true,
                 broker: Some(broker.place()),
                 is_connected: is_wanted && problem.is_none(),
-                problem,
-                problem_i18n: None,
+                problem_i18n: problem.as_ref().and_then(|problem| problem.id().cloned()),
+                problem: problem.map(String::from),
             }
         }
         Err(problem) => Mqtt {

@@ -42,11 +42,10 @@ impl Bramble {
         let mut calls = Vec::new();
         for _ in 0..self.world.within(1..5) {
             self.queued += 1;
-            calls.push(QueuedCall {
-                id: format!("call {}", self.queued),
-                function: name(self.world.luck.u16(0..QUEUED)),
-                failed: None,
-            });
+            calls.push(QueuedCall::new(
+                format!("call {}", self.queued),
+                name(self.world.luck.u16(0..QUEUED)),
+            ));
         }
         let action = Action::Queue(QueueAction::QueueCalls {
             file: format!("{:032x}", self.queued),

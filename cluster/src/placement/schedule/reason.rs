@@ -1,0 +1,218 @@
+//! The reasons why a node cannot take a replica.
+
+use std::fmt;
+
+use api::{Cpu, Devices, Memory, Message, Platform, ToMessage, message, node::EngineKind};
+
+/// Why a node cannot take a replica. Its message follows the node's name and a colon.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// It does not report to the leader.
+    OutOfReach,
+    /// It was admitted, and has not reported yet.
+    Joining,
+    /// It is cordoned.
+    Cordoned,
+    /// It was ordered to shut down or reboot.
+    SwitchedOff,
+    /// It runs only built-in functions.
+    BuiltInOnly {
+        /// Its engine.
+        engine: EngineKind,
+        /// The requested image.
+        image: String,
+    },
+    /// Its program is older than what the function needs: source code in place of an image, or rules for its network.
+    Outdated {
+        /// Version of its program.
+        version: String,
+    },
+    /// It cannot run the image's platforms.
+    Platform {
+        /// The best platform that the node runs, if it reports any.
+        node: Option<Platform>,
+        /// The image's platforms.
+        image: Vec<Platform>,
+    },
+    /// Its memory pages are too large for the image's program.
+    PageSize {
+        /// The node's page size, in bytes.
+        node: u32,
+        /// The largest page size that the program supports, in bytes.
+        image: u32,
+    },
+    /// The image has not been looked up yet.
+    ImageUnknown,
+    /// The image was not found.
+    NoImage(Message),
+    /// It does not satisfy a constraint.
+    Constraint(String),
+    /// It lacks devices that the function requests.
+    NoDevices {
+        /// Its engine.
+        engine: EngineKind,
+        /// The missing devices.
+        lacking: Devices,
+    },
+    /// No admin has permitted functions to use the requested devices there.
+    DevicesNotAllowed {
+        /// The node's name, for the command that permits it.
+        node: String,
+        /// The devices that are not permitted.
+        refused: Devices,
+        /// All devices that would have to be permitted.
+        wanted: Devices,
+    },
+    /// Not enough memory is left.
+    Memory {
+        /// The request of one replica.
+        wanted: Memory,
+        /// The node's unrequested memory.
+        free: Memory,
+        /// The node's memory for replicas.
+        of: Memory,
+    },
+    /// Not enough CPU is left.
+    Cpu {
+        /// The request of one replica.
+        wanted: Cpu,
+        /// The node's unrequested CPU.
+        free: Cpu,
+        /// The node's CPU for replicas.
+        of: Cpu,
+    },
+    /// Its programs use more memory than they should.
+    ShortOfMemory,
+    /// Nothing can be written to its card any more.
+    CardFailed,
+}
+
+impl Reason {
+    /// Whether the node lacks only room that other replicas have.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Memory { wanted, of, .. } => wanted <= of,
+            Self::Cpu { wanted, of, .. } => wanted <= of,
+            _ => false,
+        }
+    }
+}
+
+impl ToMessage for Reason {
+    fn message(&self) -> Message {
+        match self {
+            Self::OutOfReach => message!("placement.node-offline", "unplugged or unreachable"),
+            Self::Joining => message!("placement.node-joining", "admitted, but not online yet"),
+            Self::Cordoned => message!("placement.node-cordoned", "cordoned"),
+            Self::SwitchedOff => message!(
+                "placement.node-switched-off",
+                "switched off or about to shut down"
+            ),
+            Self::BuiltInOnly { engine, image } => message!(
+                "placement.built-in-only",
+                "its engine ({engine}) runs only built-in functions, not {image}; install Docker on it, or use a built-in image (bramble/…)",
+                engine,
+                image
+            ),
+            Self::Outdated { version } => message!(
+                "placement.node-outdated",
+                "it runs Bramble {version}, which is too old for this function; update it",
+                version
+            ),
+            Self::Platform { node, image } => wrong_platform(node.as_ref(), image),
+            Self::PageSize { node, image } => message!(
+                "placement.page-size",
+                "it uses {node} KiB memory pages, but the image's program is linked for {image} KiB; link the program with -z max-page-size=65536, or boot the node with a kernel that uses smaller pages (kernel=kernel8.img in config.txt)",
+                node = node / 1024,
+                image = image / 1024
+            ),
+            Self::ImageUnknown => message!("placement.image-unknown", "waiting for the image to be found"),
+            Self::NoImage(problem) => problem.clone(),
+            Self::Constraint(constraint) => message!(
+                "placement.constraint-unmet",
+                "it does not match the constraint {constraint}",
+                constraint
+            ),
+            Self::NoDevices {
+                engine: EngineKind::Process,
+                lacking,
+            } => message!(
+                "placement.devices-need-docker",
+                "the function needs {devices}, but this node's engine (process) does not support devices; install Docker on it",
+                devices = lacking
+            ),
+            Self::NoDevices { lacking, .. } => message!(
+                "placement.devices-missing",
+                "it has no {devices}, which the function needs",
+                devices = lacking
+            ),
+            Self::DevicesNotAllowed {
+                node,
+                refused,
+                wanted,
+            } => message!(
+                "placement.devices-not-allowed",
+                "functions are not allowed to use {devices} on it; an admin can allow this with `bramble nodes devices {node} --allow {wanted}`",
+                devices = refused,
+                node,
+                wanted = wanted.typed()
+            ),
+            Self::Memory { wanted, free, of } => message!(
+                "placement.not-enough-memory",
+                "not enough memory ({wanted} requested, {free} of {total} free)",
+                wanted,
+                free,
+                total = of
+            ),
+            Self::Cpu { wanted, free, of } => message!(
+                "placement.not-enough-cpu",
+                "not enough CPU ({wanted} requested, {free} of {total} free)",
+                wanted,
+                free,
+                total = of
+            ),
+            Self::ShortOfMemory => message!(
+                "placement.low-on-memory",
+                "it is low on memory and accepts no new replicas until some is freed"
+            ),
+            Self::CardFailed => message!(
+                "placement.card-failed",
+                "its SD card is no longer writable; reboot it, and replace the card if that does not help"
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message())
+    }
+}
+
+/// Returns the message of [`Reason::Platform`].
+fn wrong_platform(node: Option<&Platform>, image: &[Platform]) -> Message {
+    let supported = image
+        .iter()
+        .map(Platform::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
+    match node {
+        Some(platform) if matches!(platform.architecture(), "arm" | "386") => message!(
+            "placement.wrong-platform-32-bit",
+            "this 32-bit Pi needs {platform}, but the image is built for {supported}",
+            platform,
+            supported
+        ),
+        Some(platform) => message!(
+            "placement.wrong-platform",
+            "this Pi needs {platform}, but the image is built for {supported}",
+            platform,
+            supported
+        ),
+        None => message!(
+            "placement.no-containers",
+            "it cannot run containers; the image is built for {supported}",
+            supported
+        ),
+    }
+}

@@ -1,0 +1,52 @@
+//! Limits the size of the message ids in the state.
+//!
+//! An id repeats the variable parts of its text, such as a replica's last output. Ids serve only for translation: releases drop
+//! them, so no decision may depend on one.
+
+use api::{Message, MessageId, message::Argument};
+
+/// The maximum size of a stored id, in bytes. Text with a larger id is shown in English.
+const MAX_BYTES: usize = 1536;
+
+/// The size that is counted for the JSON around each value. It also keeps the nesting depth within what a snapshot can hold.
+const OVERHEAD: usize = 32;
+
+/// Splits `message` into the two fields that the state stores. An id that is too large is dropped.
+pub(crate) fn stored(message: Message) -> (String, Option<MessageId>) {
+    let (text, id) = message.into_parts();
+    (text, id.filter(|id| size(id) <= MAX_BYTES))
+}
+
+fn size(id: &MessageId) -> usize {
+    let args = id
+        .args
+        .iter()
+        .map(|(name, value)| name.len() + argument_size(value));
+    OVERHEAD + id.id.len() + args.sum::<usize>()
+}
+
+fn argument_size(argument: &Argument) -> usize {
+    match argument {
+        Argument::Text(text) => OVERHEAD + text.len(),
+        Argument::List(items) => OVERHEAD + items.iter().map(argument_size).sum::<usize>(),
+        Argument::Message(id) => size(id),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::message;
+
+    use super::*;
+
+    #[test]
+    fn a_large_or_deeply_nested_id_is_dropped_and_the_text_stays() {
+        let wrapped = |inner: Message| message!("e.wrapped", "{inner}", inner);
+        let long = "x".repeat(MAX_BYTES);
+        let deep = (0..50).fold(Message::from("x"), |inner, _| wrapped(inner));
+
+        assert!(stored(wrapped("x".repeat(1000).into())).1.is_some());
+        assert_eq!(stored(wrapped(long.as_str().into())), (long, None));
+        assert_eq!(stored(deep), ("x".to_owned(), None));
+    }
+}
