@@ -239,11 +239,9 @@ impl Updates {
         let mut heard = channels.notice.clone();
         heard.mark_unchanged();
         while !self.0.has_proved.load(SeqCst) {
-            // Every response from the leader changes the notice.
-            _ = heard.changed().await;
-            sleep(STEADY).await;
-            heard.mark_unchanged();
-            _ = heard.changed().await;
+            if !stays_in_contact(&mut heard).await {
+                return;
+            }
             let has_engine = channels.report.borrow().replicas.is_some();
             if !has_engine {
                 continue;
@@ -376,9 +374,37 @@ impl Updates {
     }
 }
 
+/// Waits for two responses from the leader, at least [`STEADY`] apart. Returns false if the agent stops first.
+async fn stays_in_contact<T>(responses: &mut watch::Receiver<T>) -> bool {
+    if responses.changed().await.is_err() {
+        return false;
+    }
+    sleep(STEADY).await;
+    responses.mark_unchanged();
+    responses.changed().await.is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stopping_the_agent_does_not_count_as_a_response_from_the_leader() {
+        for responds_again in [true, false] {
+            let (leader, mut responses) = watch::channel(());
+            let respond = async move {
+                leader.send_replace(());
+                sleep(STEADY * 2).await;
+                if responds_again {
+                    leader.send_replace(());
+                }
+            };
+
+            let (in_contact, ()) = tokio::join!(stays_in_contact(&mut responses), respond);
+
+            assert_eq!(in_contact, responds_again);
+        }
+    }
 
     #[test]
     fn a_version_that_has_proved_itself_is_reported_in_the_next_bramble_too() {
