@@ -36,7 +36,7 @@ impl NoController<'_> {
     /// Why nothing can be changed.
     pub(crate) fn why(&self) -> Message {
         let status = match self.standstill() {
-            Some(standstill) => standstill.to_string().into(),
+            Some(standstill) => standstill.message(),
             None => message!(
                 "nodes.no-controller-responding",
                 "No controller is responding at the moment. Functions keep running."
