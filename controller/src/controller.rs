@@ -4,7 +4,9 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use api::{Generation, NodeId, join::BrambleId, sync::RejectedPeer, text::metrics::Metrics, v1};
+use api::{
+    Generation, Message, NodeId, ToMessage, join::BrambleId, sync::RejectedPeer, text::metrics::Metrics, v1,
+};
 use axum::{Router, body::Body, response::Response};
 use cluster::{Recovery, State};
 use http::{Request, StatusCode};
@@ -144,9 +146,9 @@ impl Controller {
     }
 
     /// Explains why changes are impossible, if the bramble has lost its quorum.
-    pub fn standstill(&self) -> Option<String> {
+    pub fn standstill(&self) -> Option<Message> {
         let noticed = self.bramble().standstill.noticed();
-        noticed.map(|noticed| noticed.standstill.to_string())
+        noticed.map(|noticed| noticed.standstill.message())
     }
 }
 
@@ -252,7 +254,7 @@ impl Controller {
         from: Visitor,
         code: &str,
         password: &str,
-    ) -> Result<(), (StatusCode, String)> {
+    ) -> Result<(), (StatusCode, Message)> {
         let result = set_admin_password(
             self.bramble(),
             &self.features.access.limiter,
@@ -261,9 +263,7 @@ impl Controller {
             password,
         )
         .await;
-        result
-            .map_err(ApiError::into_parts)
-            .map_err(|(status, message)| (status, message.into()))
+        result.map_err(ApiError::into_parts)
     }
 
     /// Checks the code of the projector's read-only link.

@@ -1,6 +1,7 @@
 //! The errors that stop a controller.
 
-use raft::{InitializeError, OpenError, ProposeError};
+use api::{Message, message, text::with_causes};
+use raft::{InitializeError, OpenError, ProposeError, log::StoreError};
 
 use crate::{access::auth::PasswordError, leader::VaultError};
 
@@ -8,19 +9,19 @@ use crate::{access::auth::PasswordError, leader::VaultError};
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// The log or a snapshot cannot be opened.
-    #[error("failed to open the stored state of the bramble")]
+    #[error("failed to open the bramble's stored state")]
     Open(#[from] OpenError),
     /// It cannot initialise the log as the first member.
-    #[error("failed to begin the bramble's log")]
+    #[error("failed to initialise the bramble's log")]
     Initialize(#[from] InitializeError),
     /// The key for secrets cannot be created.
-    #[error("failed to make the bramble's key")]
+    #[error("failed to create the bramble's key")]
     Vault(#[from] VaultError),
     /// The first commands were not accepted.
     #[error("failed to found the bramble")]
     Found(#[from] ProposeError),
     /// The admin's password cannot be hashed.
-    #[error("failed to set the admin's password")]
+    #[error("failed to set the admin password")]
     Password(#[from] PasswordError),
     /// The leader sent what only a newer version of this program understands.
     #[error("{0}")]
@@ -31,6 +32,22 @@ pub enum ControllerError {
 }
 
 impl ControllerError {
+    /// Returns this error with its causes. The message has an id if a stored file is damaged or missing.
+    pub fn reason(&self) -> Message {
+        match self {
+            Self::Open(OpenError::Store {
+                dir,
+                source: source @ (StoreError::Damaged { .. } | StoreError::Missing { .. }),
+            }) => message!(
+                "leader.state-damaged",
+                "the state stored in `{dir}` cannot be opened: {source}",
+                dir,
+                source
+            ),
+            _ => with_causes(self).into(),
+        }
+    }
+
     /// Whether the disk has lost data that the controller had stored.
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Open(OpenError::Store { source, .. }) if source.is_damage())

@@ -87,7 +87,7 @@ pub(crate) async fn choose(
     {
         Ok(()) => return session::open(&visit, "admin".to_owned(), form.password, START).await,
         Err((status @ StatusCode::FORBIDDEN, _)) => (status, visit.frame().t("welcome.wrong_code").into()),
-        Err((status, error)) => (status, Message::from(error).sentence()),
+        Err((status, error)) => (status, error.sentence()),
     };
     ask(status, &visit, form.code, Some(problem))
 }

@@ -142,7 +142,7 @@ impl Visit {
 
     /// Returns the reason why nothing can be changed, if the bramble has no leader.
     pub(crate) fn standstill(&self) -> Option<Message> {
-        self.controller.standstill().map(Message::from)
+        self.controller.standstill()
     }
 
     /// Sets the namespace that the page belongs to.

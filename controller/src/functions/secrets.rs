@@ -11,7 +11,7 @@ use cluster::functions::secrets::granted;
 use http::StatusCode;
 
 use crate::{
-    http::NodeRequest,
+    http::{ApiError, NodeRequest},
     leader::{Bramble, Vault},
 };
 
@@ -28,7 +28,7 @@ pub(super) async fn serve((bramble, vault): (Bramble, Vault), request: NodeReque
         let version = state.secret(&name).map(|secret| secret.version);
         let value = match vault.open(&state, &name) {
             Ok(value) => value,
-            Err(error) => return (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response(),
+            Err(error) => return ApiError::from(error).into_response(),
         };
         if let (Some(version), Some(value)) = (version, value) {
             let value = SecretBytes(value.to_vec());

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use api::store::{Catalogue, Store};
+use api::{
+    message,
+    store::{Catalogue, Store},
+};
 use axum::{
     Json,
     extract::{Path, State},
@@ -11,7 +14,7 @@ use axum::{
 use http::{HeaderMap, StatusCode, header};
 
 use super::Functions;
-use crate::http::{Allow, Route, Tag, base_url, get};
+use crate::http::{Allow, PlainText, Route, Tag, base_url, get};
 
 pub(super) fn routes() -> Vec<Route<Functions>> {
     vec![
@@ -51,6 +54,10 @@ async fn icon(State(catalogue): State<Arc<Catalogue>>, Path(file): Path<String>)
             ];
             (headers, icon.to_owned()).into_response()
         }
-        None => (StatusCode::NOT_FOUND, "the store has no such picture\n").into_response(),
+        None => (
+            StatusCode::NOT_FOUND,
+            PlainText::line(message!("functions.icon-not-found", "icon not found")),
+        )
+            .into_response(),
     }
 }

@@ -83,7 +83,7 @@ async fn list(headers: HeaderMap) -> Response {
 
 async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
     if query.is_none_or(|query| !query.contains("service=git-upload-pack")) {
-        let words = "this repository can only be read, with `git clone`\n";
+        let words = "this repository is read-only: use `git clone`\n";
         return (StatusCode::FORBIDDEN, words).into_response();
     }
     let refs = advertisement(&REPOSITORY.commit, speaks_version_2(&headers));
@@ -97,7 +97,7 @@ async fn fetch(headers: HeaderMap, body: Bytes) -> Response {
     let mut unpacked = Vec::new();
     let mut packed = GzDecoder::new(&*body).take(MAX_REQUEST_BYTES);
     if is_packed && packed.read_to_end(&mut unpacked).is_err() {
-        return (StatusCode::BAD_REQUEST, "the request is damaged\n").into_response();
+        return (StatusCode::BAD_REQUEST, "the request body is not valid gzip\n").into_response();
     }
     let request = if is_packed { &*unpacked } else { &*body };
     let found = upload(&REPOSITORY, speaks_version_2(&headers), request);

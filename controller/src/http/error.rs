@@ -7,6 +7,8 @@ use axum::{
 };
 use http::{HeaderValue, StatusCode, header};
 
+use super::PlainText;
+
 /// An error response with a plain-text body. The message's id, if it has one, is sent in a header.
 #[derive(Debug)]
 pub(crate) struct ApiError {
@@ -66,15 +68,10 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let (text, id) = self.message.into_parts();
-        let mut response = (self.status, text).into_response();
-        let headers = response.headers_mut();
-        if let Some(id) = id.and_then(|id| HeaderValue::try_from(id.to_header()?).ok()) {
-            headers.insert(api::message::HEADER, id);
-        }
+        let mut response = (self.status, PlainText(self.message)).into_response();
         if self.asks_for_credentials {
             let realm = HeaderValue::from_static("Basic realm=\"Restricted\"");
-            headers.insert(header::WWW_AUTHENTICATE, realm);
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, realm);
         }
         response
     }

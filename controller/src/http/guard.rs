@@ -1,5 +1,6 @@
 //! Authenticates requests and checks the route's permission before its handler runs.
 
+use api::ToMessage;
 use axum::{
     Json,
     extract::{Request, State},
@@ -104,6 +105,6 @@ fn check_role(auth: &impl Authenticator, allow: Allow, user: &str) -> Result<(),
 
 impl From<Denied> for ApiError {
     fn from(denied: Denied) -> Self {
-        Self::forbidden(denied.to_string())
+        Self::forbidden(denied.message())
     }
 }

@@ -15,7 +15,9 @@ mod node_port;
 mod openapi;
 mod request;
 mod route;
+mod text;
 
+use api::message;
 use axum::{Router, middleware::map_response, response::Redirect};
 use http::StatusCode;
 
@@ -26,6 +28,7 @@ pub(crate) use node_port::{NodeRequest, NodeRoute, dispatch};
 pub(crate) use openapi::Tag;
 pub(crate) use request::{base_url, read_json, read_openfaas_json};
 pub(crate) use route::{Route, bind, delete, get, post, provides, put};
+pub(crate) use text::PlainText;
 
 /// Adds the routes that belong to no feature, including the OpenAPI document that describes them all.
 pub(crate) fn with_common_routes(mut routes: Vec<Route>) -> Vec<Route> {
@@ -44,8 +47,12 @@ pub(crate) fn router(routes: Vec<Route>, auth: &impl Authenticator, portal: Rout
     let api = routes
         .into_iter()
         .fold(Router::new(), |router, route| route.add_to(router, auth));
-    api.merge(portal)
-        .fallback(|| async { (StatusCode::NOT_FOUND, "there is nothing here\n") })
+    api.merge(portal).fallback(|| async {
+        (
+            StatusCode::NOT_FOUND,
+            PlainText::line(message!("http.nothing-here", "there is nothing at this address")),
+        )
+    })
 }
 
 /// Adds the headers that every response needs. Apply this after all other layers.

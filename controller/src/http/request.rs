@@ -1,6 +1,6 @@
 //! Reads the JSON body and the base URL of a request.
 
-use api::any_case;
+use api::{any_case, message};
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
 
@@ -8,14 +8,24 @@ use super::ApiError;
 
 /// Reads the body of a request.
 pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    any_case::from_slice(body)
-        .map_err(|error| ApiError::bad_request(format!("the body cannot be read: {error}")))
+    any_case::from_slice(body).map_err(|error| {
+        ApiError::bad_request(message!(
+            "http.body-invalid",
+            "invalid request body: {error}",
+            error
+        ))
+    })
 }
 
 /// Parses a body as JSON whatever its content type, because clients do not agree on one.
 pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
-    any_case::from_slice(body)
-        .map_err(|error| ApiError::bad_request(format!("failed to unmarshal request: {error}")))
+    any_case::from_slice(body).map_err(|error| {
+        ApiError::bad_request(message!(
+            "http.unmarshal-failed",
+            "failed to unmarshal request: {error}",
+            error
+        ))
+    })
 }
 
 /// The base URL for a request without a `Host` header.

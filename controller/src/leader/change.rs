@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Revision, v1::UpdatePhase};
+use api::{Revision, message, v1::UpdatePhase};
 use cluster::{
     AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, QueueAction, Refusal, State,
     access::permissions,
@@ -54,9 +54,10 @@ impl Bramble {
         let before = self.state();
         check_controllers(&before, &action)?;
         if action.needs_version_2() && !self.all_controllers_have(Release::V0_7) {
-            return Err(ApiError::unavailable(
-                "shares and schedules without a topic cannot be saved during an update: try again when it has finished",
-            ));
+            return Err(ApiError::unavailable(message!(
+                "leader.update-in-progress",
+                "shares, and schedules without a topic, cannot be saved during an update: try again when it has finished"
+            )));
         }
         let removes_functions = matches!(
             action,
@@ -114,18 +115,26 @@ pub(crate) fn delete_calls(done: BTreeSet<u64>) -> Action {
 /// Explains why a change failed. If this node's card is the cause, the message includes the node's `name`, because the user may
 /// be connected to another node.
 fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiError {
-    let (status, words) = match error {
+    let (status, message) = match error {
         ProposeError::Full => (
             StatusCode::INSUFFICIENT_STORAGE,
-            "is full: remove functions or images that nobody needs, then try again",
+            message!(
+                "leader.card-full",
+                "the card in {name} is full: remove unused functions or images, then try again",
+                name
+            ),
         ),
         ProposeError::Unconfirmed if card_stalls => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "does not answer, so it is not known whether the change was made. Functions go on. If this lasts, replace the card",
+            message!(
+                "leader.card-stalled",
+                "the card in {name} is not responding, so the change may or may not have been saved. Functions keep running. If this continues, replace the card",
+                name
+            ),
         ),
         error => return error.into(),
     };
-    ApiError::with_status(status, format!("the card of {name} {words}"))
+    ApiError::with_status(status, message)
 }
 
 /// Refuses what controllers of earlier versions could not read.
@@ -136,7 +145,11 @@ fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
         // Not 409, which would suggest a concurrent change.
         false => Err(ApiError::with_status(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("this cannot be saved before these controllers are updated: {outdated}"),
+            message!(
+                "leader.controllers-outdated",
+                "this change cannot be saved until these controllers are updated: {outdated}",
+                outdated
+            ),
         )),
     }
 }
@@ -153,12 +166,17 @@ mod tests {
         let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
         let (status, words) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);
-        assert!(words.starts_with("the card of window is full"), "{words}");
+        assert!(words.starts_with("the card in window is full"), "{words}");
         let (status, words) = explain(ProposeError::Unconfirmed, true);
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(words.starts_with("the card of window does not answer"), "{words}");
+        assert!(
+            words.starts_with("the card in window is not responding"),
+            "{words}"
+        );
         let (_, words) = explain(ProposeError::Unconfirmed, false);
         assert!(words.starts_with("too few controllers"), "{words}");
+        let id = serde_json::to_value(words.id()).unwrap();
+        assert_eq!(id["args"]["error"]["id"], "leader.unconfirmed");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Chooses the status codes for changes that were refused or could not be committed.
 
+use api::{ToMessage, message};
 use cluster::{Refusal, access::shares::Exhausted, state::outcome::Stale};
 use http::StatusCode;
 use raft::ProposeError;
@@ -41,24 +42,24 @@ impl From<Refusal> for ApiError {
                 StatusCode::CONFLICT
             }
         };
-        Self::with_status(status, refusal.to_string())
+        Self::with_status(status, refusal.message())
     }
 }
 
 impl From<Exhausted> for ApiError {
     fn from(exhausted: Exhausted) -> Self {
-        Self::with_status(StatusCode::INSUFFICIENT_STORAGE, exhausted.to_string())
+        Self::with_status(StatusCode::INSUFFICIENT_STORAGE, exhausted.message())
     }
 }
 
 impl From<ProposeError> for ApiError {
     fn from(error: ProposeError) -> Self {
         if matches!(error, ProposeError::Full) {
-            return Self::with_status(StatusCode::INSUFFICIENT_STORAGE, error.to_string());
+            return Self::with_status(StatusCode::INSUFFICIENT_STORAGE, error.message());
         }
         Self::with_status(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("{error}; try again in a moment"),
+            message!("leader.try-again", "{error}; try again in a moment", error),
         )
     }
 }

@@ -1,6 +1,6 @@
 //! Reports the current leader to clients, and passes calls from other controllers to Raft.
 
-use api::v1;
+use api::{ToMessage, v1};
 use axum::{
     Json,
     body::{Body, Bytes},
@@ -35,7 +35,7 @@ async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Er
             let reason = bramble
                 .standstill
                 .noticed()
-                .map(|noticed| noticed.standstill.to_string());
+                .map(|noticed| noticed.standstill.message());
             Err(reason.map_or_else(no_leader, ApiError::unavailable).into())
         }
     }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use transport::{Client, Peer};
 
 use super::{Bramble, Vault};
-use crate::http::NodeRequest;
+use crate::http::{ApiError, NodeRequest};
 
 /// Pause before other controllers are asked for the key again.
 const AGAIN: Duration = Duration::from_millis(250);
@@ -41,7 +41,7 @@ pub(super) async fn hand_over(
     }
     match vault.hand_over(&state) {
         Ok(key) => encode(&key).into_response(),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response(),
+        Err(error) => ApiError::from(error).into_response(),
     }
 }
 

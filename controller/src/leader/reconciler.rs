@@ -41,7 +41,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         let term = leading_term(&leadership);
         if term != led_in_term {
             if term.is_some() {
-                info!(term, "leads the bramble");
+                info!(term, "became the leader");
                 bramble.reset_memory();
             }
             led_in_term = term;

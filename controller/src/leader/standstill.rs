@@ -118,7 +118,7 @@ impl StandstillMonitor {
             if last.is_some() != noticed.is_some() {
                 match &noticed {
                     Some(noticed) => warn!("{}", noticed.standstill),
-                    None => info!("the bramble can be changed again"),
+                    None => info!("the bramble accepts changes again"),
                 }
             }
             let has_changed = *last != noticed;

@@ -1,6 +1,6 @@
 //! Streams uploads, such as image archives and update files, to a node without storing them on the way.
 
-use api::NodeId;
+use api::{Message, MessageId, NodeId, message};
 use axum::body::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
 use http::{Request, StatusCode, header};
@@ -42,8 +42,14 @@ pub(crate) async fn ask_node(
     let address = bramble.state().node(node).map(|node| node.facts.address);
     let lost = || {
         let name = bramble.state().node_name(node);
-        let words = format!("the connection to {name} broke; try again");
-        ApiError::with_status(StatusCode::BAD_GATEWAY, words)
+        ApiError::with_status(
+            StatusCode::BAD_GATEWAY,
+            message!(
+                "leader.connection-lost",
+                "the connection to {name} was lost; try again",
+                name
+            ),
+        )
     };
     let peer = Peer {
         id: node,
@@ -58,9 +64,13 @@ pub(crate) async fn ask_node(
     let bytes = bytes.to_bytes();
     match parts.status.is_success() {
         true => Ok(bytes),
-        false => Err(ApiError::with_status(
-            parts.status,
-            String::from_utf8_lossy(&bytes).into_owned(),
-        )),
+        false => {
+            let id = parts
+                .headers
+                .get(message::HEADER)
+                .and_then(|id| MessageId::from_header(id.as_bytes()));
+            let error = Message::from_parts(String::from_utf8_lossy(&bytes), id);
+            Err(ApiError::with_status(parts.status, error))
+        }
     }
 }

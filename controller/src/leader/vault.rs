@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex};
 
 use api::{
-    NodeId,
+    Message, NodeId, ToMessage, message,
     secrets::{KeyAnswer, SecretBytes},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
@@ -26,16 +26,33 @@ const AUTHORITY_PURPOSE: &str = "the authority of this bramble";
 
 /// Why sealing or opening failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum VaultError {
     /// The state holds no key for this controller.
-    #[error("this controller has not received the bramble's key yet; try again in a moment")]
     NoKey,
     /// It was sealed with another key or for another name, or is corrupt.
-    #[error("the stored value cannot be decrypted with this bramble's key")]
     Sealed,
     /// The system provides no random numbers.
-    #[error("the system provides no random numbers")]
     Random,
+}
+
+impl ToMessage for VaultError {
+    fn message(&self) -> Message {
+        match self {
+            Self::NoKey => message!(
+                "secrets.key-not-received",
+                "this controller has not received the bramble's key yet; try again in a moment"
+            ),
+            Self::Sealed => message!(
+                "secrets.decryption-failed",
+                "the stored value cannot be decrypted with this bramble's key"
+            ),
+            Self::Random => message!(
+                "secrets.random-unavailable",
+                "the system's random number generator is unavailable"
+            ),
+        }
+    }
 }
 
 /// Seals and opens secrets. Clones share the opened key.
@@ -211,7 +228,7 @@ fn open(key: &LessSafeKey, sealed: &Sealed, purpose: &str) -> Result<Zeroizing<V
 
 impl From<VaultError> for ApiError {
     fn from(error: VaultError) -> Self {
-        Self::unavailable(error.to_string())
+        Self::unavailable(error.message())
     }
 }
 

@@ -6,7 +6,7 @@ mod known;
 
 use std::{io, sync::Arc, time::Duration};
 
-use api::Timestamp;
+use api::{Message, Timestamp, message};
 use rustls::{CertificateError, ClientConfig, crypto::ring, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -58,34 +58,52 @@ pub(crate) async fn connect_at(
 }
 
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = |_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer"));
+    let late = |_| {
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            message!("outbound.no-response", "no response"),
+        ))
+    };
     timeout(LIMIT, step).await.unwrap_or_else(late)
 }
 
 /// Explains `error` to users without knowledge of networks.
-pub(crate) fn in_words(error: &io::Error) -> String {
+pub(crate) fn in_words(error: &io::Error) -> Message {
+    if let Some(message) = error.get_ref().and_then(|error| error.downcast_ref::<Message>()) {
+        return message.clone();
+    }
     let text = error.to_string();
     if text.contains("failed to lookup address") {
-        return "its name is not found; is this bramble on the Internet?".to_owned();
+        return message!(
+            "outbound.host-not-found",
+            "the host name was not found; is this bramble connected to the Internet?"
+        );
     }
     match refused_certificate(error) {
         // Those that people make for themselves are often unusual in other ways, too.
         Some(CertificateError::UnknownIssuer | CertificateError::Other(_)) => {
-            "nobody who is known here vouches for its certificate".to_owned()
+            message!(
+                "outbound.certificate-untrusted",
+                "its certificate is not signed by a trusted certificate authority"
+            )
         }
         Some(CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }) => {
-            "its certificate was issued for another name or address".to_owned()
+            message!(
+                "outbound.certificate-wrong-name",
+                "its certificate was issued for another name or address"
+            )
         }
         Some(
             CertificateError::ExpiredContext { time, .. } | CertificateError::NotValidYetContext { time, .. },
         ) => {
             let time = Timestamp::from_millis(time.as_secs().saturating_mul(1000)).to_rfc3339();
-            format!(
-                "its certificate is not valid at {time}, which the clock of this Pi shows; if that is wrong, the Pi needs \
-                 the Internet to set it"
+            message!(
+                "outbound.certificate-wrong-time",
+                "its certificate is not valid at {time}, the time on this Pi's clock; if the clock is wrong, connect the Pi to the Internet to set it",
+                time
             )
         }
-        _ => text,
+        _ => text.into(),
     }
 }
 
@@ -104,7 +122,10 @@ fn tls_config(trust: &Trust) -> io::Result<Arc<ClientConfig>> {
         .map_err(io::Error::other)?;
     let config = match trust {
         Trust::System => {
-            let words = "this node has no CA certificates: install the package ca-certificates";
+            let words = message!(
+                "outbound.no-ca-certificates",
+                "this node has no CA certificates: install the package ca-certificates"
+            );
             let roots = system_roots().ok_or_else(|| io::Error::other(words))?;
             config.with_root_certificates(roots).with_no_client_auth()
         }

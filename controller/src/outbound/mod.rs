@@ -6,6 +6,7 @@ pub(crate) mod connection;
 
 use std::{net::SocketAddr, time::Duration};
 
+use api::Message;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
@@ -32,7 +33,7 @@ pub(crate) struct HttpResponse {
 #[derive(Debug)]
 pub(crate) enum FetchError {
     /// The host cannot be reached, with a short reason.
-    Unreachable(String),
+    Unreachable(Message),
     /// The response exceeds the limit.
     TooLong,
 }
@@ -49,7 +50,7 @@ pub(crate) async fn fetch(
         if error.is::<http_body_util::LengthLimitError>() {
             FetchError::TooLong
         } else {
-            FetchError::Unreachable(error.to_string())
+            FetchError::Unreachable(error.to_string().into())
         }
     })?;
     Ok(HttpResponse {
@@ -135,7 +136,7 @@ async fn send(
     let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
     let stream = connect_at(addresses, host_and_port(uri).0, trust).await;
     let stream = stream.map_err(|error| FetchError::Unreachable(in_words(&error)))?;
-    let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string());
+    let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string().into());
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(unreachable)?;
@@ -147,7 +148,7 @@ async fn send(
         .uri(path)
         .header(header::USER_AGENT, concat!("bramble/", env!("CARGO_PKG_VERSION")))
         .body(Full::new(body))
-        .map_err(|error| FetchError::Unreachable(error.to_string()))?;
+        .map_err(|error| FetchError::Unreachable(error.to_string().into()))?;
     request.headers_mut().extend(headers);
     address_to(uri, request.headers_mut());
     sender.send_request(request).await.map_err(unreachable)

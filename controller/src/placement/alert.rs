@@ -1,6 +1,6 @@
 //! Scales functions on alerts, for users who bring an Alertmanager from OpenFaaS.
 
-use api::FunctionName;
+use api::{FunctionName, Message, message};
 use axum::{Extension, body::Bytes, extract::State};
 use cluster::{
     Action, PlacementAction,
@@ -53,21 +53,30 @@ async fn alert(
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    let Alerts { alerts } = serde_json::from_slice(&body)
-        .map_err(|_| ApiError::bad_request("Unable to parse alert, bad format."))?;
+    let Alerts { alerts } = serde_json::from_slice(&body).map_err(|_| {
+        ApiError::bad_request(message!(
+            "placement.alert-invalid",
+            "Unable to parse alert, bad format."
+        ))
+    })?;
     let mut statuses = Vec::new();
     let mut messages = Vec::new();
     for (number, alert) in alerts.iter().enumerate() {
         if let Err(error) = scale(&bramble, &user, alert).await {
             let (status, message) = error.into_parts();
             statuses.push(status);
-            messages.push(format!("[{number}] {message}"));
+            messages.push(message!(
+                "placement.alert-failed",
+                "[{number}] {reason}",
+                number,
+                reason = message
+            ));
         }
     }
     // A 5xx takes precedence over a refusal, because it makes Alertmanager try again.
     match statuses.into_iter().max() {
         None => Ok(StatusCode::OK),
-        Some(status) => Err(ApiError::with_status(status, messages.join("\n"))),
+        Some(status) => Err(ApiError::with_status(status, Message::join("\n", messages))),
     }
 }
 

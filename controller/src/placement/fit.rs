@@ -2,6 +2,7 @@
 
 use api::{
     fit::{Fit, FitQuestion, MAX_FUNCTIONS},
+    message,
     stack::{MAX_STACK_BYTES, StackListing},
 };
 use axum::{
@@ -42,7 +43,11 @@ async fn fit(
 ) -> Result<Json<Vec<Fit>>, V1Error> {
     let question: FitQuestion = read_json(&body)?;
     if question.functions.len() > MAX_FUNCTIONS {
-        let words = format!("ask about {MAX_FUNCTIONS} functions at most");
+        let words = message!(
+            "placement.too-many-to-check",
+            "too many functions: at most {limit} can be checked at once",
+            limit = MAX_FUNCTIONS
+        );
         return Err(ApiError::bad_request(words).into());
     }
     let state = bramble.state();
@@ -58,7 +63,11 @@ async fn fit(
 async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>, V1Error> {
     let file = body.map_err(|error| {
         let kib = MAX_STACK_BYTES / 1024;
-        let words = format!("the file did not arrive whole: a stack file may have {kib} KiB at most");
+        let words = message!(
+            "placement.stack-upload-failed",
+            "the stack file is incomplete or larger than {kib} KiB",
+            kib
+        );
         ApiError::with_status(error.status(), words)
     })?;
     let listing = spawn_blocking(move || StackListing::of(&file)).await;

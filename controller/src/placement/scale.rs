@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use api::{openfaas::ScaleServiceRequest, spec::MAX_REPLICAS};
+use api::{Message, message, openfaas::ScaleServiceRequest, spec::MAX_REPLICAS};
 use axum::{
     Extension,
     body::Bytes,
@@ -13,7 +13,7 @@ use http::StatusCode;
 
 use crate::{
     functions::openfaas::{NamespaceQuery, existing_name, namespace},
-    http::{ApiError, Route, SignedIn, Tag, post, read_openfaas_json},
+    http::{ApiError, PlainText, Route, SignedIn, Tag, post, read_openfaas_json},
     leader::Bramble,
 };
 
@@ -36,7 +36,7 @@ async fn scale(
     Path(name): Path<String>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
-) -> Result<(StatusCode, String), ApiError> {
+) -> Result<(StatusCode, PlainText), ApiError> {
     let request: ScaleServiceRequest = read_openfaas_json(&body)?;
     let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
     let name = existing_name(&name, namespace)?;
@@ -44,7 +44,11 @@ async fn scale(
         .ok()
         .filter(|replicas| *replicas <= MAX_REPLICAS)
         .ok_or_else(|| {
-            ApiError::bad_request(format!("replicas must be a number from 0 to {MAX_REPLICAS}"))
+            ApiError::bad_request(message!(
+                "placement.replicas-out-of-range",
+                "replicas must be a number from 0 to {limit}",
+                limit = MAX_REPLICAS
+            ))
         })?;
     let action = PlacementAction::scale(name.clone(), replicas, "");
     bramble.change(&who.user, action).await?;
@@ -52,22 +56,20 @@ async fn scale(
     let words = state
         .function(&name)
         .and_then(|function| held(function, replicas));
-    Ok((StatusCode::ACCEPTED, words.unwrap_or_default()))
+    Ok((StatusCode::ACCEPTED, PlainText(words.unwrap_or_default())))
 }
 
 /// The message if a label keeps `function` at another number of replicas than requested.
-fn held(function: &Function, asked: u32) -> Option<String> {
+fn held(function: &Function, asked: u32) -> Option<Message> {
     let (spec, wanted) = (&function.spec, function.wanted);
-    let (which, bound) = match asked.cmp(&wanted) {
-        Ordering::Greater => ("max", spec.scale_max()),
-        Ordering::Less => ("min", spec.scale_min()),
+    let (label, bound) = match asked.cmp(&wanted) {
+        Ordering::Greater => ("com.openfaas.scale.max", spec.scale_max()),
+        Ordering::Less => ("com.openfaas.scale.min", spec.scale_min()),
         Ordering::Equal => return None,
     };
     (bound == Some(wanted)).then(|| {
         let name = spec.name.name();
-        format!(
-            "{name} is scaled to {wanted}, not {asked}: its label com.openfaas.scale.{which} is {wanted}. Deploy {name} with another value to change that."
-        )
+        message!("placement.scale-limited", "{name} was scaled to {wanted} instead of {asked} because its label {label} is {wanted}. To change the limit, deploy {name} with a different value.", name, wanted, asked, label)
     })
 }
 
@@ -103,7 +105,11 @@ mod tests {
     #[test]
     fn the_label_that_holds_a_function_is_named() {
         let words = held(&function(4), 10).unwrap();
-        assert!(words.starts_with("env is scaled to 4, not 10: its label com.openfaas.scale.max is 4."));
+        assert!(
+            words.starts_with(
+                "env was scaled to 4 instead of 10 because its label com.openfaas.scale.max is 4."
+            )
+        );
         assert!(held(&function(2), 1).unwrap().contains("com.openfaas.scale.min"));
         assert_eq!(held(&function(3), 3), None);
         assert_eq!(held(&function(3), 4), None, "somebody else was quicker");

@@ -1,6 +1,6 @@
 //! Configures when idle functions sleep if their labels do not specify it.
 
-use api::v1;
+use api::{message, v1};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     SettingsAction,
@@ -35,9 +35,10 @@ async fn change(
 ) -> Result<StatusCode, V1Error> {
     let v1::Sleep { after_seconds } = read_json(&body)?;
     if after_seconds == Some(0) {
-        return Err(ApiError::bad_request(
-            "after_seconds must be 1 or more, or absent so that only functions with a label for it sleep",
-        )
+        return Err(ApiError::bad_request(message!(
+            "placement.sleep-time-zero",
+            "after_seconds must be at least 1; omit it to let only functions with a sleep label sleep"
+        ))
         .into());
     }
     let after_s = after_seconds;

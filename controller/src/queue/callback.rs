@@ -193,7 +193,7 @@ impl Queue {
         };
         answer.map(|answer| answer.status()).map_err(|error| {
             Failure::Temporary(match error {
-                FetchError::Unreachable(reason) => reason,
+                FetchError::Unreachable(reason) => reason.into(),
                 FetchError::TooLong => "its answer is too long".to_owned(),
             })
         })

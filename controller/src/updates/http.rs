@@ -200,7 +200,7 @@ async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
         let answer = timeout(PATIENCE, open(&Method::GET, &uri, HeaderMap::new(), Bytes::new())).await;
         let answer = answer.map_err(|_| failed("no answer within a minute".to_owned()))?;
         let answer = answer.map_err(|error| match error {
-            FetchError::Unreachable(reason) => failed(reason),
+            FetchError::Unreachable(reason) => failed(reason.into()),
             FetchError::TooLong => failed("its answer is too long".to_owned()),
         })?;
         if answer.status().is_success() {

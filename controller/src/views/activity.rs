@@ -21,7 +21,7 @@ const EVENTS_SHOWN: usize = 50;
 /// The query of `/api/v1/activity`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct ActivityQuery {
-    /// Most events in the answer.
+    /// The maximum number of events to return. The default is 50.
     limit: Option<usize>,
 }
 

@@ -4,6 +4,7 @@
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
+use api::{ToMessage, message};
 use axum::{
     Extension,
     extract::{Path, State},
@@ -86,8 +87,14 @@ async fn show_to_guest(
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     check_show_code(&bramble, &live, from, &code).map_err(|status| {
         let words = match status {
-            StatusCode::TOO_MANY_REQUESTS => "too many wrong codes came from your address: wait a minute",
-            _ => "this link is wrong, or was withdrawn: ask for a new one",
+            StatusCode::TOO_MANY_REQUESTS => message!(
+                "views.too-many-codes",
+                "too many incorrect codes were entered from your address: wait a minute"
+            ),
+            _ => message!(
+                "views.link-invalid",
+                "this link is invalid or has been revoked: ask for a new one"
+            ),
         };
         ApiError::with_status(status, words)
     })?;
@@ -119,7 +126,10 @@ fn follow(
     allowed: impl Future<Output = ()> + Send + 'static,
 ) -> Result<Response, V1Error> {
     let listener = live.listen(page).ok_or_else(|| {
-        let words = "too many pages are open on this bramble: close some, or wait until others do";
+        let words = message!(
+            "views.too-many-pages",
+            "too many pages are open on this bramble: close some, or try again later"
+        );
         ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, words)
     })?;
     let clock = bramble.clock;
@@ -170,7 +180,8 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
                 changed.ok()?;
                 let noticed = standstill.borrow_and_update();
                 let said = noticed.as_ref().map(|noticed| {
-                    json!({"words": noticed.standstill.to_string(), "seconds": noticed.age(clock.now()).as_secs()})
+                    let (words, id) = noticed.standstill.message().into_parts();
+                    json!({"words": words, "words_i18n": id, "seconds": noticed.age(clock.now()).as_secs()})
                 });
                 return Some(Event::default().event("standstill").data(json!(said).to_string()));
             }

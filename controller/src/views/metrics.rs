@@ -59,7 +59,7 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
     out.begin(
         name,
         "gauge",
-        "The number of queued calls, those that were given up among them.",
+        "The number of queued calls, including dead letters.",
     );
     for (is_failed, word) in [(false, "waiting"), (true, "failed")] {
         let calls = state
@@ -86,7 +86,7 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
     let bytes = |bytes: u64| bytes as f64;
     each(
         "bramble_node_memory_available_bytes",
-        "Memory that could still be used.",
+        "Available memory.",
         &|node| node.memory_available_bytes.map(bytes),
     );
     each(
@@ -94,18 +94,20 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
         "Free space on the card.",
         &|node| node.disk_free_bytes.map(bytes),
     );
-    each(
-        "bramble_node_load1",
-        "Runnable processes on average over a minute.",
-        &|node| node.load,
-    );
+    each("bramble_node_load1", "The one-minute load average.", &|node| {
+        node.load
+    });
     each(
         "bramble_node_temperature_celsius",
-        "Temperature of the processor.",
+        "The CPU temperature.",
         &|node| node.temperature_c,
     );
     let name = "bramble_raft_term";
-    out.begin(name, "gauge", "The Raft term: it grows with every election.");
+    out.begin(
+        name,
+        "gauge",
+        "The Raft term, which increases with every election.",
+    );
     out.sample(name, &[], bramble.raft.leadership().borrow().term);
 }
 
@@ -129,13 +131,13 @@ fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics)
     of_replicas(
         "pod_cpu_usage_seconds_total",
         "counter",
-        "Processor time that the replica has used since its start.",
+        "CPU time used by the replica since it started.",
         &|usage| Duration::from_millis(usage.cpu_time_ms).as_secs_f64(),
     );
     of_replicas(
         "pod_memory_working_set_bytes",
         "gauge",
-        "Memory that the replica uses.",
+        "Memory used by the replica.",
         &|usage| usage.memory.bytes() as f64,
     );
     let mut of_functions = |name: &str, help: &str, value: &dyn Fn(Used) -> f64| {
@@ -147,27 +149,27 @@ fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics)
     };
     of_functions(
         "bramble_function_cpu_seconds_total",
-        "Processor time that the function has used since this leader began.",
+        "CPU time used by the function since this leader was elected.",
         &|used| used.cpu_time.as_secs_f64(),
     );
     of_functions(
         "bramble_function_memory_gigabyte_seconds_total",
-        "Memory times seconds that the function has used since this leader began.",
+        "Gigabyte-seconds of memory used by the function since this leader was elected.",
         &|used| used.gigabyte_seconds,
     );
 }
 
-/// One group of Prometheus's HTTP service discovery.
+/// A target group for Prometheus HTTP service discovery.
 #[derive(Debug, Serialize, JsonSchema)]
 struct TargetGroup {
-    /// Address and port.
+    /// The address and port of the node's metrics endpoint.
     targets: [String; 1],
     labels: Labels,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
 struct Labels {
-    /// In place of the address.
+    /// The node's name, which Prometheus shows instead of the address.
     instance: String,
 }
 

@@ -12,7 +12,7 @@ use http::StatusCode;
 
 use crate::{
     access::auth::Auth,
-    http::{NodeRequest, NodeRoute, Route, bind, provides},
+    http::{NodeRequest, NodeRoute, PlainText, Route, bind, provides},
     leader::Bramble,
     nodes::WaitingNodes,
 };
@@ -73,6 +73,6 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, now, wall));
     problem.map_or_else(
         || StatusCode::NO_CONTENT.into_response(),
-        |problem| String::from(problem).into_response(),
+        |problem| PlainText(problem).into_response(),
     )
 }

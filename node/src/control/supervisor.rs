@@ -177,7 +177,13 @@ impl ControllerSupervisor {
         };
         let (warning, pause) = match renewed {
             Some(Ok(true)) => (warnings::fetches(), Duration::ZERO),
-            Some(Ok(false)) => (warnings::lost(&reason, &self.config.dir), AGAIN),
+            Some(Ok(false)) => {
+                let damage = error.downcast_ref().map(ControllerError::reason);
+                (
+                    warnings::lost(&damage.unwrap_or_default(), &self.config.dir),
+                    AGAIN,
+                )
+            }
             Some(Err(error)) => (warnings::stopped(&format!("{reason}; {error:#}")), AGAIN),
             None if is(ControllerError::is_outdated) => (warnings::outdated(), AFTER_UPDATE),
             None => (warnings::stopped(&reason), AGAIN),

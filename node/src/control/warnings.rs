@@ -62,7 +62,7 @@ pub(crate) fn no_leader(directory: &Path) -> Warning {
 }
 
 /// The local copy is damaged, and this was the only voting controller. Another node may still have a copy.
-pub(crate) fn lost(reason: &str, directory: &Path) -> Warning {
+pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
     warning(
         LOST,
         Severity::Serious,

@@ -106,7 +106,7 @@ impl<S: Subscriber> Layer<S> for Journal {
         seen.note(&line);
         let number = |name| fields[name].parse().unwrap();
         match message.as_str() {
-            "leads the bramble" => seen.leads(number("term")),
+            "became the leader" => seen.leads(number("term")),
             "applied entries" => seen.applies(number("index"), (number("term"), number("checksum"))),
             _ => {}
         }

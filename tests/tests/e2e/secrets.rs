@@ -134,7 +134,7 @@ fn secrets_are_managed_as_clients_expect() {
             "POST",
             r#"{"name":"registry","value":"{\"auths\":{\"ghcr.io\":{}},\"credsStore\":\"desktop\"}"}"#,
             400,
-            "holds no password",
+            "contains no password",
         ),
         ("POST", r#"{"name":"bad","rawValue":"***"}"#, 400, "base64"),
         ("POST", r#"{"value":"x"}"#, 400, "name"),

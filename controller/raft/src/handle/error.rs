@@ -1,6 +1,6 @@
 //! Errors of the replicated state, with messages for users.
 
-use api::{NodeId, versioned::DecodeError};
+use api::{Message, NodeId, ToMessage, message, versioned::DecodeError};
 
 use crate::{log::StoreError, network::AskError};
 
@@ -18,7 +18,7 @@ pub enum OpenError {
     },
     /// Invalid timings: the heartbeat must be shorter than the election timeouts, and the shortest election timeout
     /// shorter than the longest.
-    #[error("heartbeat and election timeouts do not fit together")]
+    #[error("the heartbeat and election timeouts are inconsistent")]
     Timings(#[source] openraft::ConfigError),
     /// Raft does not start from the stored data.
     #[error("failed to start from the stored state: {reason}")]
@@ -30,15 +30,13 @@ pub enum OpenError {
 
 /// Why a command has no outcome.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ProposeError {
     /// This controller's disk is full; the command was not accepted, because it would add to that.
-    #[error("the card of this Pi is full: remove functions or images that nobody needs, then try again")]
     Full,
     /// There is no leader; the command was not accepted.
-    #[error("no controller leads at the moment: they are electing one, or too few of them are reachable")]
     NoLeader,
     /// The leader does not answer. Whether the command was applied is unknown.
-    #[error("the leading controller does not answer; whether the change was made is not known")]
     Unreachable {
         /// The leader.
         leader: NodeId,
@@ -48,21 +46,47 @@ pub enum ProposeError {
     },
     /// The command was accepted, but no majority confirmed it in time, or the leadership changed meanwhile. Whether
     /// it was or will be applied is unknown.
-    #[error("too few controllers confirmed the change in time; whether it was made is not known")]
     Unconfirmed,
     /// This controller has stopped and has to be started again; mostly because its disk failed.
-    #[error("this controller has stopped: {reason}")]
     Fatal {
         /// Why it stopped.
         reason: String,
     },
 }
 
+impl ToMessage for ProposeError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Full => message!(
+                "leader.own-card-full",
+                "this Pi's card is full: remove unused functions or images, then try again"
+            ),
+            Self::NoLeader => message!(
+                "leader.not-elected",
+                "there is no leader: an election is in progress, or too few controllers are reachable"
+            ),
+            Self::Unreachable { .. } => message!(
+                "leader.not-responding",
+                "the leader is not responding, so the change may or may not have been saved"
+            ),
+            Self::Unconfirmed => message!(
+                "leader.unconfirmed",
+                "too few controllers confirmed the change in time, so it may or may not have been saved"
+            ),
+            Self::Fatal { reason } => message!(
+                "leader.controller-stopped",
+                "this controller has stopped: {reason}",
+                reason
+            ),
+        }
+    }
+}
+
 /// Why the first members cannot be set.
 #[derive(Debug, thiserror::Error)]
 pub enum InitializeError {
     /// A controller can only initialise a membership that includes itself.
-    #[error("this controller is not among the first members")]
+    #[error("this controller is not one of the initial members")]
     NotAMember,
     /// This controller has stopped; see [`ProposeError::Fatal`].
     #[error("this controller has stopped: {reason}")]
@@ -79,7 +103,7 @@ pub enum CallError {
     #[error("this controller knows no call `{0}`: update it")]
     Unknown(String),
     /// The body is corrupt or of another version.
-    #[error("the body of call `{rpc}` cannot be read")]
+    #[error("failed to read the body of call `{rpc}`")]
     Unreadable {
         /// The call.
         rpc: &'static str,
@@ -88,7 +112,7 @@ pub enum CallError {
         source: DecodeError,
     },
     /// A piece lies outside its content, or the content is larger than any that a controller sends.
-    #[error("the piece does not fit the size of its content")]
+    #[error("the piece does not match the size of its content")]
     BadPiece,
     /// A piece comes from a former leader.
     #[error("another leader has been elected")]
@@ -97,13 +121,15 @@ pub enum CallError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
-    #[error("this controller has a new log and takes no part in elections before it has everything")]
+    #[error("this controller has a new log and does not vote until it has caught up")]
     Learns,
     /// The caller or this controller missed that the bramble was recovered without it.
-    #[error("the bramble was recovered without one of these two controllers, which has to begin anew")]
+    #[error(
+        "the bramble was recovered without one of these two controllers, which must discard its state and rejoin"
+    )]
     Recovered,
     /// The caller is not a controller, or is acting on behalf of another one.
-    #[error("node {from} may not make the call `{rpc}`")]
+    #[error("node {from} is not allowed to make the call `{rpc}`")]
     NotYours {
         /// The caller.
         from: NodeId,

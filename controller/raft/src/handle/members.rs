@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use api::NodeId;
+use api::{Message, NodeId, ToMessage, message};
 use cluster::nodes::autopilot::{Membership, MembershipStep, Position};
 use openraft::{
     ChangeMembers, Instant as _,
@@ -33,28 +33,50 @@ const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
 
 /// Why a membership change failed, or is unconfirmed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum MembersError {
     /// Only the leader changes the membership.
-    #[error("this controller does not lead")]
     NotLeader,
     /// One change at a time: another one is under way, or this leader is new and has not committed anything yet.
-    #[error("another change of the controllers is under way")]
     Underway,
     /// The change is not possible: there would be no voter left, or a new voter was no learner before.
-    #[error("this change of the controllers is not possible: {reason}")]
     Refused {
         /// Raft's reason.
         reason: String,
     },
     /// No majority confirmed the change in time, so it may or may not take effect. Check [`RaftHandle::members`].
-    #[error("too few controllers confirmed the change in time; whether it was made is not known")]
     Unconfirmed,
     /// This controller has stopped and has to be started again.
-    #[error("this controller has stopped: {reason}")]
     Fatal {
         /// Why it stopped.
         reason: String,
     },
+}
+
+impl ToMessage for MembersError {
+    fn message(&self) -> Message {
+        match self {
+            Self::NotLeader => message!("leader.not-this-controller", "this controller is not the leader"),
+            Self::Underway => message!(
+                "leader.membership-changing",
+                "another change to the controllers is in progress"
+            ),
+            Self::Refused { reason } => message!(
+                "leader.membership-refused",
+                "the controllers cannot be changed in this way: {reason}",
+                reason
+            ),
+            Self::Unconfirmed => message!(
+                "leader.unconfirmed",
+                "too few controllers confirmed the change in time, so it may or may not have been saved"
+            ),
+            Self::Fatal { reason } => message!(
+                "leader.controller-stopped",
+                "this controller has stopped: {reason}",
+                reason
+            ),
+        }
+    }
 }
 
 impl<M: Machine> RaftHandle<M> {

@@ -114,7 +114,7 @@ fn open_store<M: Machine>(disk: Arc<dyn Disk>, bell: LogNewsSender) -> Result<St
         tracing::info!(
             file = cut.file,
             offset = cut.offset,
-            "removed a write that a stop had cut short"
+            "discarded an incomplete write from before the last shutdown"
         );
     }
     let machine = MachineStore::open(disk, &opened)?;

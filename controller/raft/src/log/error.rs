@@ -2,18 +2,15 @@
 
 use std::io;
 
-use api::versioned::DecodeError;
-
-/// The remedy for a store that has lost data.
-const CURE: &str = "where no other controller can send a whole copy, restore a backup of this directory";
+use api::{Message, ToMessage, message, versioned::DecodeError};
 
 /// Why a store cannot be opened or written.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum StoreError {
     /// The disk reported an error. Fatal while running: the kernel never writes again what it dropped after a failed
     /// sync, so a retry could acknowledge lost data. The log has to be opened again, which finds what is really
     /// there.
-    #[error("failed to {action} `{file}`")]
     Disk {
         /// The operation that failed: "sync".
         action: &'static str,
@@ -24,10 +21,8 @@ pub enum StoreError {
         source: io::Error,
     },
     /// An earlier write failed; see [`StoreError::Disk`].
-    #[error("an earlier write to the log failed, so it takes no more")]
     Stopped,
     /// Bytes that were durable on the disk are not what was written.
-    #[error("`{file}` is damaged at byte {offset}, where it was whole once: {CURE}")]
     Damaged {
         /// The damaged file.
         file: String,
@@ -35,13 +30,11 @@ pub enum StoreError {
         offset: usize,
     },
     /// A required file does not exist.
-    #[error("`{file}` is missing: {CURE}")]
     Missing {
         /// The missing file.
         file: String,
     },
     /// Intact, but not understood: written by a newer version of this program.
-    #[error("failed to read byte {offset} of `{file}`")]
     Unreadable {
         /// The file.
         file: String,
@@ -52,11 +45,44 @@ pub enum StoreError {
         source: DecodeError,
     },
     /// Another process has the store open.
-    #[error("another process already runs on `{dir}`")]
     InUse {
         /// The store's directory.
         dir: String,
     },
+}
+
+impl ToMessage for StoreError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Disk { action, file, .. } => format!("failed to {action} `{file}`").into(),
+            Self::Stopped => message!(
+                "leader.log-stopped",
+                "the log no longer accepts writes because an earlier write failed"
+            ),
+            Self::Damaged { file, offset } => message!(
+                "leader.file-damaged",
+                "`{file}` is damaged at byte {offset}: if no other controller has an intact copy, restore a backup of this directory",
+                file,
+                offset
+            ),
+            Self::Missing { file } => message!(
+                "leader.file-missing",
+                "`{file}` is missing: if no other controller has an intact copy, restore a backup of this directory",
+                file
+            ),
+            Self::Unreadable { file, offset, .. } => message!(
+                "leader.file-unreadable",
+                "failed to read byte {offset} of `{file}`",
+                offset,
+                file
+            ),
+            Self::InUse { dir } => message!(
+                "leader.directory-in-use",
+                "another process is already using `{dir}`",
+                dir
+            ),
+        }
+    }
 }
 
 impl StoreError {

@@ -125,7 +125,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         for damaged in snapshots.list()?.into_iter().filter(|next| *next > kept) {
             tracing::warn!(
                 file = file_name(damaged),
-                "removed a damaged snapshot; an older one and the log replace it"
+                "removed a damaged snapshot; using an older snapshot and the log instead"
             );
             snapshots.remove(&file_name(damaged))?;
         }

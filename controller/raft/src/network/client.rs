@@ -128,7 +128,7 @@ pub enum AskError {
         source: io::Error,
     },
     /// No answer in time.
-    #[error("controller {peer} did not answer within {patience:?}")]
+    #[error("controller {peer} did not respond within {patience:?}")]
     Silent {
         /// The peer.
         peer: NodeId,
@@ -136,7 +136,7 @@ pub enum AskError {
         patience: Duration,
     },
     /// The answer is corrupt or of another version.
-    #[error("the answer of controller {peer} cannot be read")]
+    #[error("failed to read the response from controller {peer}")]
     Unreadable {
         /// The peer.
         peer: NodeId,

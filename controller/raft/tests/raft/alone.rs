@@ -85,7 +85,7 @@ async fn without_members_there_is_no_leader_and_the_error_says_so() {
         .unwrap();
     let error = raft.propose(tell(1)).await.unwrap_err();
     assert!(matches!(error, ProposeError::NoLeader));
-    assert!(error.to_string().starts_with("no controller leads at the moment"));
+    assert!(error.to_string().starts_with("there is no leader"));
 }
 
 #[tokio::test]

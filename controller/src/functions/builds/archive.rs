@@ -12,15 +12,16 @@ use std::{
 };
 
 use api::{
-    Platform, any_case,
+    Message, Platform, ToMessage, any_case,
     images::{Reference, built_in},
+    message,
     text::{self, ignored::Ignored},
 };
 use bytes::Bytes;
 use serde::Deserialize;
 use tar::{Archive, Builder, EntryType, Header};
 
-use super::{NO_SECRETS, dockerfile::Dockerfile};
+use super::{dockerfile::Dockerfile, no_secrets};
 
 /// Length of a tar's blocks: the content of each file is filled up to whole ones.
 const BLOCK: [u8; 512] = [0; 512];
@@ -65,25 +66,37 @@ impl BuildRequest {
     ///
     /// # Errors
     /// A message that explains the problem to the sender.
-    pub(super) fn read(archive: &Bytes) -> Result<Self, String> {
+    pub(super) fn read(archive: &Bytes) -> Result<Self, Message> {
         let (config, mut files) = unpack(archive)?;
-        let config: Config = any_case::from_slice(&config)
-            .map_err(|error| format!("com.openfaas.docker.config cannot be read: {error}"))?;
+        let config: Config = any_case::from_slice(&config).map_err(|error| {
+            message!(
+                "builds.config-invalid",
+                "invalid com.openfaas.docker.config: {error}",
+                error
+            )
+        })?;
         let image = config
             .image
             .parse::<Reference>()
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| error.message())?;
         let image = image.to_string();
         if built_in(&image).is_some() {
-            return Err(format!(
-                "{image} is the name of a built-in function, which nodes make themselves; give the image another name"
+            return Err(message!(
+                "builds.name-reserved",
+                "{image} is reserved for a built-in function; choose another name for the image",
+                image
             ));
         }
         let content = |name: &str| {
             let file = files.iter().find(|file| file.path == name);
             file.map(|file| text::decode(&file.content).0)
         };
-        let dockerfile = content("Dockerfile").ok_or("the function's folder has no Dockerfile")?;
+        let dockerfile = content("Dockerfile").ok_or_else(|| {
+            message!(
+                "builds.dockerfile-missing",
+                "the function's folder has no Dockerfile"
+            )
+        })?;
         let dockerfile = Dockerfile::read(&dockerfile)?;
         let ignored = Ignored::read(&content(".dockerignore").unwrap_or_default());
         files.retain(|file| file.path == "Dockerfile" || !ignored.has(&file.path));
@@ -92,26 +105,40 @@ impl BuildRequest {
             image,
             args: config.build_args.unwrap_or_default(),
             platforms: wanted(&platforms)?,
-            context: pack(files, &dockerfile)
-                .map_err(|error| format!("the function's folder cannot be packed: {error}"))?,
+            context: pack(files, &dockerfile).map_err(|error| {
+                message!(
+                    "builds.packing-failed",
+                    "failed to pack the function's folder: {error}",
+                    error
+                )
+            })?,
             dockerfile,
         })
     }
 }
 
 /// Returns the platforms that the user chose. `linux/amd64` alone means none, because it is the default of `faas-cli`.
-fn wanted(platforms: &[String]) -> Result<BTreeSet<Platform>, String> {
+fn wanted(platforms: &[String]) -> Result<BTreeSet<Platform>, Message> {
     let platforms = platforms.iter().map(|text| text.trim());
     let platforms: Vec<&str> = platforms.filter(|text| !text.is_empty()).collect();
     match platforms.as_slice() {
         ["linux/amd64"] => Ok(BTreeSet::new()),
-        platforms => platforms.iter().map(|text| text.parse()).collect(),
+        platforms => platforms
+            .iter()
+            .map(|text| text.parse().map_err(Message::from))
+            .collect(),
     }
 }
 
 /// The configuration, and the files of the context.
-fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), String> {
-    let damaged = |error: io::Error| format!("the build request is not a whole tar archive: {error}");
+fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
+    let damaged = |error: io::Error| {
+        message!(
+            "builds.archive-invalid",
+            "the build request is not a complete tar archive: {error}",
+            error
+        )
+    };
     let (mut config, mut files) = (None, Vec::new());
     for entry in Archive::new(&archive[..]).entries().map_err(damaged)? {
         let entry = entry.map_err(damaged)?;
@@ -123,7 +150,7 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), String> {
                 config = Some(content);
                 continue;
             }
-            "com.openfaas.secrets" => return Err(NO_SECRETS.to_owned()),
+            "com.openfaas.secrets" => return Err(no_secrets()),
             _ => {}
         }
         let Some(path) = path.strip_prefix("context/") else {
@@ -151,7 +178,12 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), String> {
             content,
         });
     }
-    let config = config.ok_or("the build request has no com.openfaas.docker.config")?;
+    let config = config.ok_or_else(|| {
+        message!(
+            "builds.config-missing",
+            "the build request does not contain com.openfaas.docker.config"
+        )
+    })?;
     Ok((config, files))
 }
 
@@ -162,14 +194,18 @@ fn content(archive: &Bytes, at: u64, size: u64) -> Option<Bytes> {
 }
 
 /// A path without superfluous parts. On Windows, `faas-cli` writes it with backslashes.
-fn clean(path: &[u8]) -> Result<String, String> {
+fn clean(path: &[u8]) -> Result<String, Message> {
     let path = String::from_utf8_lossy(path).replace('\\', "/");
     let parts: Vec<&str> = path
         .split('/')
         .filter(|part| !matches!(*part, "" | "."))
         .collect();
     match parts.contains(&"..") {
-        true => Err(format!("{path} leads out of the function's folder")),
+        true => Err(message!(
+            "builds.path-outside",
+            "{path} is outside the function's folder",
+            path
+        )),
         false => Ok(parts.join("/")),
     }
 }
@@ -232,7 +268,7 @@ mod tests {
         archive.into_inner().unwrap().into()
     }
 
-    fn refused(files: &[(&str, &str)]) -> String {
+    fn refused(files: &[(&str, &str)]) -> Message {
         BuildRequest::read(&archive(files)).unwrap_err()
     }
 
@@ -315,7 +351,7 @@ mod tests {
         assert!(refused(&[dockerfile]).contains("com.openfaas.docker.config"));
         assert!(refused(&[config]).contains("Dockerfile"));
         assert!(refused(&[config, dockerfile, ("com.openfaas.secrets", "x")]).contains("secrets"));
-        assert!(refused(&[config, dockerfile, ("context/../x", "x")]).contains("leads out"));
+        assert!(refused(&[config, dockerfile, ("context/../x", "x")]).contains("is outside"));
         let named = |name: &str| {
             let config = format!(r#"{{"image":"{name}"}}"#);
             refused(&[("com.openfaas.docker.config", &config), dockerfile])

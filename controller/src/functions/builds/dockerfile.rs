@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use api::{Platform, images::Reference};
+use api::{Message, Platform, images::Reference, message};
 
 use super::{
     directories::{Directories, EMPTY_STAGE, User, is_numeric},
@@ -65,11 +65,12 @@ impl Dockerfile {
     ///
     /// # Errors
     /// A message with the line that needs BuildKit and a suggested fix.
-    pub(super) fn read(text: &str) -> Result<Self, String> {
+    pub(super) fn read(text: &str) -> Result<Self, Message> {
         if text.len() > MAX_BYTES {
-            return Err(format!(
-                "the Dockerfile is larger than {} KB: move data into separate files and COPY them",
-                MAX_BYTES >> 10
+            return Err(message!(
+                "builds.dockerfile-too-large",
+                "the Dockerfile is larger than {size} KB: move data into separate files and COPY them",
+                size = MAX_BYTES >> 10
             ));
         }
         let instructions = instructions(text)?;
@@ -218,7 +219,7 @@ struct Instruction {
 }
 
 /// Splits `text` into instructions. Fails on a here-document, whose lines cannot be distinguished from instructions.
-fn instructions(text: &str) -> Result<Vec<Instruction>, String> {
+fn instructions(text: &str) -> Result<Vec<Instruction>, Message> {
     let (mut instructions, mut line) = (Vec::new(), 1);
     let mut rest = text.lines();
     while let Some(first) = rest.next() {
@@ -232,9 +233,11 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, String> {
             .any(|word| keyword.eq_ignore_ascii_case(word));
         let mut words = words.split_whitespace().filter(|_| takes_text);
         if let Some(word) = words.find(|word| begins_text(word)) {
-            let why = format!(
-                "{keyword} {word} needs BuildKit: write the commands in one instruction, with && and \\ at the ends of lines, \
-                 or copy a file"
+            let why = message!(
+                "builds.heredoc-unsupported",
+                "{keyword} {word} needs BuildKit: join the commands into one instruction with && and \\ at the end of each line, or copy a file",
+                keyword,
+                word
             );
             return Err(at(line, &why));
         }
@@ -245,8 +248,13 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, String> {
     Ok(instructions)
 }
 
-fn at(line: usize, why: &str) -> String {
-    format!("Dockerfile, line {line}: {why}")
+fn at(line: usize, reason: &Message) -> Message {
+    message!(
+        "builds.dockerfile-line",
+        "Dockerfile, line {line}: {reason}",
+        line,
+        reason
+    )
 }
 
 /// Whether a line belongs to no instruction: in between the lines of one, comments are left out.
@@ -274,7 +282,7 @@ fn whole<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, 
 }
 
 /// Keyword, flags and all else of an instruction; without the flags that the classic builder does not need.
-fn parts(instruction: &str) -> Result<(&str, Vec<&str>, &str), String> {
+fn parts(instruction: &str) -> Result<(&str, Vec<&str>, &str), Message> {
     let (keyword, mut rest) = first_word(instruction);
     let mut flags = Vec::new();
     while rest.starts_with("--") {
@@ -303,14 +311,15 @@ fn begins_text(word: &str) -> bool {
 }
 
 /// Whether the classic builder has to see `flag`; an error if only BuildKit can do what it asks for.
-fn is_needed(keyword: &str, flag: &str) -> Result<bool, String> {
+fn is_needed(keyword: &str, flag: &str) -> Result<bool, Message> {
     let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
     match (keyword, name) {
         ("FROM", "--platform") => Ok(!value.contains("TARGETPLATFORM") && !value.contains("BUILDPLATFORM")),
         ("COPY" | "ADD", "--link") => Ok(false),
-        ("COPY" | "ADD", "--chmod") => {
-            Err("--chmod needs BuildKit: set the mode with RUN chmod after it".to_owned())
-        }
+        ("COPY" | "ADD", "--chmod") => Err(message!(
+            "builds.chmod-unsupported",
+            "--chmod needs BuildKit: use RUN chmod afterwards instead"
+        )),
         ("RUN", "--mount") => {
             let mut options = value.split(',');
             let is_required = options
@@ -319,11 +328,24 @@ fn is_needed(keyword: &str, flag: &str) -> Result<bool, String> {
             match options.find_map(|option| option.strip_prefix("type=")) {
                 Some("cache" | "tmpfs") => Ok(false),
                 Some("secret" | "ssh") if !is_required => Ok(false),
-                Some("secret" | "ssh") => Err(format!("{flag}: {}", super::NO_SECRETS)),
-                _ => Err(format!("{flag} needs BuildKit: take the files with COPY")),
+                Some("secret" | "ssh") => Err(message!(
+                    "builds.flag-refused",
+                    "{flag}: {reason}",
+                    flag,
+                    reason = super::no_secrets()
+                )),
+                _ => Err(message!(
+                    "builds.mount-unsupported",
+                    "{flag} needs BuildKit: add the files with COPY instead",
+                    flag
+                )),
             }
         }
-        ("RUN", _) => Err(format!("{flag} needs BuildKit: leave it out")),
+        ("RUN", _) => Err(message!(
+            "builds.flag-unsupported",
+            "{flag} needs BuildKit: remove it",
+            flag
+        )),
         _ => Ok(true),
     }
 }
@@ -408,7 +430,7 @@ mod tests {
             ("RUN --mount=type=bind,target=/x make", "COPY"),
             ("RUN --mount=target=/x make", "COPY"),
             ("RUN --mount=type=secret,id=a,required=true make", "secret"),
-            ("RUN --network=none make", "leave it out"),
+            ("RUN --network=none make", "remove it"),
             ("run <<EOF", "&&"),
             ("COPY <<-\"EOF\" /x", "copy a file"),
         ] {

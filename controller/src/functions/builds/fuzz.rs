@@ -6,5 +6,7 @@ use super::dockerfile::Dockerfile;
 
 /// The rewritten Dockerfile, and the images that it names.
 pub fn rewrite_dockerfile(text: &str) -> Result<(String, BTreeSet<String>), String> {
-    Dockerfile::read(text).map(|dockerfile| (dockerfile.text, dockerfile.images))
+    Dockerfile::read(text)
+        .map(|dockerfile| (dockerfile.text, dockerfile.images))
+        .map_err(String::from)
 }

@@ -4,7 +4,7 @@
 
 use std::{collections::VecDeque, convert::Infallible};
 
-use api::{ids::DEFAULT_NAMESPACE, text::unhex};
+use api::{Message, MessageId, ids::DEFAULT_NAMESPACE, message, text::unhex};
 use axum::{
     Extension, Json,
     body::Body,
@@ -28,7 +28,7 @@ use tokio::{
 use transport::Client;
 use zeroize::Zeroizing;
 
-use super::{BuildLimits, NO_SECRETS, build};
+use super::{BuildLimits, build, no_secrets};
 use crate::{
     functions::{Functions, images::http::may_change_images},
     http::{Allow, ApiError, Route, SignedIn, Tag, get, post},
@@ -54,6 +54,9 @@ struct BuildResult {
     status: &'static str,
     #[serde(skip_serializing_if = "String::is_empty")]
     error: String,
+    /// The message id of `error`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_i18n: Option<MessageId>,
 }
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -72,8 +75,8 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-impl From<Result<String, String>> for BuildResult {
-    fn from(built: Result<String, String>) -> Self {
+impl From<Result<String, Message>> for BuildResult {
+    fn from(built: Result<String, Message>) -> Self {
         match built {
             Ok(image) => Self {
                 image,
@@ -81,7 +84,8 @@ impl From<Result<String, String>> for BuildResult {
                 ..Self::default()
             },
             Err(error) => Self {
-                error,
+                error_i18n: error.id().cloned(),
+                error: error.into(),
                 status: "failed",
                 ..Self::default()
             },
@@ -116,9 +120,10 @@ async fn build_image(
         // Tens of megabytes keep a Pi busy for a second.
         let is_signed = spawn_blocking(move || is_signed(&headers, &secret, &archive)).await;
         if !is_signed.unwrap_or(false) {
-            return Err(unsigned(
-                "the signature is wrong: the client has another payload secret",
-            ));
+            return Err(unsigned(message!(
+                "builds.signature-invalid",
+                "invalid signature: the client uses a different payload secret"
+            )));
         }
     }
     // Join the queue only now, so that a slow or refused request does not delay others.
@@ -137,9 +142,9 @@ async fn build_image(
         }
     });
     let ended = async {
-        ended
-            .await
-            .unwrap_or_else(|_| BuildResult::from(Err("it was interrupted".to_owned())))
+        ended.await.unwrap_or_else(|_| {
+            BuildResult::from(Err(message!("builds.interrupted", "the build was interrupted")))
+        })
     };
     let accepts = headers
         .get(header::ACCEPT)
@@ -188,22 +193,21 @@ async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
 
 /// `faas-cli` requests this key if a function has build secrets, and displays the error.
 async fn public_key() -> ApiError {
-    ApiError::with_status(StatusCode::NOT_IMPLEMENTED, NO_SECRETS)
+    ApiError::with_status(StatusCode::NOT_IMPLEMENTED, no_secrets())
 }
 
-fn unsigned(words: &str) -> ApiError {
-    ApiError::with_status(StatusCode::UNAUTHORIZED, words)
+fn unsigned(message: Message) -> ApiError {
+    ApiError::with_status(StatusCode::UNAUTHORIZED, message)
 }
 
 fn payload_secret(bramble: &Bramble, vault: &Vault) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     let name = SecretName::new(DEFAULT_NAMESPACE, PAYLOAD);
     let secret = vault.open(&bramble.state(), &name);
     secret
-        .map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
+        ?
         .ok_or_else(|| {
             unsigned(
-                "this bramble has no payload secret: create it with `bramble secret create payload-secret --from-file FILE`, \
-                 and give the same file to the client",
+                message!("builds.payload-secret-missing", "this bramble has no payload secret: create it with `bramble secret create payload-secret --from-file FILE`, and give the same file to the client"),
             )
         })
 }
@@ -266,8 +270,12 @@ mod tests {
             r#"{"image":"hello:latest","status":"success"}"#
         );
         assert_eq!(
-            text(BuildResult::from(Err("no room".to_owned()))),
+            text(BuildResult::from(Err("no room".into()))),
             r#"{"status":"failed","error":"no room"}"#
+        );
+        assert_eq!(
+            text(BuildResult::from(Err(message!("example.full", "no room")))),
+            r#"{"status":"failed","error":"no room","error_i18n":{"id":"example.full"}}"#
         );
     }
 }

@@ -27,9 +27,10 @@ use std::{
 
 use ::http::{Request, StatusCode};
 use api::{
-    NodeId, Platform,
+    Message, NodeId, Platform, ToMessage,
     builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
     images::built_in,
+    message,
     versioned::encode,
 };
 use bytes::Bytes;
@@ -57,10 +58,6 @@ use dockerfile::platform_arg;
 use turns::BuildTurns;
 use upload::UploadRoom;
 
-/// Why a build cannot use secrets.
-const NO_SECRETS: &str = "secrets for builds need BuildKit, which a bramble does without: leave them out, and bring private \
-                          packages in the function's folder";
-
 /// Added to the log of a build that may have failed because root owns its working directory.
 const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
                             set USER to a name or number without variables, or create the directory with RUN mkdir and chown.";
@@ -83,7 +80,7 @@ async fn build(
     user: Option<&str>,
     archive: Bytes,
     log: &mpsc::Sender<String>,
-) -> Result<String, String> {
+) -> Result<String, Message> {
     let request = spawn_blocking(move || BuildRequest::read(&archive))
         .await
         .map_err(|error| error.to_string())??;
@@ -104,17 +101,13 @@ async fn build(
         images::builders(&bramble.state(), &bramble.memory().reports, build)?
     };
     for missing in request.platforms.iter().filter(|it| !builders.contains_key(*it)) {
-        write_log(
-            log,
-            format!("no node has {missing}: the image is not built for it"),
-        )
-        .await;
+        write_log(log, format!("skipping {missing}: no node has this platform")).await;
     }
     let mut news = stream::SelectAll::new();
     for (platform, node) in &builders {
         let node = *node;
         let name = bramble.state().node_name(node);
-        write_log(log, format!("{name} builds {image} for {platform}")).await;
+        write_log(log, format!("building {image} for {platform} on {name}")).await;
         // With several nodes, prefix each line with its platform.
         let prefix = match builders.len() {
             1 => String::new(),
@@ -140,7 +133,8 @@ async fn build(
     drop(request);
     let mut built = BTreeMap::new();
     while let Some((node, name, prefix, news)) = news.next().await {
-        match news.map_err(|error| format!("{name}: {error}"))? {
+        let failed = |reason: Message| message!("builds.failed-on-node", "{name}: {reason}", name, reason);
+        match news.map_err(failed)? {
             BuildNews::Log(line) => {
                 was_denied = !line.starts_with("Step ") && (was_denied || is_denial(&line));
                 write_log(log, format!("{prefix}{line}")).await;
@@ -150,12 +144,15 @@ async fn build(
                 if was_denied && may_lack_workdir_owner {
                     write_log(log, WORKDIR_HINT.to_owned()).await;
                 }
-                return Err(format!("{name}: {why}"));
+                return Err(failed(why));
             }
         }
     }
     if built.len() < builders.len() {
-        return Err("a node stopped in the middle of it; try again".to_owned());
+        return Err(message!(
+            "builds.node-stopped",
+            "a node stopped during the build; try again"
+        ));
     }
     let facts = images::built(&bramble.state(), &built, bramble.clock.wall());
     let action = Action::Function(FunctionAction::PutImage {
@@ -166,9 +163,17 @@ async fn build(
         Some(user) => bramble.change(user, action).await,
         None => bramble.change_as(PAYLOAD, action).await,
     };
-    known.map_err(|error| String::from(error.into_parts().1))?;
+    known.map_err(|error| error.into_parts().1)?;
     info!(image, user, "built an image");
     Ok(image)
+}
+
+/// Returns the error for a build that uses secrets.
+fn no_secrets() -> Message {
+    message!(
+        "builds.secrets-unsupported",
+        "build secrets need BuildKit, which Bramble does not use: remove them, and put private packages in the function's folder"
+    )
 }
 
 /// Whether a line of the log reports missing file permissions.
@@ -202,27 +207,39 @@ fn on_node(
     address: Option<SocketAddr>,
     order: &BuildOrder,
     context: Vec<Bytes>,
-) -> BoxStream<'static, Result<BuildNews, String>> {
+) -> BoxStream<'static, Result<BuildNews, Message>> {
     let line = Bytes::from([encode(order), b"\n".to_vec()].concat());
     let pieces = stream::iter([line].into_iter().chain(context));
     let body = StreamBody::new(pieces.map(|piece| Ok::<_, BoxError>(Frame::data(piece))));
     let answer = async move {
-        let address = address.ok_or("it was removed")?;
+        let address = address.ok_or_else(|| message!("builds.node-removed", "the node was removed"))?;
         let request = Request::post(BUILD_PATH)
             .body(transport::Body::other(body))
             .expect("a constant path");
         let answer = bulk.request(Peer { id: node, address }, request).await;
-        let answer = answer.map_err(|error| error.to_string())?;
+        let answer = answer.map_err(|error| error.message())?;
         match answer.status() {
             StatusCode::OK => {}
-            StatusCode::NOT_FOUND => return Err("its version cannot build images: update it".to_owned()),
-            status => return Err(format!("it refuses to build ({status})")),
+            StatusCode::NOT_FOUND => {
+                return Err(message!(
+                    "builds.node-outdated",
+                    "this version of Bramble cannot build images: update the node"
+                ));
+            }
+            status => {
+                return Err(message!(
+                    "builds.node-refused",
+                    "the node refused the build ({status})",
+                    status
+                ));
+            }
         }
         let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
         let lines = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
-        let lines = FramedRead::new(StreamReader::new(bytes), lines).map_err(|error| error.to_string());
+        let lines = FramedRead::new(StreamReader::new(bytes), lines)
+            .map_err(|error| Message::from(error.to_string()));
         Ok(lines.and_then(|line| async move {
-            BuildNews::from_line(line.as_bytes()).map_err(|error| error.to_string())
+            BuildNews::from_line(line.as_bytes()).map_err(|error| error.to_string().into())
         }))
     };
     stream::once(answer).try_flatten().boxed()

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use api::message;
 use http::StatusCode;
 use tokio::{
     sync::{Mutex as Line, OwnedMutexGuard},
@@ -59,9 +60,7 @@ impl BuildTurns {
     pub(super) async fn next(&self, user: &str) -> Result<Turn, ApiError> {
         let refuse = |message| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message);
         let place = self.places.take(user, 1, PER_USER).ok_or_else(|| {
-            refuse(format!(
-                "too many builds are waiting ({PER_USER} per user, {TOTAL} in total): try again when some have finished"
-            ))
+            refuse(message!("builds.too-many-waiting", "too many builds are waiting ({per_user} per user, {total} in total): try again when some have finished", per_user = PER_USER, total = TOTAL))
         })?;
         let turn = async {
             let own = self.line_of(user).lock_owned().await;
@@ -71,7 +70,12 @@ impl BuildTurns {
                 _place: place,
             }
         };
-        let late = |_| refuse("other builds are under way: try again later".to_owned());
+        let late = |_| {
+            refuse(message!(
+                "builds.busy",
+                "other builds are still running: try again later"
+            ))
+        };
         timeout(PATIENCE, turn).await.map_err(late)
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::message;
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, StatusCode, header};
@@ -56,9 +57,10 @@ impl UploadRoom {
         mut body: Body,
     ) -> Result<Bytes, ApiError> {
         let too_long = || {
-            let words = format!(
-                "a function's folder may have {} MB: leave out what the build can fetch, such as node_modules",
-                MAX_BYTES >> 20
+            let words = message!(
+                "builds.folder-too-large",
+                "the function's folder is larger than {size} MB: leave out anything that the build can download, such as node_modules",
+                size = MAX_BYTES >> 20
             );
             ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words)
         };
@@ -71,13 +73,21 @@ impl UploadRoom {
         let mut room = self.0.take(user, most, USER_BYTES).ok_or_else(|| {
             ApiError::with_status(
                 StatusCode::TOO_MANY_REQUESTS,
-                "other builds have taken the memory for this one: try again in a few minutes",
+                message!(
+                    "builds.memory-in-use",
+                    "other builds are using the memory that this one needs: try again in a few minutes"
+                ),
             )
         })?;
         let mut bytes = BytesMut::with_capacity(length.unwrap_or_default());
         let all = async {
             while let Some(frame) = body.frame().await {
-                let frame = frame.map_err(|_| ApiError::bad_request("the request broke off"))?;
+                let frame = frame.map_err(|_| {
+                    ApiError::bad_request(message!(
+                        "builds.upload-interrupted",
+                        "the upload was interrupted"
+                    ))
+                })?;
                 let piece = frame.into_data().unwrap_or_default();
                 if bytes.len() + piece.len() > most {
                     return Err(too_long());
@@ -86,8 +96,12 @@ impl UploadRoom {
             }
             Ok(())
         };
-        let slow =
-            || ApiError::with_status(StatusCode::REQUEST_TIMEOUT, "the request took too long to arrive");
+        let slow = || {
+            ApiError::with_status(
+                StatusCode::REQUEST_TIMEOUT,
+                message!("builds.upload-timed-out", "the upload took too long"),
+            )
+        };
         timeout(UPLOAD_LIMIT, all).await.map_err(|_| slow())??;
         // One whose length was not known took room for the longest.
         room.shrink_to(bytes.len());

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use api::{
-    NodeId,
+    NodeId, ToMessage,
     images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference},
-    v1,
+    message, v1,
     versioned::decode,
 };
 use axum::{
@@ -73,7 +73,7 @@ async fn push(
         let place = images::place_for(&state, &bramble.memory().reports, length);
         place.map_err(|words| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, words))?
     };
-    info!(%node, ?length, "takes an archive of images");
+    info!(%node, ?length, "receiving an image archive");
     let loaded = load_images(&bramble, &bulk, node, length, body).await?;
     for (name, image) in &loaded.images {
         let facts = images::pushed(&bramble.state(), name, image, node, bramble.clock.wall());
@@ -109,22 +109,38 @@ async fn remove(
     let name = match name.parse::<Reference>() {
         _ if name.starts_with("sha256:") => name,
         Ok(reference) => reference.to_string(),
-        Err(error) => return Err(ApiError::bad_request(error.to_string()).into()),
+        Err(error) => return Err(ApiError::bad_request(error.message()).into()),
     };
     let state = bramble.state();
     let (image, copies) = {
         let memory = bramble.memory();
         let found = images::copies(&state, &memory.reports, &name);
-        found.ok_or_else(|| ApiError::not_found(format!("no node holds an image {name}")))?
+        found.ok_or_else(|| {
+            ApiError::not_found(message!(
+                "images.not-on-any-node",
+                "image {name} was not found on any node",
+                name
+            ))
+        })?
     };
     if image.built_in {
-        return Err(ApiError::bad_request(format!("{name} is built in: nodes would make it again")).into());
+        return Err(ApiError::bad_request(message!(
+            "images.built-in-not-removable",
+            "{name} is built in and cannot be removed",
+            name
+        ))
+        .into());
     }
     if !image.used_by.is_empty() {
         let users = image.used_by.join(", ");
         return Err(ApiError::with_status(
             StatusCode::CONFLICT,
-            format!("{name} is used by {users}; remove that first, or deploy it with another image"),
+            message!(
+                "images.used-by-functions",
+                "{name} is used by {users}; remove those functions first, or deploy them with another image",
+                name,
+                users
+            ),
         )
         .into());
     }
@@ -156,6 +172,6 @@ async fn load_images(
 async fn remove_image_on(bramble: &Bramble, bulk: &Client, node: NodeId, id: &str) -> Result<(), ApiError> {
     let request = Request::post(format!("{REMOVE_PATH}?id={id}"))
         .body(transport::Body::empty())
-        .map_err(|_| ApiError::bad_request(format!("`{id}` does not name an image")))?;
+        .map_err(|_| ApiError::bad_request(message!("images.id-invalid", "invalid image id `{id}`", id)))?;
     ask_node(bramble, bulk, node, request).await.map(drop)
 }

@@ -6,8 +6,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
-    FunctionName,
+    FunctionName, Message,
     images::{ImageFacts, Reference},
+    message,
 };
 use cluster::{
     Action, FunctionAction, State,
@@ -206,7 +207,7 @@ impl Resolver<'_> {
         self.attempts
             .insert(wanted.clone(), Attempt { times, next: None });
         if times == 1 {
-            info!(image = %reference, "asking its registry");
+            info!(image = %reference, "looking up the image in its registry");
         }
         let known = from_registries(state);
         let credentials = credentials::of(self.vault, state, &wanted.0, &reference);
@@ -244,12 +245,17 @@ impl Resolver<'_> {
         }
         let at = self.bramble.clock.wall();
         let facts = match (result, otherwise) {
-            (Ok(facts), _) if facts.variants.is_empty() => {
-                ImageFacts::nowhere(format!("{reference} names no platform that it runs on"), at)
-            }
+            (Ok(facts), _) if facts.variants.is_empty() => ImageFacts::nowhere(
+                message!(
+                    "images.no-platform",
+                    "{reference} does not specify a platform",
+                    reference
+                ),
+                at,
+            ),
             (Ok(facts), _) => facts,
             (Err(error), Some(known)) => {
-                info!(image = %reference, %error, "using the image that a node fetched before");
+                info!(image = %reference, %error, "using the image that a node has already pulled");
                 known
             }
             (Err(error), None) => ImageFacts::nowhere(problem(&reference, &error), at),
@@ -275,25 +281,46 @@ fn pause(before: u32, error: Option<&RegistryError>) -> Duration {
 }
 
 /// The message for an image that was not found, with a remedy.
-fn problem(reference: &Reference, error: &RegistryError) -> String {
+fn problem(reference: &Reference, error: &RegistryError) -> Message {
     let remedy = match error {
         RegistryError::Unreachable { .. } => {
-            format!("send it from your computer with `bramble image push {reference}`")
+            message!(
+                "images.advice-push",
+                "upload it from your computer with `bramble image push {reference}`",
+                reference
+            )
         }
         RegistryError::NotFound { .. } => {
-            format!("check its name and tag, or send it with `bramble image push {reference}`")
+            message!(
+                "images.advice-check-name",
+                "check its name and tag, or upload it with `bramble image push {reference}`",
+                reference
+            )
         }
-        RegistryError::Denied { .. } => format!(
-            "check its name, or keep credentials for {} in a secret named {}",
-            reference.registry(),
-            credentials::SECRET
+        RegistryError::Denied { .. } => message!(
+            "images.advice-credentials",
+            "check its name, or store credentials for {registry} in a secret named {secret}",
+            registry = reference.registry(),
+            secret = credentials::SECRET
         ),
-        RegistryError::TooMany { .. } => format!(
-            "the lookup is repeated as soon as the registry allows it; until then send the image with `bramble image push {reference}`"
+        RegistryError::TooMany { .. } => message!(
+            "images.advice-wait",
+            "Bramble will try again as soon as the registry allows it, or you can upload the image with `bramble image push {reference}`",
+            reference
         ),
-        RegistryError::Strange { .. } => format!("try `bramble image push {reference}`"),
+        RegistryError::Strange { .. } => message!(
+            "images.advice-try-push",
+            "try `bramble image push {reference}`",
+            reference
+        ),
     };
-    format!("no node holds {reference}, and {error}; {remedy}")
+    message!(
+        "images.lookup-failed",
+        "no node has {reference}, and {error}; {remedy}",
+        reference,
+        error,
+        remedy
+    )
 }
 
 /// The action that stores `facts`, unless the state has them already.
@@ -368,12 +395,15 @@ mod tests {
         let reference: Reference = "ghcr.io/x/y:1".parse().unwrap();
         let error = RegistryError::Unreachable {
             registry: "ghcr.io".to_owned(),
-            reason: "no answer".to_owned(),
+            reason: "no response".into(),
         };
         assert_eq!(
             problem(&reference, &error),
-            "no node holds ghcr.io/x/y:1, and ghcr.io cannot be reached (no answer); send it from your computer with \
+            "no node has ghcr.io/x/y:1, and ghcr.io cannot be reached (no response); upload it from your computer with \
              `bramble image push ghcr.io/x/y:1`"
         );
+        let id = serde_json::to_value(problem(&reference, &error).id()).unwrap();
+        assert_eq!(id["args"]["error"]["id"], "images.registry-unreachable");
+        assert_eq!(id["args"]["remedy"]["id"], "images.advice-push");
     }
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use api::{
-    FunctionSpec,
+    FunctionSpec, Message, ToMessage, message,
     openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
+    spec::SpecError,
 };
 use axum::{
     Extension, Json,
@@ -132,16 +133,17 @@ async fn save(
         labels.remove(FUNCTION);
     }
     let namespace = namespace(bramble, &deployment.namespace, &query.namespace)?;
-    let spec = FunctionSpec::check(&deployment, namespace)
-        .map_err(|error| ApiError::bad_request(api::text::with_causes(&error)))?;
+    let spec = FunctionSpec::check(&deployment, namespace).map_err(|error| invalid_deployment(&error))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
         bramble.state().secret(&name).is_none()
     };
     // Upstream reports this as an error in the deployment, which it is.
     if let Some(missing) = spec.secrets.iter().find(missing) {
-        return Err(ApiError::bad_request(format!(
-            "unable to find secret: {missing}; create it first"
+        return Err(ApiError::bad_request(message!(
+            "secrets.missing-for-deployment",
+            "unable to find secret: {missing}; create it first",
+            missing
         )));
     }
     refresh_images(bramble, bulk, &spec.image).await;
@@ -162,6 +164,14 @@ async fn save(
     Ok(StatusCode::ACCEPTED)
 }
 
+fn invalid_deployment(error: &SpecError) -> ApiError {
+    ApiError::bad_request(match error {
+        // The message imitates OpenFaaS and does not include its cause, which explains the fix.
+        SpecError::Name(cause) => Message::join(": ", [error.message(), cause.message()]),
+        _ => error.message(),
+    })
+}
+
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(who): Extension<SignedIn>,
@@ -171,7 +181,10 @@ async fn remove(
     let request: DeleteFunctionRequest = read_openfaas_json(&body)?;
     let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
     if request.function_name.is_empty() {
-        return Err(ApiError::bad_request("functionName is required"));
+        return Err(ApiError::bad_request(message!(
+            "functions.name-required",
+            "functionName is required"
+        )));
     }
     let name = existing_name(&request.function_name, namespace)?;
     bramble

@@ -7,8 +7,9 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId, ReplicaId, Timestamp,
+    FunctionName, NodeId, ReplicaId, Timestamp, ToMessage,
     logs::{LOGS_PATH, LogsRequest, MAX_LINE_BYTES},
+    message,
     versioned::encode,
 };
 use axum::{
@@ -70,19 +71,32 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
             "namespace" => namespace = value.into_owned(),
             "instance" => {
                 let replica = || value.parse::<ReplicaId>();
-                let wrong = |_| ApiError::bad_request("instance is not the name of a replica such as r12");
+                let wrong = |_| {
+                    ApiError::bad_request(message!(
+                        "logs.instance-invalid",
+                        "invalid instance: use a replica name such as r12"
+                    ))
+                };
                 instance = (!value.is_empty()).then(replica).transpose().map_err(wrong)?;
             }
             "tail" => {
                 let lines = value.parse::<i64>();
-                let lines =
-                    lines.map_err(|_| ApiError::bad_request("tail is not a number of lines such as 20"))?;
+                let lines = lines.map_err(|_| {
+                    ApiError::bad_request(message!(
+                        "logs.tail-invalid",
+                        "invalid tail: use a number of lines such as 20"
+                    ))
+                })?;
                 tail = u32::try_from(lines).ok().filter(|lines| *lines > 0);
             }
             "since" if value.is_empty() => since = None,
             "since" => {
-                let wrong =
-                    || ApiError::bad_request("since is not a time such as 2026-11-21T10:20:30Z (RFC 3339)");
+                let wrong = || {
+                    ApiError::bad_request(message!(
+                        "logs.since-invalid",
+                        "invalid since: use an RFC 3339 time such as 2026-11-21T10:20:30Z"
+                    ))
+                };
                 since = Some(Timestamp::from_rfc3339(&value).ok_or_else(wrong)?);
             }
             "follow" => follow = is_true(&value),
@@ -92,10 +106,13 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
         }
     }
     if name.is_empty() {
-        return Err(ApiError::bad_request("name is missing: which function's logs?"));
+        return Err(ApiError::bad_request(message!(
+            "logs.name-missing",
+            "name is missing: specify the function whose logs you want"
+        )));
     }
     let function = FunctionName::new(&name, &namespace);
-    let function = function.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    let function = function.map_err(|error| ApiError::bad_request(error.message()))?;
     Ok(LogsRequest {
         function,
         instance,
@@ -123,15 +140,19 @@ async fn logs(
     let wanted = read(&query.unwrap_or_default())?;
     let state = bramble.state();
     if state.function(&wanted.function).is_none() {
-        return Err(ApiError::not_found(format!(
-            "function {} not found",
-            wanted.function
+        return Err(ApiError::not_found(message!(
+            "functions.not-found",
+            "function {name} not found",
+            name = wanted.function
         )));
     }
     drop(state);
     let permit = log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
-        let message = format!(
-            "too many logs are open ({STREAMS_PER_USER} per user, {MAX_LOG_STREAMS} in total): close some and try again"
+        let message = message!(
+            "logs.too-many-open",
+            "too many logs are open ({per_user} per user, {total} in total): close some and try again",
+            per_user = STREAMS_PER_USER,
+            total = MAX_LOG_STREAMS
         );
         ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
     })?;

@@ -6,7 +6,7 @@ mod log_order;
 pub(crate) mod logs;
 pub(crate) mod secrets;
 
-use api::{FunctionName, ids::DEFAULT_NAMESPACE};
+use api::{FunctionName, ids::DEFAULT_NAMESPACE, message};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -15,7 +15,7 @@ use crate::{http::ApiError, leader::Bramble};
 /// The query parameter that names a namespace.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 pub(crate) struct NamespaceQuery {
-    /// The namespace; `openfaas-fn` if it is absent.
+    /// The namespace. The default is `openfaas-fn`.
     #[serde(default)]
     pub(crate) namespace: String,
 }
@@ -32,14 +32,19 @@ pub(crate) fn namespace<'a>(
         (body, "") => body,
         (body, query) if body == query => body,
         (body, query) => {
-            return Err(ApiError::bad_request(format!(
-                "the body names the namespace {body}, the query {query}: name it once, or the same twice"
+            return Err(ApiError::bad_request(message!(
+                "functions.namespace-ambiguous",
+                "the body specifies the namespace {body}, but the query specifies {query}: remove one, or make them match",
+                body,
+                query
             )));
         }
     };
     if bramble.state().namespace(namespace).is_none() {
-        return Err(ApiError::bad_request(format!(
-            "there is no namespace {namespace}: an admin can create it"
+        return Err(ApiError::bad_request(message!(
+            "functions.namespace-unknown",
+            "there is no namespace {namespace}: an admin can create it",
+            namespace
         )));
     }
     Ok(namespace)
@@ -52,5 +57,9 @@ pub(crate) fn existing_name(name: &str, namespace: &str) -> Result<FunctionName,
 
 /// Returns the 404 error for a function that does not exist.
 pub(super) fn no_such_function(name: &str, namespace: &str) -> ApiError {
-    ApiError::not_found(format!("function {name}.{namespace} not found"))
+    ApiError::not_found(message!(
+        "functions.not-found",
+        "function {name} not found",
+        name = format!("{name}.{namespace}")
+    ))
 }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionName,
+    FunctionName, Message, ToMessage,
     ids::DEFAULT_NAMESPACE,
+    message,
     openfaas::Secret,
     secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
 };
@@ -30,7 +31,7 @@ use zeroize::{Zeroize, Zeroizing};
 use super::{NamespaceQuery, namespace};
 use crate::{
     functions::{Functions, images::credentials},
-    http::{ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
+    http::{ApiError, PlainText, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
     leader::{Bramble, Vault},
 };
 
@@ -139,15 +140,21 @@ async fn save(
     let namespace = namespace(bramble, &secret.namespace, &query.namespace)?;
     let name = SecretName::new(namespace, &secret.name);
     if secret.name.is_empty() {
-        return Err(ApiError::bad_request("the secret's name is missing"));
+        return Err(ApiError::bad_request(message!(
+            "secrets.name-missing",
+            "the secret's name is missing"
+        )));
     }
-    check_name(&secret.name).map_err(|error| ApiError::bad_request(error.to_string()))?;
+    check_name(&secret.name).map_err(|error| ApiError::bad_request(error.message()))?;
     // The official client sends both; the bytes are the intended value.
     let sent = match secret.raw_value.is_empty() {
         true => std::mem::take(&mut secret.value).into_bytes(),
-        false => STANDARD
-            .decode(&secret.raw_value)
-            .map_err(|_| ApiError::bad_request("rawValue is not base64"))?,
+        false => STANDARD.decode(&secret.raw_value).map_err(|_| {
+            ApiError::bad_request(message!(
+                "secrets.raw-value-invalid",
+                "rawValue is not valid base64"
+            ))
+        })?,
     };
     secret.value.zeroize();
     secret.raw_value.zeroize();
@@ -156,17 +163,16 @@ async fn save(
             SecretError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::BAD_REQUEST,
         };
-        ApiError::with_status(status, error.to_string())
+        ApiError::with_status(status, error.message())
     })?);
     if credentials::lacks_passwords(&value) {
-        return Err(ApiError::bad_request(
-            "this Docker config.json holds no password: Docker keeps passwords elsewhere on your computer (credsStore). Write \
-             one yourself: {\"auths\":{\"ghcr.io\":{\"username\":\"…\",\"password\":\"…\"}}}",
-        ));
+        return Err(ApiError::bad_request(message!(
+            "secrets.docker-config-without-password",
+            "this Docker config.json contains no password, because Docker stores passwords elsewhere on your computer (credsStore). Write the file yourself: {example}",
+            example = r#"{"auths":{"ghcr.io":{"username":"…","password":"…"}}}"#
+        )));
     }
-    let sealed = vault.seal(&bramble.state(), &name, &value);
-    let value =
-        sealed.map_err(|error| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
+    let value = vault.seal(&bramble.state(), &name, &value)?;
     let action = FunctionAction::PutSecret { name, value, expect };
     bramble.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
@@ -178,18 +184,21 @@ async fn remove(
     Extension(who): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
-) -> Result<(StatusCode, String), ApiError> {
+) -> Result<(StatusCode, PlainText), ApiError> {
     let secret: Secret = read_openfaas_json(&body)?;
     let namespace = namespace(&bramble, &secret.namespace, &query.namespace)?;
     if secret.name.is_empty() {
-        return Err(ApiError::bad_request("the secret's name is missing"));
+        return Err(ApiError::bad_request(message!(
+            "secrets.name-missing",
+            "the secret's name is missing"
+        )));
     }
     let name = SecretName::new(namespace, &secret.name);
     let words = missed(&bramble.state(), &name);
     bramble
         .change(&who.user, FunctionAction::RemoveSecret { name })
         .await?;
-    Ok((StatusCode::ACCEPTED, words))
+    Ok((StatusCode::ACCEPTED, PlainText(words)))
 }
 
 fn is_broker(secret: &SecretName) -> bool {
@@ -212,15 +221,21 @@ fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>
 }
 
 /// The message about functions that use the removed secret; empty if there are none.
-fn missed(state: &cluster::State, secret: &SecretName) -> String {
+fn missed(state: &cluster::State, secret: &SecretName) -> Message {
     let functions = users(state).remove(secret).unwrap_or_default();
     let functions: Vec<&str> = functions.into_iter().map(FunctionName::name).collect();
     let names = functions.join(", ");
     match is_broker(secret) {
-        _ if names.is_empty() => String::new(),
-        true => format!("Messages of the MQTT broker no longer run: {names}."),
-        false => format!(
-            "This secret is still used by: {names}. Running replicas keep its value, but no new replica starts until the secret is created again, or the function is deployed without it."
+        _ if names.is_empty() => Message::default(),
+        true => message!(
+            "secrets.broker-removed",
+            "MQTT messages no longer call these functions: {names}.",
+            names
+        ),
+        false => message!(
+            "secrets.removed-in-use",
+            "This secret is still used by: {names}. Running replicas keep its value, but new replicas cannot start until you create the secret again or deploy the function without it.",
+            names
         ),
     }
 }

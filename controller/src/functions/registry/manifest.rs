@@ -1,6 +1,6 @@
 //! Parses the manifests, manifest lists and image configurations that registries return. Pure.
 
-use api::Platform;
+use api::{Message, Platform, message};
 use serde::Deserialize;
 
 /// The content behind a tag or digest.
@@ -76,12 +76,14 @@ impl Manifest {
     ///
     /// # Errors
     /// The problem, as a part of a sentence.
-    pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
-        let raw: Raw = serde_json::from_slice(json).map_err(|_| "its manifest is not valid".to_owned())?;
+    pub(super) fn parse(json: &[u8]) -> Result<Self, Message> {
+        let raw: Raw = serde_json::from_slice(json)
+            .map_err(|_| message!("images.manifest-invalid", "the manifest is not valid"))?;
         if raw.schema_version != 2 {
-            return Err(format!(
-                "its manifest has version {}, which is too old; build and push the image again",
-                raw.schema_version
+            return Err(message!(
+                "images.manifest-too-old",
+                "manifest version {version} is too old; build and push the image again",
+                version = raw.schema_version
             ));
         }
         if let Some(manifests) = raw.manifests {
@@ -93,7 +95,12 @@ impl Manifest {
             });
             return Ok(Self::List(entries.collect()));
         }
-        let config = raw.config.ok_or("its manifest names no configuration")?;
+        let config = raw.config.ok_or_else(|| {
+            message!(
+                "images.manifest-without-config",
+                "the manifest does not specify a configuration"
+            )
+        })?;
         Ok(Self::Image {
             config: config.digest,
             size_bytes: raw.layers.iter().map(|layer| layer.size).sum(),
@@ -105,11 +112,19 @@ impl Manifest {
 ///
 /// # Errors
 /// The problem, as a part of a sentence.
-pub(super) fn platform_of(config: &[u8]) -> Result<Platform, String> {
-    let raw: RawPlatform = serde_json::from_slice(config)
-        .map_err(|_| "the configuration of the image cannot be read".to_owned())?;
-    raw.read()
-        .ok_or_else(|| "the image does not name its platform".to_owned())
+pub(super) fn platform_of(config: &[u8]) -> Result<Platform, Message> {
+    let raw: RawPlatform = serde_json::from_slice(config).map_err(|_| {
+        message!(
+            "images.config-unreadable",
+            "the image's configuration cannot be read"
+        )
+    })?;
+    raw.read().ok_or_else(|| {
+        message!(
+            "images.config-without-platform",
+            "the image does not specify its platform"
+        )
+    })
 }
 
 #[cfg(test)]

@@ -20,8 +20,9 @@ mod tests;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use api::{
-    Timestamp,
+    Message, Timestamp, ToMessage,
     images::{ImageFacts, ImageSource, ImageVariant, Reference, RegistryCredentials},
+    message,
     text::hex,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -54,25 +55,21 @@ const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 
 /// Why a look-up failed. Prints as a part of a sentence that names the image.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub(crate) enum RegistryError {
     /// The registry does not answer.
-    #[error("{registry} cannot be reached ({reason})")]
     Unreachable {
         /// The registry.
         registry: String,
         /// A short reason.
-        reason: String,
+        reason: Message,
     },
     /// It has no such image.
-    #[error("{registry} has no image of this name and tag")]
     NotFound {
         /// The registry.
         registry: String,
     },
     /// It denies access.
-    #[error(
-        "{registry} denies access to it {}: it is private, or does not exist", if *.with_credentials { "with these credentials" } else { "without credentials" }
-    )]
     Denied {
         /// The registry.
         registry: String,
@@ -80,7 +77,6 @@ pub(crate) enum RegistryError {
         with_credentials: bool,
     },
     /// Too many requests.
-    #[error("{registry} allows no more requests for now")]
     TooMany {
         /// The registry.
         registry: String,
@@ -88,13 +84,54 @@ pub(crate) enum RegistryError {
         pause: Option<Duration>,
     },
     /// The answer is not that of a registry.
-    #[error("{registry} gave an unexpected answer: {what}")]
     Strange {
         /// The registry.
         registry: String,
         /// The problem.
-        what: String,
+        what: Message,
     },
+}
+
+impl ToMessage for RegistryError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Unreachable { registry, reason } => message!(
+                "images.registry-unreachable",
+                "{registry} cannot be reached ({reason})",
+                registry,
+                reason
+            ),
+            Self::NotFound { registry } => message!(
+                "images.registry-not-found",
+                "{registry} has no image with this name and tag",
+                registry
+            ),
+            Self::Denied {
+                registry,
+                with_credentials: true,
+            } => message!(
+                "images.registry-denied",
+                "{registry} denied access with these credentials: the image is private or does not exist",
+                registry
+            ),
+            Self::Denied { registry, .. } => message!(
+                "images.registry-denied-anonymous",
+                "{registry} denied access without credentials: the image is private or does not exist",
+                registry
+            ),
+            Self::TooMany { registry, .. } => message!(
+                "images.registry-rate-limited",
+                "{registry} is rate-limiting requests",
+                registry
+            ),
+            Self::Strange { registry, what } => message!(
+                "images.registry-unexpected",
+                "{registry} sent an unexpected response: {what}",
+                registry,
+                what
+            ),
+        }
+    }
 }
 
 /// One look-up: the registry, the image and the credentials.
@@ -122,7 +159,11 @@ pub(crate) async fn look_up(
     };
     match timeout(LIMIT, visit.look_up(known, now)).await {
         Ok(found) => found,
-        Err(_) => Err(visit.unreachable(format!("no answer within {} s", LIMIT.as_secs()))),
+        Err(_) => Err(visit.unreachable(message!(
+            "images.registry-timeout",
+            "no response within {seconds} s",
+            seconds = LIMIT.as_secs()
+        ))),
     }
 }
 
@@ -146,7 +187,10 @@ impl Visit<'_> {
         let answer = self.ask(&Method::GET, &path).await?;
         let digest = sha256(&answer.body);
         if wanted.starts_with("sha256:") && wanted != digest {
-            return Err(self.strange("the image is not the one asked for".to_owned()));
+            return Err(self.strange(message!(
+                "images.registry-digest-mismatch",
+                "the image does not match the requested digest"
+            )));
         }
         let variants = match Manifest::parse(&answer.body).map_err(|what| self.strange(what))? {
             Manifest::Image { config, size_bytes } => {
@@ -197,7 +241,10 @@ impl Visit<'_> {
         let path = format!("/v2/{}/blobs/{digest}", self.reference.repository());
         let answer = self.ask(&Method::GET, &path).await?;
         if sha256(&answer.body) != digest {
-            return Err(self.strange("the configuration of the image is damaged".to_owned()));
+            return Err(self.strange(message!(
+                "images.registry-config-damaged",
+                "the image's configuration is damaged"
+            )));
         }
         Ok(answer.body)
     }
@@ -254,16 +301,25 @@ impl Visit<'_> {
         } else {
             "https"
         };
-        format!("{scheme}://{registry}{path}")
-            .parse()
-            .map_err(|_| self.strange(format!("`{registry}` is not an address")))
+        format!("{scheme}://{registry}{path}").parse().map_err(|_| {
+            self.strange(message!(
+                "images.registry-address-invalid",
+                "`{registry}` is not a valid address",
+                registry
+            ))
+        })
     }
 
     fn redirected(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
         let location = headers.get(header::LOCATION);
         location
             .and_then(|location| redirect::target(from, location.to_str().ok()?))
-            .ok_or_else(|| self.strange("it redirects to an address that is not allowed".to_owned()))
+            .ok_or_else(|| {
+                self.strange(message!(
+                    "images.registry-redirect-refused",
+                    "it redirects to an address that is not allowed"
+                ))
+            })
     }
 
     /// The `Authorization` header that meets the challenge in the response `headers` from `url`: a token, or name and password.
@@ -287,10 +343,17 @@ impl Visit<'_> {
             return basic.ok_or_else(denied);
         };
         let repository = challenge::repository(url.path()).unwrap_or(self.reference.repository());
-        let realm = challenge::token_address(&realm, &query, repository)
-            .ok_or_else(|| self.strange("it names no address for tokens".to_owned()))?;
+        let realm = challenge::token_address(&realm, &query, repository).ok_or_else(|| {
+            self.strange(message!(
+                "images.registry-token-address-invalid",
+                "it does not specify a valid address for tokens"
+            ))
+        })?;
         if !redirect::may_lead_to(url, &realm) || basic.is_some() && !redirect::is_confidential(&realm) {
-            return Err(self.strange("it asks for credentials over an unencrypted connection".to_owned()));
+            return Err(self.strange(message!(
+                "images.registry-unencrypted",
+                "it asks for credentials over an unencrypted connection"
+            )));
         }
         Ok(format!("Bearer {}", self.token(realm, basic.as_deref()).await?))
     }
@@ -304,8 +367,12 @@ impl Visit<'_> {
             let answer = self.fetch(&Method::GET, &url, "*/*", basic).await?;
             match answer.status {
                 StatusCode::OK => {
-                    return challenge::token(&answer.body)
-                        .ok_or_else(|| self.strange("its token is not valid".to_owned()));
+                    return challenge::token(&answer.body).ok_or_else(|| {
+                        self.strange(message!(
+                            "images.registry-token-invalid",
+                            "its token is not valid"
+                        ))
+                    });
                 }
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
@@ -324,8 +391,12 @@ impl Visit<'_> {
         authorization: Option<&str>,
     ) -> Result<HttpResponse, RegistryError> {
         let uri = url.as_str().parse();
-        let uri =
-            uri.map_err(|_| self.strange("it redirects to an address that is not allowed".to_owned()))?;
+        let uri = uri.map_err(|_| {
+            self.strange(message!(
+                "images.registry-redirect-refused",
+                "it redirects to an address that is not allowed"
+            ))
+        })?;
         let mut headers = HeaderMap::new();
         headers.insert(header::ACCEPT, header::HeaderValue::from_static(accept));
         if let Some(mut value) = authorization.and_then(|text| header::HeaderValue::from_str(text).ok()) {
@@ -335,7 +406,10 @@ impl Visit<'_> {
         let answer = fetch(method, &uri, headers, Bytes::new()).await;
         answer.map_err(|error| match error {
             FetchError::Unreachable(reason) => self.unreachable(reason),
-            FetchError::TooLong => self.strange("the answer is longer than any manifest".to_owned()),
+            FetchError::TooLong => self.strange(message!(
+                "images.registry-response-too-large",
+                "the response is too large for a manifest"
+            )),
         })
     }
 
@@ -346,14 +420,14 @@ impl Visit<'_> {
         }
     }
 
-    fn unreachable(&self, reason: String) -> RegistryError {
+    fn unreachable(&self, reason: Message) -> RegistryError {
         RegistryError::Unreachable {
             registry: self.registry(),
             reason,
         }
     }
 
-    fn strange(&self, what: String) -> RegistryError {
+    fn strange(&self, what: Message) -> RegistryError {
         RegistryError::Strange {
             registry: self.registry(),
             what,
@@ -372,7 +446,7 @@ impl Visit<'_> {
                 registry,
                 pause: retry_after(headers),
             },
-            status => self.strange(format!("status {status}")),
+            status => self.strange(message!("images.registry-status", "status {status}", status)),
         }
     }
 }

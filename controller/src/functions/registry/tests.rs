@@ -245,12 +245,15 @@ async fn credentials_are_shown_as_the_registry_wants_them() {
 async fn what_is_not_there_is_told_in_words() {
     let registry = registry(Door::Open).await;
     let missing = ask(&registry, ":2", None).await.unwrap_err();
-    assert!(missing.contains("has no image of this name and tag"), "{missing}");
+    assert!(
+        missing.contains("has no image with this name and tag"),
+        "{missing}"
+    );
     let damaged = ask(&registry, &format!("@{}", sha256(b"damaged")), None)
         .await
         .unwrap_err();
     assert!(
-        damaged.contains("the image is not the one asked for"),
+        damaged.contains("the image does not match the requested digest"),
         "{damaged}"
     );
 }

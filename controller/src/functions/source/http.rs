@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, source::Source, v1};
+use api::{FunctionName, ToMessage, message, source::Source, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -51,13 +51,20 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
 }
 
 fn no_source(namespace: &str, name: &str) -> ApiError {
-    ApiError::not_found(format!(
-        "there is no function {name}.{namespace} with source code"
+    ApiError::not_found(message!(
+        "source.function-not-found",
+        "there is no function {name}.{namespace} with source code",
+        name,
+        namespace
     ))
 }
 
 fn not_kept(version: u64) -> ApiError {
-    ApiError::not_found(format!("version {version} of the source code is not kept"))
+    ApiError::not_found(message!(
+        "source.version-not-found",
+        "version {version} of the source code is not available",
+        version
+    ))
 }
 
 fn full_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
@@ -83,7 +90,7 @@ async fn version(
 /// The query of `…/changes`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Since {
-    /// The version to compare with; the one before if it is absent.
+    /// The version to compare with. The default is the previous version.
     since: Option<u64>,
 }
 
@@ -98,8 +105,11 @@ async fn changes(
     let changes = tokio::task::spawn_blocking(move || views::source_changes(&state, &name, version, since));
     let changes = changes.await.unwrap_or_default();
     Ok(changes.ok_or_else(|| match since {
-        Some(since) => ApiError::not_found(format!(
-            "version {version} or {since} of the source code is not kept"
+        Some(since) => ApiError::not_found(message!(
+            "source.versions-not-found",
+            "version {version} or {since} of the source code is not available",
+            version,
+            since
         )),
         None => not_kept(version),
     })?)
@@ -127,7 +137,7 @@ async fn save(
     let source = Source { runtime, files };
     source
         .check()
-        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+        .map_err(|error| ApiError::bad_request(error.message()))?;
     let action = Action::Function(FunctionAction::ChangeSource {
         name: full.clone(),
         source: Arc::new(source),
@@ -148,9 +158,10 @@ async fn save(
             let Refusal::SourceChanged { version, by, .. } = &refusal else {
                 return Err(refusal.into());
             };
+            let (error, error_i18n) = refusal.message().into_parts();
             let conflict = v1::SourceConflict {
-                error: refusal.to_string(),
-                error_i18n: None,
+                error,
+                error_i18n,
                 version: *version,
                 by: by.to_string(),
             };

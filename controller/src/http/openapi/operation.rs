@@ -11,7 +11,7 @@ use http::{HeaderMap, StatusCode, request::Parts};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use crate::http::{ApiError, V1Error};
+use crate::http::{ApiError, PlainText, V1Error};
 
 /// Builds the description of one operation.
 #[derive(Debug)]
@@ -254,6 +254,12 @@ impl<T: JsonSchema> HandlerOutput for Json<T> {
 impl HandlerOutput for String {
     fn describe(operation: Operation<'_>) -> Operation<'_> {
         operation.returns_text("text/plain")
+    }
+}
+
+impl HandlerOutput for PlainText {
+    fn describe(operation: Operation<'_>) -> Operation<'_> {
+        String::describe(operation)
     }
 }
 

@@ -49,7 +49,7 @@ impl Tag {
     pub(super) fn description(self) -> &'static str {
         match self {
             Self::Invocations => {
-                "Invoke functions immediately or through the queue. Invoking needs no sign-in."
+                "Invoke functions immediately or through the queue. Invocations do not require signing in."
             }
             Self::Functions => {
                 "Deploy and monitor functions. Paths under /system are compatible with OpenFaaS."

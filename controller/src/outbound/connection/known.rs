@@ -5,6 +5,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
+use api::message;
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
@@ -34,9 +35,10 @@ impl Known {
         let algorithms = provider.signature_verification_algorithms;
         let signers = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
         let signers = signers.map_err(|_| {
-            io::Error::other(
-                "the certificate to trust cannot be read: it must begin with -----BEGIN CERTIFICATE-----",
-            )
+            io::Error::other(message!(
+                "outbound.trusted-certificate-invalid",
+                "the trusted certificate cannot be read: it must begin with -----BEGIN CERTIFICATE-----"
+            ))
         })?;
         Ok(Self {
             known,

@@ -143,7 +143,7 @@ impl Broker {
 
 /// Explains why there is no connection.
 fn in_words(error: &io::Error) -> String {
-    let words = connection::in_words(error);
+    let words = connection::in_words(error).to_string();
     if connection::refused_certificate(error).is_some() {
         return format!(
             "{words}; if this is your broker, put the broker's own certificate into the secret {CERTIFICATE}"

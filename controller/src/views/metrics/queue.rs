@@ -27,13 +27,13 @@ pub(super) fn write(queue: &Queue, out: &mut Metrics, state: &State) {
     each(
         "queue_worker_pending_messages",
         "gauge",
-        "The number of queued calls that have not ended.",
+        "The number of queued calls that have not finished.",
         &|function| pending.get(function).copied().unwrap_or_default(),
     );
     each(
         "queue_worker_function_invocation_inflight",
         "gauge",
-        "The number of queued calls that run.",
+        "The number of queued calls that are running.",
         &|function| dispatcher.figures(function).running as u64,
     );
     each(
@@ -45,7 +45,7 @@ pub(super) fn write(queue: &Queue, out: &mut Metrics, state: &State) {
     each(
         "queue_worker_messages_processed_total",
         "counter",
-        "The number of queued calls that ended, also those that were given up.",
+        "The number of queued calls that have finished, including dead letters.",
         &|function| dispatcher.figures(function).settled,
     );
 }

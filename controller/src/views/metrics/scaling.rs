@@ -11,13 +11,17 @@ use crate::leader::Bramble;
 /// Adds the limits of functions, and what the leader decided.
 pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
     let name = "gateway_service_min";
-    out.begin(name, "gauge", "The smallest number of replicas, but for sleep.");
+    out.begin(
+        name,
+        "gauge",
+        "The minimum number of replicas while the function is awake.",
+    );
     for (function, its) in state.functions() {
         let min = its.spec.scale_min().unwrap_or(1);
         out.sample(name, &[("function_name", &function.to_string())], min);
     }
     let name = "gateway_service_target_load";
-    let help = "The load that one replica should have: requests in flight (capacity), per second (rps), milli-CPU (cpu), or queued calls (queue).";
+    let help = "The target load per replica: requests in flight (capacity), per second (rps), milli-CPU (cpu), or queued calls (queue).";
     out.begin(name, "gauge", help);
     for (function, its) in state.functions() {
         let (function, policy) = (function.to_string(), Policy::of(&its.spec));
@@ -33,7 +37,7 @@ pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
         }
     }
     let name = "bramble_scaling_decisions_total";
-    let help = "The number of times that load, or its absence, changed the number of replicas.";
+    let help = "The number of times that the autoscaler changed the number of replicas.";
     out.begin(name, "counter", help);
     for ((function, decision), times) in &bramble.memory().decisions {
         let function = function.to_string();

@@ -9,15 +9,15 @@ use tokio::time::Instant;
 
 use crate::{
     access::{Visitor, is_same_code, random_code},
-    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
+    http::{Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::Bramble,
     views::{Views, live::Live},
 };
 
-/// The read-only link of the projector: `/ui/show?code=CODE`.
+/// The projector's read-only link: `/ui/show?code=CODE`.
 #[derive(Serialize, JsonSchema)]
 struct ShowLink {
-    /// Its code; absent while there is no link.
+    /// The link's code. Omitted if there is no link.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
 }
@@ -41,7 +41,7 @@ async fn create(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Result<Json<ShowLink>, V1Error> {
-    let code = random_code().map_err(|error| ApiError::unavailable(error.to_string()))?;
+    let code = random_code()?;
     let code = Some(code);
     bramble
         .change(&user, SettingsAction::SetShowCode { code: code.clone() })

@@ -2,6 +2,7 @@
 
 use std::{fmt::Debug, io, sync::Arc};
 
+use api::message;
 use axum::{Extension, body::Bytes, extract::State};
 use cluster::access::permissions::Permission::ChangeNodes;
 use http::StatusCode;
@@ -26,13 +27,13 @@ pub trait Plugs: Debug + Send + Sync {
     fn set(&self, node: &str, pulled: bool) -> io::Result<()>;
 }
 
-/// Body of PUT `/api/v1/plugs`.
+/// A request to unplug a demo node or plug it back in.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Plug {
-    /// Name of the node.
+    /// The node's name.
     node: String,
-    /// Whether its plug is to be out.
+    /// `true` to unplug the node, `false` to plug it back in.
     pulled: bool,
 }
 
@@ -52,9 +53,10 @@ async fn set(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let Some(Extension(plugs)) = plugs else {
-        return Err(ApiError::not_found(
-            "only the demo's Pis can be unplugged from here: pull a real plug by hand",
-        )
+        return Err(ApiError::not_found(message!(
+            "views.plugs-demo-only",
+            "only Pis in the demo can be unplugged from here: unplug a real Pi by hand"
+        ))
         .into());
     };
     let Plug { node, pulled } = read_json(&body)?;
@@ -64,14 +66,25 @@ async fn set(
         .map(|one| &one.facts.name)
         .filter(|name| **name != node);
     if pulled && !others.any(|name| plugs.is_in(name)) {
-        let words = format!(
-            "{node} is the last controller that is on, and nothing could be plugged back in without it: plug in another Pi first"
+        let words = message!(
+            "views.last-controller",
+            "{node} is the last controller that is on, and without it no Pi could be plugged back in: plug in another Pi first",
+            node
         );
         return Err(ApiError::conflict(words).into());
     }
     plugs.set(&node, pulled).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => ApiError::not_found(format!("the demo has no Pi called {node}")),
-        _ => ApiError::unavailable(format!("the plug of {node} cannot be moved: {error}")),
+        io::ErrorKind::NotFound => ApiError::not_found(message!(
+            "views.demo-pi-not-found",
+            "the demo has no Pi called {node}",
+            node
+        )),
+        _ => ApiError::unavailable(message!(
+            "views.plug-failed",
+            "failed to switch the power for {node}: {error}",
+            node,
+            error
+        )),
     })?;
     Ok(StatusCode::NO_CONTENT)
 }

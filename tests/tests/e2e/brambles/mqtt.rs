@@ -82,7 +82,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
     let removed = client.send("DELETE", "/system/secrets", r#"{"name":"mqtt-broker"}"#);
     assert_eq!(
         removed.text(),
-        "Messages of the MQTT broker no longer run: log, water."
+        "MQTT messages no longer call these functions: log, water."
     );
 }
 

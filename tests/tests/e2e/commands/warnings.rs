@@ -142,7 +142,7 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let late = json!({"name": "late", "value": "x"});
     let refused = demo.client().post_json("/system/secrets", &late);
     assert_eq!(refused.status, 507, "{}", refused.text());
-    let which = format!("the card of {name} is full");
+    let which = format!("the card in {name} is full");
     assert!(refused.text().starts_with(&which), "{}", refused.text());
     card.leaves(60 * SmallCard::MIB);
     demo.wait("it to be well again", || {

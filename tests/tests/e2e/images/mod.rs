@@ -160,7 +160,11 @@ fn a_registry_is_asked_with_credentials_and_a_tag_that_moves_changes_nothing_unt
     world.wait("the leader to know of it", |world| world.image("built:1"));
     world.deploy("built", "built:1", &json!({}));
     world.wait_for_ready("built", 1);
-    assert!(!world.nodes[0].log().contains("asking its registry"));
+    assert!(
+        !world.nodes[0]
+            .log()
+            .contains("looking up the image in its registry")
+    );
 
     let registry = Registry::start(world.folder.path());
     let name = format!("{}/team/hello:latest", registry.address);

@@ -100,7 +100,7 @@ async fn the_target_of_a_redirect_gets_its_own_token_and_never_the_password() {
 async fn a_target_that_asks_for_a_password_gets_none_and_is_named() {
     let mirror = Server::start(|_, _, _| challenge("Basic")).await;
     let error = redirecting_to(&mirror).await.look_up().await.unwrap_err();
-    let expected = format!("{} denies access to it without credentials", mirror.address);
+    let expected = format!("{} denied access without credentials", mirror.address);
     assert!(error.to_string().starts_with(&expected), "{error}");
     assert_eq!(mirror.authorizations(), [""]);
 }
