@@ -13,9 +13,9 @@ const [MIN, MAX] = ["com.openfaas.scale.min", "com.openfaas.scale.max"];
 
 /** The field that an error refers to, by message id. Errors with an argument `field` name it themselves. */
 const FIELD_BY_ID = [
-  [/^functions\.(already-)?exists$/, "service"],
-  [/^(namespaces\.|.*\bnamespace-)(not-found|missing|unknown)/, "namespace"],
-  [/\bsecrets?\b/, "secrets"],
+  [/^functions\.already-exists$/, "service"],
+  [/^(namespaces\.not-found|functions\.namespace-unknown)$/, "namespace"],
+  [/^secrets\./, "secrets"],
   [/^spec\.invalid-constraint$/, "constraints"],
   [/^spec\.invalid-label$/, "labels"],
   [/^spec\.(invalid|in)-annotation$/, "annotations"],
