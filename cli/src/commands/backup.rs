@@ -361,7 +361,7 @@ mod tests {
             made: "2026-11-21T10:20:30Z".to_owned(),
             added: list(&["2 functions", "1 user"]),
             added_i18n: Vec::new(),
-            kept: list(&["the user admin"]),
+            kept: list(&["user admin"]),
             kept_i18n: Vec::new(),
             images: list(&["team/till:1"]),
         };
@@ -370,7 +370,7 @@ mod tests {
             lines[0],
             "Restored from class-4b (2026-11-21T10:20:30Z): 2 functions, 1 user."
         );
-        assert!(lines[1].ends_with("the user admin.") && lines[2].contains("team/till:1"));
+        assert!(lines[1].ends_with("user admin.") && lines[2].contains("team/till:1"));
         restored.added.clear();
         assert!(told(&restored)[0].contains("already exists"));
     }

@@ -174,7 +174,7 @@ mod tests {
             ),
             (
                 403,
-                "this needs the role admin, and yours is viewer: ask an admin",
+                "this requires the role admin, but your role is viewer: ask an admin",
                 true,
                 Exit::Failed,
                 "ask an admin. Run `bramble login`",

@@ -131,7 +131,7 @@ fn a_fresh_bramble_has_everything_afterwards_and_its_own_admin() {
             "2 settings"
         ]
     );
-    assert_eq!(would.kept, ["the user admin"]);
+    assert_eq!(would.kept, ["user admin"]);
 
     let restored = fresh.does(restore(&full));
     let but_admin = |state: &State| {

@@ -223,12 +223,13 @@ mod tests {
         };
         assert_eq!(
             told(true, &["desk", "window"], 5),
-            "Too many Pis are off to change anything. Functions go on. Plug one back in. Missing: desk, window."
+            "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in. Missing: desk, window."
         );
         assert!(
-            told(true, &[], 60).ends_with("Plug one back in. If nothing else helps, run `bramble recover`.")
+            told(true, &[], 60)
+                .ends_with("Plug one of the Pis back in. As a last resort, run `bramble recover`.")
         );
-        assert!(told(false, &[], 5).contains("No Pi can lead"));
+        assert!(told(false, &[], 5).contains("The bramble currently has no leader"));
     }
 
     #[test]
@@ -254,7 +255,7 @@ mod tests {
         let lost = function.placements.iter().find(|at| at.node_id == pi(3)).unwrap();
         assert_eq!(
             (lost.phase, lost.reason.as_str()),
-            (Phase::Stopped, "its Pi is unplugged or out of reach")
+            (Phase::Stopped, "its Pi is unplugged or unreachable")
         );
 
         let all: BTreeSet<NodeId> = [1, 2, 3].map(pi).into();

@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(decide(&mut idle, &world, 300, 2, false), None, "it was called");
         assert_eq!(decide(&mut idle, &world, 599, 2, false), None);
         let reason = decide(&mut idle, &world, 600, 2, false).unwrap();
-        assert_eq!(reason, "nobody has called it for 300 s");
+        assert_eq!(reason, "it has not been called for 300 s");
     }
 
     #[test]
@@ -151,7 +151,7 @@ mod tests {
         let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         let reason = decide(&mut idle, &world, 60, 1, true).unwrap();
-        assert!(reason.ends_with("others need its memory"), "{reason}");
+        assert!(reason.ends_with("other functions need its memory"), "{reason}");
     }
 
     #[test]

@@ -124,7 +124,7 @@ fn a_call_that_fails_is_tried_again_after_longer_and_longer_pauses_and_then_kept
                 pauses.push(pause.as_secs());
             }
             verdict => {
-                let reason = "it failed 10 times, the last time with status 503";
+                let reason = "it failed 10 times, most recently with status 503";
                 assert_eq!(verdict, Verdict::GivenUp(reason.into()));
                 break;
             }

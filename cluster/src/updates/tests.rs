@@ -173,7 +173,11 @@ fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
     let memory = LeaderMemory::new(&world.state, moment(0));
     let told = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(told.phase, v1::UpdatePhase::Done);
-    assert!(told.sentences[1].starts_with("Off, "), "{:?}", told.sentences);
+    assert!(
+        told.sentences[1].starts_with("pi-3b-plus-0002 is offline"),
+        "{:?}",
+        told.sentences
+    );
     assert!(matches!(next(&world.up(2), &members), UpdateStep::Propose(_)));
 }
 
@@ -184,7 +188,10 @@ fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let told = view(&world.state, &memory.reports, &members, moment(0)).sentences;
-    assert!(told[1].starts_with("Too old to update themselves"), "{told:?}");
+    assert!(
+        told[1].starts_with("pi-3b-plus-0002 runs a version that is too old to update automatically"),
+        "{told:?}"
+    );
 }
 
 #[test]
@@ -218,7 +225,10 @@ fn the_next_node_waits_until_functions_are_ready_again_on_the_one_before_but_not
     let UpdateStep::Wait(words) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
-    assert!(words.contains("waits until env.openfaas-fn is ready"), "{words}");
+    assert!(
+        words.contains("is waiting until env.openfaas-fn is also ready"),
+        "{words}"
+    );
     let is_next = |step: UpdateStep| matches!(step, UpdateStep::Propose(UpdateChange::Turn { node, .. }) if node == pi(1));
     assert!(is_next(next_at(&world, &members, 180_000)));
     assert!(is_next(next(&world.reported(Phase::Ready), &members)));

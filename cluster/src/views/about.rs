@@ -315,7 +315,7 @@ mod tests {
         );
         assert_eq!(words(&facts, "Serial number"), Some("00000000abcdef12"));
         assert_eq!(words(&facts, "Processor"), Some("BCM2837, 4 cores"));
-        assert_eq!(words(&facts, "Memory"), Some("1 GiB fitted, 924 MiB usable"));
+        assert_eq!(words(&facts, "Memory"), Some("1 GiB installed, 924 MiB usable"));
     }
 
     #[test]
@@ -339,18 +339,15 @@ mod tests {
             });
         });
         assert_eq!(words(&of_a_machine, "Power supply"), Some("not measured"));
-        assert_eq!(power(Some(false), None, false).unwrap(), "strong enough");
-        assert_eq!(
-            power(Some(true), Some(0), false).unwrap(),
-            "too weak at this moment"
-        );
+        assert_eq!(power(Some(false), None, false).unwrap(), "OK");
+        assert_eq!(power(Some(true), Some(0), false).unwrap(), "currently too weak");
         assert_eq!(
             power(Some(false), Some(180), true).unwrap(),
-            "strong enough; too weak 3 min ago"
+            "OK; too weak 3 min ago"
         );
         assert_eq!(
             power(Some(false), None, true).unwrap(),
-            "strong enough; too weak at some time since its start"
+            "OK; too weak at some point since boot"
         );
     }
 
@@ -376,24 +373,24 @@ mod tests {
         });
         assert_eq!(
             words(&facts, "SD card"),
-            Some("SanDisk SC16G, 15 GiB, made 09/2023, serial number 0x12345678")
+            Some("SanDisk SC16G, 15 GiB, manufactured 09/2023, serial number 0x12345678")
         );
         assert_eq!(
-            words(&facts, "Written"),
-            Some("3 MiB since its start, 2 GiB ever")
+            words(&facts, "Data written"),
+            Some("3 MiB since boot, 2 GiB in total")
         );
         assert_eq!(
-            words(&facts, "Speed"),
-            Some("4.2 ms until a small write is safe, 90 ms in 1 of 100")
+            words(&facts, "Write latency"),
+            Some("typically 4.2 ms for a small write, 90 ms for the slowest 1%")
         );
     }
 
     #[test]
     fn a_node_of_which_nothing_was_heard_is_told_by_what_it_is() {
         let facts = told(|node| node.sensors = None);
-        assert!(words(&facts, "Board").is_some() && words(&facts, "Runs images for").is_some());
+        assert!(words(&facts, "Board").is_some() && words(&facts, "Image platforms").is_some());
         assert_eq!(words(&facts, "Power supply"), None);
-        assert_eq!(words(&facts, "Up for"), None);
+        assert_eq!(words(&facts, "Uptime"), None);
     }
 
     #[test]
@@ -407,7 +404,7 @@ mod tests {
                 signal_dbm,
             })
         };
-        assert_eq!(of(true, false, Some(100), None), "eth0: cable, 100 Mbit/s");
+        assert_eq!(of(true, false, Some(100), None), "eth0: wired, 100 Mbit/s");
         assert_eq!(of(true, true, None, Some(-61)), "eth0: Wi-Fi, signal -61 dBm");
         assert_eq!(of(false, true, None, None), "eth0: not connected");
     }

@@ -66,14 +66,14 @@ fn what_cannot_be_placed_is_explained_node_by_node() {
     assert_eq!(view.refusals[0].node, "pi-3b-plus-0001");
     assert_eq!(
         view.refusals[0].reason,
-        "no memory left: 64 MiB wanted, 36 MiB of 100 MiB free"
+        "not enough memory (64 MiB requested, 36 MiB of 100 MiB free)"
     );
     assert_eq!(
         view.sentences,
         [
             "1 of 6 replicas are ready.",
-            "5 cannot be placed. pi-3b-plus-0001: no memory left: 64 MiB wanted, 36 MiB of 100 MiB free; \
-             pi-3b-plus-0002: is cordoned."
+            "5 replicas cannot be placed. pi-3b-plus-0001: not enough memory (64 MiB requested, 36 MiB of 100 MiB free); \
+             pi-3b-plus-0002: cordoned."
         ]
     );
 }
@@ -85,7 +85,7 @@ fn where_all_nodes_lack_memory_that_is_said_once() {
     let view = function(&world.state, &heard(&world), &name("env")).unwrap();
     assert_eq!(
         view.sentences[1],
-        "1 cannot be placed. No Pi has 64 MiB of memory free; the most is 36 MiB. Ask for less memory, or run fewer replicas."
+        "1 replica cannot be placed. No Pi has 64 MiB of memory free; the most available is 36 MiB. Request less memory, or run fewer replicas."
     );
     assert_eq!(view.refusals.len(), 2);
 }
@@ -140,7 +140,7 @@ fn a_failing_replica_says_why() {
         sentences(&world.state, &heard(&world), &name("env")),
         [
             "0 of 1 replica is ready.",
-            "One fails on pi-3b-plus-0001: ran out of memory (limit 16 MiB)."
+            "A replica is failing on pi-3b-plus-0001: ran out of memory (limit 16 MiB)."
         ]
     );
 }
@@ -150,7 +150,7 @@ fn a_function_at_zero_says_what_wakes_it() {
     let world = bramble().nodes(1).deployed("env").scaled("env", 0).settled();
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env")),
-        ["It is scaled to zero: the next call starts a replica."]
+        ["It is scaled to zero. The next call starts a replica."]
     );
 }
 
@@ -159,7 +159,7 @@ fn a_bramble_without_nodes_says_so() {
     let world = bramble().deployed("env");
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env"))[1],
-        "None can be placed: the bramble has no Pi."
+        "No replica can be placed, because the bramble has no Pis."
     );
 }
 
@@ -217,7 +217,7 @@ fn the_newest_event_comes_first() {
     let world = bramble().nodes(1).deployed("env");
     assert_eq!(
         events(&world.state)[0].text,
-        "env.openfaas-fn was deployed: bramble/env:latest."
+        "env.openfaas-fn was deployed with image bramble/env:latest."
     );
 }
 
@@ -234,7 +234,7 @@ fn a_summary_says_in_a_word_how_a_function_stands() {
     let partly = summary(&bramble().node(1, 100).deployed("env").scaled("env", 3).settled());
     assert_eq!(partly.status, PartlyReady);
     assert!(
-        partly.sentence.contains("2 cannot be placed"),
+        partly.sentence.contains("2 replicas cannot be placed"),
         "{}",
         partly.sentence
     );
@@ -284,7 +284,7 @@ fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
     let world = world.settled().waiting("env", 1).settled();
     assert!(tells(
         &world,
-        "was scaled from 0 to 1: a call waits for a replica."
+        "was scaled from 0 to 1: a call is waiting for a replica."
     ));
 }
 
@@ -302,7 +302,7 @@ fn a_function_whose_only_node_is_unplugged_has_a_problem_and_one_that_is_about_t
     let world = world.reported(Phase::Ready).down(2).planned();
     let words = problem_of_env(&world).unwrap();
     assert!(
-        words.contains("pi-3b-plus-0002: is unplugged or out of reach"),
+        words.contains("pi-3b-plus-0002: unplugged or unreachable"),
         "{words}"
     );
     assert_eq!(problem_of_env(&world.up(2)), None, "it starts again");
@@ -332,7 +332,7 @@ fn a_function_whose_image_is_nowhere_has_a_problem_and_one_that_is_looked_up_has
     let world = world.image_missing("env", "no registry has it");
     let words = problem_of_env(&world).unwrap();
     assert!(
-        words.contains("It waits for its image: no registry has it."),
+        words.contains("It is waiting for its image: no registry has it."),
         "{words}"
     );
 }
@@ -355,4 +355,26 @@ fn events_name_their_function_and_their_node_as_it_is_called_now() {
 
     let world = world.down(1).does(NodeAction::RemoveNode { id: pi(1) });
     assert_eq!(placed(&world), (env, None));
+}
+
+#[test]
+fn every_sentence_reason_and_event_of_a_function_has_an_id() {
+    let world = bramble().nodes(2).deployed("env").scaled("env", 5000).settled();
+    let memory = heard(&world);
+    let shown = function(&world.state, &memory, &name("env")).unwrap();
+
+    assert_eq!(
+        shown.sentences_i18n.iter().flatten().count(),
+        shown.sentences.len()
+    );
+    assert_eq!(shown.why_i18n.iter().flatten().count(), shown.why.len());
+    assert!(!shown.refusals.is_empty() && shown.refusals.iter().all(|it| it.reason_i18n.is_some()));
+    assert!(events(&world.state).iter().all(|event| event.text_i18n.is_some()));
+    assert!(
+        function_summaries(&world.state, &memory)[0]
+            .sentence_i18n
+            .is_some()
+    );
+    let facts = about(&nodes(&world.state, &memory)[0]);
+    assert!(facts.iter().all(|fact| fact.title_i18n.is_some()));
 }

@@ -5,6 +5,7 @@
 mod bootstrap_explored;
 mod golden;
 mod histories;
+mod message_ids;
 mod newer;
 mod people;
 #[path = "../../../api/tests/released/mod.rs"]

@@ -7,7 +7,10 @@ use api::versioned::DecodeError;
 use cluster::{Command, Outcome, State};
 use serde_json::{Value, json};
 
-use crate::released::{add_unknown, containers, messages, read_back, unknown_values};
+use crate::{
+    message_ids::without_wording,
+    released::{add_unknown, containers, messages, read_back, unknown_values},
+};
 
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
@@ -30,7 +33,7 @@ const OPEN: [(&str, &str); 12] = [
     ("state", "/replicas/r1/phase"),
 ];
 
-fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
+pub(crate) fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
     match name.split('-').next() {
         Some("command") => read_back::<Command>(message),
         Some("outcome") => read_back::<Outcome>(message),
@@ -161,10 +164,9 @@ fn nothing_new_is_replicated_that_controllers_of_a_released_version_do_not_know(
         let file = file.unwrap().path();
         let name = file.file_stem().unwrap().to_str().unwrap();
         let golden: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-        assert!(
-            released.get(name) == Some(&golden) || NEW.contains(&name),
-            "{name} is new"
-        );
+        // A release ignores message ids, and shows an event's text as it is.
+        let is_known = released.get(name).map(without_wording) == Some(without_wording(&golden));
+        assert!(is_known || NEW.contains(&name), "{name} is new");
     }
 }
 

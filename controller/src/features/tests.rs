@@ -223,7 +223,7 @@ async fn credentials_are_valid_for_their_user_until_they_expire_and_only_from_th
     let ended = token(&features, "viewer", Some(now)).await;
     for headers in [basic("viewer", &ended), authorization(&format!("Bearer {ended}"))] {
         let refused = identify(Method::GET, &headers).await.unwrap_err();
-        assert!(refused.contains("has ended"), "{refused}");
+        assert!(refused.contains("has expired"), "{refused}");
     }
 
     let mut session = session(&features, "viewer").await;

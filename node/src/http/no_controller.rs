@@ -129,16 +129,16 @@ mod tests {
         let routes = routes();
         let why = |there: &[u128], seconds| alone(&routes, there, seconds).why();
         assert!(why(&[1], 1).starts_with("No controller is responding"));
-        assert!(why(&[1, 2], 5).ends_with("Plug one back in. Missing: desk."));
-        assert!(why(&[1], 5).ends_with("Plug one back in. Missing: window, desk."));
+        assert!(why(&[1, 2], 5).ends_with("Plug one of the Pis back in. Missing: desk."));
+        assert!(why(&[1], 5).ends_with("Plug one of the Pis back in. Missing: window, desk."));
         assert!(
-            why(&[1, 2, 3], 5).starts_with("No Pi can lead"),
+            why(&[1, 2, 3], 5).starts_with("The bramble currently has no leader"),
             "they are on, and their controllers do not run"
         );
         assert!(
             alone(&Routes::default(), &[1], 5)
                 .why()
-                .starts_with("Too many Pis are off")
+                .starts_with("Too many Pis are offline")
         );
     }
 

@@ -116,7 +116,7 @@ fn a_new_bramble_restores_all_data_of_a_lost_one() {
         "1 queued call",
     ];
     assert_eq!(restored["added"], json!(added));
-    assert_eq!(restored["kept"], json!(["the user admin"]));
+    assert_eq!(restored["kept"], json!(["user admin"]));
 
     nodes.wait("both functions to answer", |nodes| {
         (nodes.invoke(0, "hello") && nodes.invoke(0, "env")).then_some(())

@@ -193,7 +193,7 @@ fn each_refusal_explains_what_is_valid() {
     let nothing = Value::Null;
     refused("PUT", "text", &json!("seven"), 204, "");
     refused("GET", "missing", &nothing, 404, "keeps nothing under `missing`");
-    refused("POST", "text?add=1", &nothing, 409, "no whole number");
+    refused("POST", "text?add=1", &nothing, 409, "not an integer");
     refused("POST", "text", &nothing, 400, "?add=1");
     refused("PUT", "", &nothing, 400, "name a key");
     refused("PUT", &"k".repeat(201), &nothing, 400, "200 characters");

@@ -67,7 +67,11 @@ fn a_leader_that_freezes_is_replaced_and_no_other_node_is_missed() {
     nodes.wait_for_up(other, 3);
     nodes.pass(Duration::from_secs(5));
     let activity = nodes.ask(other, "GET", "/api/v1/activity", &json!(null)).text();
-    assert_eq!(activity.matches("out of reach").count(), 1, "{activity}");
+    assert_eq!(
+        activity.matches("unplugged or unreachable").count(),
+        1,
+        "{activity}"
+    );
     assert!(
         activity.contains(&format!("{} is unplugged", name(&frozen))),
         "{activity}"

@@ -207,7 +207,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     // The code opens nothing that needs a password.
     let eighth = "/api/v1/users/ada-8";
     let admin = nodes.ask(0, "PUT", eighth, &json!({"role": "admin"}));
-    assert!(admin.text().contains("choose a password"), "{}", admin.text());
+    assert!(admin.text().contains("set a password"), "{}", admin.text());
     nodes.change(
         0,
         "PUT",

@@ -56,7 +56,7 @@ fn pis_are_updated_one_at_a_time_the_leader_last_while_functions_keep_running() 
     let events = nodes.list(0, "/api/v1/activity");
     let turns = events.iter().filter_map(|event| {
         let text = event["text"].as_str().unwrap();
-        Some(text.strip_suffix(" gets Bramble 99.0.0.")?.to_owned())
+        Some(text.strip_suffix(" is updating to Bramble 99.0.0.")?.to_owned())
     });
     // The newest event comes first.
     let turns: Vec<_> = turns.collect();

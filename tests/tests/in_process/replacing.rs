@@ -45,7 +45,7 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
     assert_eq!((&now["id"], name(&now).as_str()), (&offered["id"], "window"));
     assert_eq!(now["replaces"], Value::Null);
     let told = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
-    assert!(told.contains("window goes on with a new card."), "{told}");
+    assert!(told.contains("window rejoined with a new SD card."), "{told}");
 }
 
 #[test]

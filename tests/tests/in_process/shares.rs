@@ -85,7 +85,7 @@ fn a_full_queue_affects_one_pupil_and_empties_in_bulk_or_with_its_function() {
     assert_eq!(refused.len(), 320 - 312, "{refused:?}");
     let (status, message) = refused[0];
     assert!(
-        *status == 429 && message.contains("full for the namespace ada"),
+        *status == 429 && message.contains("full: namespace ada has used up its share"),
         "{message}"
     );
     assert_eq!(queue(&mut nodes, &anybody, "env.ben/unaffected", 1)[0].0, 202);

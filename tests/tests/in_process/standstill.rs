@@ -15,7 +15,8 @@ use crate::{
     name, that,
 };
 
-const SENTENCE: &str = "Too many Pis are off to change anything. Functions go on. Plug one back in.";
+const SENTENCE: &str =
+    "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in.";
 
 /// After this, everybody knows.
 const SOON: Duration = Duration::from_millis(4500);

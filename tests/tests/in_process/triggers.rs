@@ -33,7 +33,7 @@ fn a_schedule_reports_a_restored_clock_until_a_time_server_answers() {
         let problem = function(nodes)["trigger"]["problem"].clone();
         problem
             .as_str()?
-            .contains("clock was only restored")
+            .contains("clock has continued from its last shutdown")
             .then_some(())
     });
     fs::write(timesync.join("synchronized"), "").unwrap();

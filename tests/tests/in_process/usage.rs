@@ -29,7 +29,7 @@ fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
     let activity = nodes.list(0, "/api/v1/activity");
     let has_reason = |event: &Value| {
         let text = event["text"].as_str().unwrap();
-        text.ends_with(" milli-CPU, 450 for each replica.")
+        text.ends_with(" millicores in use, with a target of 450 per replica.")
     };
     assert!(activity.iter().any(has_reason), "{activity:?}");
 

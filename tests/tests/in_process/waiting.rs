@@ -58,7 +58,7 @@ fn a_function_whose_only_node_is_unplugged_fails_immediately_and_runs_when_it_re
     assert!(took < Duration::from_secs(1), "{took:?}");
     let words = answer.text();
     assert!(
-        answer.status == 503 && words.contains(&format!("{}: is unplugged", name(&second))),
+        answer.status == 503 && words.contains(&format!("{}: unplugged", name(&second))),
         "{words}"
     );
 

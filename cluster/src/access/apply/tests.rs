@@ -81,7 +81,7 @@ fn another_password_ends_sessions_and_tokens_and_another_role_does_not() {
     let world = world.does(save("vera", "another hash", Role::Deployer));
     assert_eq!(signed_in(&world), (vec!["ada"], vec!["ada"]));
     let event = world.state.activity().next_back().unwrap();
-    assert_eq!(event.text, "The password of vera was changed.");
+    assert_eq!(event.text, "The password for vera was changed.");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn users_and_their_tokens_do_not_grow_without_bound() {
     let refusal = refused(&mut world, token("vera", "one more"));
     assert_eq!(
         refusal.to_string(),
-        "there can be 16 tokens of one user: remove some that are no longer needed"
+        "the limit of 16 tokens per user has been reached: remove tokens that you no longer need"
     );
     let ids = [id("1")].into();
     world = world

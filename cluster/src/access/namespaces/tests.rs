@@ -81,7 +81,7 @@ fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
     assert!(
         refusal
             .to_string()
-            .contains("asks for 192.168.1.20, and functions of this namespace reach no more than internet"),
+            .contains("requests 192.168.1.20, but the egress of this namespace is limited to internet"),
         "{refusal}"
     );
     let world = world

@@ -263,19 +263,19 @@ fn a_refusal_says_what_is_missing_and_who_can_help() {
         (
             "vic",
             deploy("env"),
-            "this needs the role admin or deployer, and yours is viewer: ask an admin",
+            "this requires the role admin or deployer, but your role is viewer: ask an admin",
         ),
         (
             "vera",
             deploy("env"),
-            "this is in the namespace openfaas-fn, and you change things only in shop: ask an admin",
+            "you cannot make changes in namespace openfaas-fn, only in shop: ask an admin",
         ),
         (
             "vera",
             Action::Settings(SettingsAction::SetSleep { after_s: None }),
-            "this concerns the whole bramble, and you change things only in shop: ask an admin",
+            "this affects the whole bramble, but you can only make changes in shop: ask an admin",
         ),
-        ("ben", deploy("env"), "the user ben was removed: ask an admin"),
+        ("ben", deploy("env"), "user ben no longer exists: ask an admin"),
     ] {
         assert_eq!(told(user, action), words);
     }

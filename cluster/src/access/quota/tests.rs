@@ -41,37 +41,37 @@ fn a_limit_that_is_reached_is_told_with_what_is_wanted_and_who_can_help() {
                 functions: Some(1),
                 ..NONE
             },
-            "1 function, and this makes 2",
+            "1 function, but would need 2 functions",
         ),
         (
             Quota {
                 replicas: Some(1),
                 ..NONE
             },
-            "1 replica, and this makes 2",
+            "1 replica, but would need 2 replicas",
         ),
         (
             Quota {
                 memory: Some(Memory::from_mib(100)),
                 ..NONE
             },
-            "100 MiB of memory, and this makes 128 MiB",
+            "100 MiB of memory, but would need 128 MiB of memory",
         ),
         (
             Quota {
                 cpu: Some(Cpu::from_millis(60)),
                 ..NONE
             },
-            "0.06 cores of CPU, and this makes 0.1 cores",
+            "0.06 cores of CPU, but would need 0.1 cores of CPU",
         ),
     ] {
         let mut world = limited(bramble(), quota).deployed("one.shop");
         let told = refused(&mut world, "two.shop").unwrap();
         assert!(
-            told.starts_with(&format!("the quota of the namespace shop is {words}: ")),
+            told.starts_with(&format!("namespace shop has a quota of {words}: ")),
             "{told}"
         );
-        assert!(told.ends_with("ask an admin for more"), "{told}");
+        assert!(told.ends_with("ask an admin for a larger quota"), "{told}");
         assert_eq!(refused(&mut world, "one.shop"), None, "it is there already");
         assert_eq!(refused(&mut world, "two"), None, "it is elsewhere");
     }
@@ -89,7 +89,10 @@ fn whoever_requests_nothing_takes_something() {
         .deployed(&nothing("one"))
         .deployed(&nothing("two"));
     let told = refused(&mut world, &nothing("three")).unwrap();
-    assert!(told.contains("32 MiB of memory, and this makes 48 MiB"), "{told}");
+    assert!(
+        told.contains("32 MiB of memory, but would need 48 MiB of memory"),
+        "{told}"
+    );
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn a_function_that_sleeps_is_not_woken_beyond_the_quota_and_calls_learn_why() {
     };
     let told = problem("one.shop").unwrap();
     assert!(
-        told.starts_with("It has no replicas: the quota of the namespace shop is 1 replica"),
+        told.starts_with("It has no replicas: namespace shop has a quota of 1 replica"),
         "{told}"
     );
     assert_eq!(problem("two.shop"), None);

@@ -265,7 +265,7 @@ fn one_pupils_keys_leave_room_for_the_others() {
     assert!(
         refusal
             .to_string()
-            .contains("key-value store is full for the namespace ada")
+            .contains("key-value store is full: namespace ada has used up its share")
     );
     assert!(answers[1..].iter().all(Result::is_ok), "{answers:?}");
 }

@@ -179,7 +179,7 @@ mod tests {
         );
         let words = chosen(&world, &memory, &["linux/amd64"], &[]).unwrap_err();
         assert!(
-            words.contains("the bramble has linux/arm/v7 and linux/arm64"),
+            words.contains("the available platforms are linux/arm/v7, linux/arm64"),
             "{words}"
         );
     }

@@ -191,7 +191,7 @@ fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() 
     let refusal = refused.unwrap().into_result().unwrap_err();
     assert_eq!(refusal, Refusal::NoRoomForSource);
     assert!(
-        refusal.to_string().contains("16 MB together: remove functions"),
+        refusal.to_string().contains("limited to 16 MB: remove functions"),
         "{refusal}"
     );
     let last = world.state.functions().len() - 1;

@@ -63,10 +63,13 @@ mod tests {
         }
         let told: Vec<_> = world.state.activity().rev().take(2).collect();
         assert!(told.iter().all(|event| event.actor.to_string() == "ada"));
-        assert_eq!(told[1].text, "Functions may use gpio, i2c of pi-3b-plus-0001.");
+        assert_eq!(
+            told[1].text,
+            "Functions can now use gpio, i2c on pi-3b-plus-0001."
+        );
         assert_eq!(
             told[0].text,
-            "Functions may no longer use devices of pi-3b-plus-0001."
+            "Functions can no longer use the devices on pi-3b-plus-0001."
         );
         let stranger = NodeAction::AllowDevices {
             id: pi(9),

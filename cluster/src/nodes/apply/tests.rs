@@ -86,7 +86,7 @@ fn a_node_that_comes_and_goes_says_so_each_time() {
     let lost = world
         .state
         .activity()
-        .filter(|event| event.text == "pi-3b-plus-0002 is unplugged or out of reach.");
+        .filter(|event| event.text == "pi-3b-plus-0002 is unplugged or unreachable.");
     assert_eq!(lost.count(), 3);
     assert_eq!(world.state.node(pi(2)).unwrap().phase, NodePhase::Up);
 }

@@ -99,7 +99,7 @@ fn replicas_follow_the_load_up_at_once_and_down_after_a_quiet_while() {
     assert_eq!(env.under(10, 2.0, 2).replicas(), 4);
     assert!(
         env.last_event()
-            .ends_with("was scaled from 1 to 4: 10 requests in flight, 3 for each replica."),
+            .ends_with("was scaled from 1 to 4: 10 requests in flight, with a target of 3 per replica."),
         "{}",
         env.last_event()
     );
@@ -129,7 +129,7 @@ fn no_more_replicas_are_wanted_than_fit_and_the_event_says_so() {
     let mut env = Scaled::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
     assert_eq!(env.under(1000, 0.0, 10).replicas(), 7, "one place is left");
     let event = env.last_event();
-    assert!(event.contains("; no more than 7 fit on the Pis."), "{event}");
+    assert!(event.contains("; the Pis only have room for 7."), "{event}");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn no_more_replicas_are_wanted_than_the_quota_leaves_and_the_event_says_so() {
     assert_eq!(env.under(100, 0.0, 10).replicas(), 3, "of 64 MiB each");
     let event = env.last_event();
     assert!(
-        event.ends_with("; the quota of its namespace leaves it no more than 3."),
+        event.ends_with("; the namespace's quota only allows 3."),
         "{event}"
     );
 }

@@ -78,8 +78,8 @@ fn every_node_without_room_says_why() {
     let world = admin().node(1, 724).node(2, 279).node(3, 724).cordoned(3);
     let room = answer(&world, sized("big", 400)).room.unwrap();
     let reasons: Vec<_> = room.nodes.iter().map(|node| node.reason.as_deref()).collect();
-    let small = "no memory left: 400 MiB wanted, 279 MiB of 279 MiB free";
-    assert_eq!(reasons, [None, Some(small), Some("is cordoned")]);
+    let small = "not enough memory (400 MiB requested, 279 MiB of 279 MiB free)";
+    assert_eq!(reasons, [None, Some(small), Some("cordoned")]);
     assert_eq!(room.nodes[1].free_bytes, Some(Memory::from_mib(279).bytes()));
     assert_eq!((room.replicas, room.most), (1, 1));
 }
@@ -143,9 +143,9 @@ fn quota_labels_and_permissions_count() {
     let room = all[0].room.as_ref().unwrap();
     assert_eq!((room.replicas, room.most, room.limit), (5, 3, RoomLimit::Quota));
     let expected = [
-        "is 3 replicas",
+        "quota of 3 replicas",
         "",
-        "is 1 function",
+        "quota of 1 function",
         "only in shop",
         "No where not found",
     ];
@@ -180,7 +180,7 @@ fn an_image_suits_every_node_until_it_is_known() {
             .reason
             .as_ref()
             .unwrap()
-            .ends_with("made for linux/amd64")
+            .ends_with("built for linux/amd64")
     );
 }
 

@@ -62,7 +62,7 @@ fn what_does_not_fit_is_refused_with_every_nodes_reason() {
     let refusals = &world.plan().refusals[&name("env")];
     assert_eq!(
         refusals[&pi(2)].to_string(),
-        "no memory left: 64 MiB wanted, 36 MiB of 100 MiB free"
+        "not enough memory (64 MiB requested, 36 MiB of 100 MiB free)"
     );
     assert_eq!(refusals.len(), 2);
 }
@@ -301,7 +301,7 @@ fn an_update_that_fits_nowhere_leaves_the_old_version_alone() {
     assert_eq!(world.serving_versions("env").len(), 1);
     assert_eq!(
         world.plan().refusals[&name("env")][&pi(1)].to_string(),
-        "no memory left: 400 MiB wanted, 36 MiB of 100 MiB free"
+        "not enough memory (400 MiB requested, 36 MiB of 100 MiB free)"
     );
 }
 

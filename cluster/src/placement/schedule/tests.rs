@@ -56,11 +56,11 @@ fn every_node_that_is_full_says_how_full_it_is() {
     let refusals = schedule(&world, &format!("env,{MIB_128}")).unwrap_err();
     assert_eq!(
         refusals[&pi(1)],
-        "no memory left: 128 MiB wanted, 100 MiB of 100 MiB free"
+        "not enough memory (128 MiB requested, 100 MiB of 100 MiB free)"
     );
     assert_eq!(
         refusals[&pi(2)],
-        "no memory left: 128 MiB wanted, 40 MiB of 40 MiB free"
+        "not enough memory (128 MiB requested, 40 MiB of 40 MiB free)"
     );
 }
 
@@ -81,7 +81,7 @@ fn replicas_that_drain_still_have_their_memory() {
     );
     assert_eq!(
         refusal(&world, &format!("other,{MIB_128}")),
-        "no memory left: 128 MiB wanted, 22 MiB of 150 MiB free"
+        "not enough memory (128 MiB requested, 22 MiB of 150 MiB free)"
     );
 }
 
@@ -91,7 +91,7 @@ fn cores_run_out_too() {
     let text = r#"env,"requests":{"cpu":"4"}"#;
     assert_eq!(
         refusal(&world, text),
-        "no CPU left: 4 cores wanted, 3.9 cores of 3.9 cores free"
+        "not enough CPU (4 cores requested, 3.9 cores of 3.9 cores free)"
     );
 }
 
@@ -110,7 +110,7 @@ fn an_image_for_another_architecture_is_refused_in_words() {
         .image_found("figlet", &["linux/amd64", "linux/arm64"]);
     assert_eq!(
         refusal(&world, figlet),
-        "this image has no linux/arm/v7, which this 32-bit Pi needs; it is made for linux/amd64, linux/arm64"
+        "this 32-bit Pi needs linux/arm/v7, but the image is built for linux/amd64, linux/arm64"
     );
 }
 
@@ -118,7 +118,7 @@ fn an_image_for_another_architecture_is_refused_in_words() {
 fn nothing_is_placed_before_its_image_is_found() {
     let figlet = r#"figlet,"image":"figlet:latest""#;
     let world = bramble().nodes(1).deployed(figlet);
-    assert_eq!(refusal(&world, figlet), "waits until the image is found");
+    assert_eq!(refusal(&world, figlet), "waiting for the image to be found");
     let world = world.image_missing("figlet", "nobody has it");
     assert_eq!(refusal(&world, figlet), "nobody has it");
     let world = world.image_found("figlet", &["linux/arm64"]);
@@ -136,7 +136,7 @@ fn a_program_for_small_memory_pages_is_not_placed_on_large_ones() {
         });
     assert!(
         refusal(&world, figlet)
-            .starts_with("its memory pages have 16 KiB, and the image's program is linked for 4 KiB"),
+            .starts_with("it uses 16 KiB memory pages, but the image's program is linked for 4 KiB"),
         "{}",
         refusal(&world, figlet)
     );
@@ -154,8 +154,8 @@ fn a_node_without_docker_takes_only_built_in_functions_and_names_the_cure() {
     let why = refusal(&world, r#"figlet,"image":"figlet:latest""#);
     assert_eq!(
         why,
-        "its engine (process) runs only built-in functions, not figlet:latest; install Docker on it, or use an image \
-         of bramble/"
+        "its engine (process) runs only built-in functions, not figlet:latest; install Docker on it, or use a built-in \
+         image (bramble/…)"
     );
 }
 
@@ -170,7 +170,7 @@ fn constraints_compare_board_name_architecture_and_system() {
     assert_eq!(on("kubernetes.io/hostname=pi-3b-plus-0001"), Ok(pi(1)));
     assert!(on("kubernetes.io/arch=arm64").is_ok() && on("kubernetes.io/os=linux").is_ok());
     let refusals = on("board=pi-5").unwrap_err();
-    assert_eq!(refusals[&pi(1)], "does not match the constraint board=pi-5");
+    assert_eq!(refusals[&pi(1)], "it does not match the constraint board=pi-5");
     assert!(on("kubernetes.io/arch=riscv64").is_err() && on("kubernetes.io/os=lin").is_err());
 }
 
@@ -178,8 +178,8 @@ fn constraints_compare_board_name_architecture_and_system() {
 fn nodes_that_are_down_or_cordoned_take_nothing_new() {
     let world = bramble().nodes(2).down(1).cordoned(2);
     let refusals = schedule(&world, "env").unwrap_err();
-    assert_eq!(refusals[&pi(1)], "is unplugged or out of reach");
-    assert_eq!(refusals[&pi(2)], "is cordoned");
+    assert_eq!(refusals[&pi(1)], "unplugged or unreachable");
+    assert_eq!(refusals[&pi(2)], "cordoned");
 }
 
 const BLINK: &str = r#"blink,"annotations":{"bramble.devices":"gpio"}"#;
@@ -197,10 +197,10 @@ fn only_a_node_that_offers_the_device_and_may_give_it_takes_the_function() {
         .node_with(3, 924, offers("gpio"));
     assert_eq!(schedule(&world, "env"), Ok(pi(2)), "others go anywhere");
     let refusals = schedule(&world, BLINK).unwrap_err();
-    assert_eq!(refusals[&pi(1)], "has no gpio, which the function asks for");
+    assert_eq!(refusals[&pi(1)], "it has no gpio, which the function needs");
     assert_eq!(
         refusals[&pi(2)],
-        "has gpio, but functions may not use it; an admin allows it with `bramble nodes devices \
+        "functions are not allowed to use gpio on it; an admin can allow this with `bramble nodes devices \
          pi-3b-plus-0002 --allow gpio`"
     );
     let world = world.allowed(3, "gpio").allowed(1, "gpio");
@@ -215,7 +215,7 @@ fn every_device_that_is_asked_for_has_to_be_allowed_and_the_cure_keeps_what_is()
     let both = r#"blink,"annotations":{"bramble.devices":"gpio,i2c"}"#;
     assert_eq!(
         refusal(&world, both),
-        "has gpio, but functions may not use it; an admin allows it with `bramble nodes devices \
+        "functions are not allowed to use gpio on it; an admin can allow this with `bramble nodes devices \
          pi-3b-plus-0001 --allow gpio,i2c,camera`"
     );
     assert_eq!(schedule(&world.allowed(1, "gpio,i2c"), both), Ok(pi(1)));
@@ -240,7 +240,7 @@ fn a_node_that_is_short_of_memory_takes_nothing_but_a_newer_version_of_what_it_r
     };
     assert_eq!(
         refusal(&world).unwrap().to_string(),
-        "is short of memory, and takes no new replicas until some is free again"
+        "it is low on memory and accepts no new replicas until some is freed"
     );
     assert_eq!(refusal(&world.deployed("env")), None);
 }

@@ -223,7 +223,7 @@ fn a_denied_or_fatal_filter_does_not_stop_those_that_it_covers() {
         link.settle();
         assert_eq!(link.filters(), ["door/front"]);
         assert_eq!(link.session.problem("door/front"), None);
-        assert!(link.session.problem("#").unwrap().contains("does not let"));
+        assert!(link.session.problem("#").unwrap().contains("does not allow"));
         assert!(link.session.problem("door/#").unwrap().contains("closes"));
 
         let revision = link.state.revision();

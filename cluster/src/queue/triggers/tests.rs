@@ -132,7 +132,7 @@ fn a_clock_that_was_never_set_rings_no_bell_and_still_counts_seconds() {
     assert!(runs(&mut both, "1970-01-01T00:07:00Z"));
     let shown = shown(&both, "1970-01-01T00:07:00Z").unwrap();
     assert_eq!(shown.next.as_deref(), Some("1970-01-01T00:07:10Z"));
-    assert!(shown.problem.unwrap().contains("the clock"));
+    assert!(shown.problem.unwrap().contains("clock is not set"));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn topics_are_a_connectors_until_there_is_a_broker() {
     assert!(
         trigger
             .by
-            .starts_with("the topics orders, garden/# of a connector")
+            .starts_with("the topics orders, garden/# (through a connector")
     );
     assert_eq!(trigger.problem, None);
     assert!(trigger.notice.unwrap().contains("no MQTT broker"));
@@ -193,7 +193,7 @@ fn a_stored_schedule_without_the_cron_topic_is_dormant_until_it_is_deployed_agai
         for mut state in [stored, restored] {
             assert!(!runs(&mut state, "2026-12-18T12:01:00Z"));
             let dormant = shown(&state, NOON).unwrap();
-            assert!(dormant.problem.unwrap().contains("deploy the function again"));
+            assert!(dormant.problem.unwrap().contains("redeploy the function"));
             assert_eq!(dormant.next, None);
             deploy(&mut state, "2026-12-18T12:01:30Z", &annotations);
             assert_eq!(shown(&state, "2026-12-18T12:01:30Z").unwrap().problem, None);
@@ -244,7 +244,7 @@ fn a_restored_clock_is_reported_for_times_of_day() {
     assert!(
         problem(r#""schedule":"0 20 * * *""#)
             .unwrap()
-            .contains("restored")
+            .contains("continued from its last shutdown")
     );
     assert_eq!(problem(r#""schedule":"@every 5s""#), None);
 }

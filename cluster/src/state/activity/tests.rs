@@ -38,6 +38,6 @@ fn the_activity_says_who_did_what_and_has_an_end() {
     assert_eq!(last.actor, Actor::User("ada".to_owned()));
     assert_eq!(
         last.text,
-        "env-409.openfaas-fn was deployed: bramble/env-409:latest."
+        "env-409.openfaas-fn was deployed with image bramble/env-409:latest."
     );
 }

@@ -8,6 +8,7 @@ use super::{
     later_actions, matches_golden, newest_actions, pin_image, put, queueing, set_sleep, signing_in,
     take_card_password, with_devices,
 };
+use crate::message_ids::without_wording;
 
 #[test]
 fn a_state_with_a_node_that_is_awaited_is_written_as_it_always_was() {
@@ -118,7 +119,9 @@ fn a_state_in_which_functions_sleep_is_written_as_it_always_was() {
 /// Versions 0.2 and 0.3 of the program wrote such a state as version 1.
 fn was_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
-    assert_eq!(decode::<State>(written.as_bytes()).unwrap(), *state);
+    let read = decode::<State>(written.as_bytes()).unwrap();
+    let [read, state] = [&read, state].map(|state| without_wording(&serde_json::json!({"body": state})));
+    assert_eq!(read, state);
 }
 
 #[test]

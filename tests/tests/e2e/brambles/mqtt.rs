@@ -41,7 +41,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
     let water = trigger(&client, "water");
     let by = water["by"].as_str().unwrap();
     assert!(
-        by.starts_with("the topics garden/+/moist, other of a connector"),
+        by.starts_with("the topics garden/+/moist, other (through a connector"),
         "{by}"
     );
     assert!(water["problem"].is_null(), "{water}");

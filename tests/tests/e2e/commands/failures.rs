@@ -173,13 +173,16 @@ fn without_quorum_commands_show_the_last_known_state_and_a_one_line_notice() {
     unplugged.iter().for_each(|node| demo.plug("unplug", node));
     let shown = demo.wait("the warning", || {
         let done = operator.does("nodes");
-        done.err.contains("Too many Pis are off").then_some(done)
+        done.err.contains("Too many Pis are offline").then_some(done)
     });
     assert_eq!((shown.code, shown.err.lines().count()), (0, 1), "{shown:?}");
-    let (why, age) = ("Plug one back in. Missing: ", "This information is ");
+    let (why, age) = ("Plug one of the Pis back in. Missing: ", "This information is ");
     assert!(shown.err.contains(why) && shown.err.contains(age), "{shown:?}");
     assert_eq!(shown.out.matches(" down ").count(), 2, "{shown:?}");
     let refused = operator.does("sleep 30m");
     assert_eq!(refused.code, 1, "{refused:?}");
-    assert!(refused.err.contains("Plug one back in. Missing: "), "{refused:?}");
+    assert!(
+        refused.err.contains("Plug one of the Pis back in. Missing: "),
+        "{refused:?}"
+    );
 }

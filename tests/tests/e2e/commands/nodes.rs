@@ -173,7 +173,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         &operator,
         &format!("nodes rename window {leader}"),
         1,
-        &format!("another Pi is called {leader}"),
+        &format!("another Pi is already named {leader}"),
     );
     fails(
         &operator,

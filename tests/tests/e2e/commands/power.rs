@@ -48,7 +48,7 @@ fn a_node_is_drained_rebooted_and_shut_down() {
     assert_eq!(row.split_whitespace().nth(1), Some("off"));
     let again = operator.does(&format!("shutdown {node}"));
     assert!(
-        again.code == 1 && again.err.contains("does not answer"),
+        again.code == 1 && again.err.contains("is not responding"),
         "{again:?}"
     );
 

@@ -40,28 +40,28 @@ fn all_details_of_a_board_are_shown() {
 
     let told = demo.wait("its sensors to be told", || {
         let told = show();
-        (told.contains("Power supply") && told.contains("Speed")).then_some(told)
+        (told.contains("Power supply") && told.contains("Write latency")).then_some(told)
     });
     for line in [
         "version 1.4, revision b03114",
         "BCM2711, ",
-        "2 GiB fitted, ",
-        "strong enough",
-        "at full speed; slowed at some time since its start",
-        "SanDisk SC32G, 29 GiB, made 09/2023, serial number 0x12345678",
-        "4.0 ms until a small write is safe, 9.0 ms in 1 of 100",
+        "2 GiB installed, ",
+        "OK",
+        "full speed; throttled at some point since boot",
+        "SanDisk SC32G, 29 GiB, manufactured 09/2023, serial number 0x12345678",
+        "typically 4.0 ms for a small write, 9.0 ms for the slowest 1%",
     ] {
         assert!(told.contains(line), "no {line:?} in\n{told}");
     }
 
     machine_says(&node, &[(THROTTLED, "4\n")]);
     demo.wait("it to be slowed", || {
-        show().contains("slowed at this moment").then_some(())
+        show().contains("currently throttled").then_some(())
     });
     machine_says(&node, &[(THROTTLED, "40000\n")]);
     let told = demo.wait("it to be fast again", || {
         let told = show();
-        told.contains("at full speed; slowed ").then_some(told)
+        told.contains("full speed; throttled ").then_some(told)
     });
     assert!(told.contains(" s ago"), "with when it last was: {told}");
 

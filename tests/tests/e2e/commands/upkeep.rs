@@ -33,7 +33,7 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
         operator
             .does("nodes")
             .err
-            .contains("Too many Pis are off")
+            .contains("Too many Pis are offline")
             .then_some(())
     });
     let unconfirmed = operator.does("recover");

@@ -77,7 +77,7 @@ fn a_version_that_never_becomes_ready_leaves_the_old_one_serving_and_reports_why
     update(&demo, &function(json!({"VERSION": "new", "jwt_auth": "true"})));
     let sentences = demo.wait("the reason", || {
         let sentences = demo.function("env")["sentences"].to_string();
-        sentences.contains("One fails on").then_some(sentences)
+        sentences.contains("A replica is failing on").then_some(sentences)
     });
     assert!(
         sentences.contains("1 of 1 replica is ready.") && sentences.contains("older version"),

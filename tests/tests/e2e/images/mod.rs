@@ -237,7 +237,7 @@ fn an_image_that_cannot_be_stored_or_run_is_reported_with_the_reason() {
     world.deploy("foreign", "team/foreign:1", &json!({}));
     let words = world.wait("a refusal for the architecture", |world| {
         let words = world.function("foreign")["sentences"].to_string();
-        words.contains("this image has no").then_some(words)
+        words.contains("but the image is built for").then_some(words)
     });
     assert!(
         words.contains(&format!("linux/{}", architecture())) && words.contains("linux/s390x"),

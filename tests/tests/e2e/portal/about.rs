@@ -45,13 +45,13 @@ fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
     };
     known("Board", "revision a020d3");
     known("Processor", "BCM2837");
-    known("Memory", "1 GiB fitted");
-    known("Power supply", "strong enough");
+    known("Memory", "1 GiB installed");
+    known("Power supply", "OK");
     known("Status light", "Leader, ");
     machine_says(&node, &[(ALARM, "1\n")]);
-    known("Power supply", "too weak at this moment");
+    known("Power supply", "currently too weak");
     machine_says(&node, &[(ALARM, "0\n")]);
-    known("Power supply", "strong enough; too weak ");
+    known("Power supply", "OK; too weak ");
     let wide = browser.value("document.documentElement.scrollWidth <= window.innerWidth");
     assert_eq!(wide, json!(true), "nothing sticks out on a phone");
     visit.no_complaints("what is known of a board", &[]);

@@ -109,7 +109,7 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
     visit.demo.plug("unplug", &leader);
     browser.wait(
         "the reason",
-        "document.querySelector('#banner').textContent.startsWith('Too many Pis are off')",
+        "document.querySelector('#banner').textContent.startsWith('Too many Pis are offline')",
     );
     assert!(browser.text("#banner").contains(&leader), "it is missed");
     visit.demo.plug("plug", &leader);

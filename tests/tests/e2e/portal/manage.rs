@@ -73,7 +73,10 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     // Refused, in the server's words, and nothing typed is lost.
     browser.fill(&name(&old), &leader);
     save(browser, &old);
-    assert_eq!(problem(browser, &old), format!("another Pi is called {leader}"));
+    assert_eq!(
+        problem(browser, &old),
+        format!("another Pi is already named {leader}")
+    );
     assert_eq!(browser.typed(&name(&old)), leader);
 
     browser.fill(&name(&old), "window");

@@ -11,7 +11,7 @@ use super::visit::Visit;
 const SOON: Duration = Duration::from_secs(5);
 
 const TOLD: &str = "!document.querySelector('#banner').hidden
-    && document.querySelector('#banner').textContent.includes('Too many Pis are off to change anything.')";
+    && document.querySelector('#banner').textContent.includes('Too many Pis are offline to make changes.')";
 
 #[test]
 fn pages_report_a_loss_of_quorum_and_recover_afterwards() {

@@ -186,7 +186,7 @@ impl Home {
         self.send("POST", "all", &json!({"topic": "#"}));
         self.demo.wait("the denial", || {
             let problem = trigger(&self.demo.client(), "all")["problem"].clone();
-            (problem == "the broker does not let this user read #").then_some(())
+            (problem == "the broker does not allow this user to subscribe to #").then_some(())
         });
         self.wait_for_subscription("device");
         self.broker.publish("home/plug/power", "on", &[]);
@@ -336,7 +336,10 @@ fn a_full_share_drops_and_counts_only_the_runs_of_its_namespace() {
         (dropped("stuck")["count"] == 69).then_some(())
     });
     let reason = dropped("stuck")["reason"].to_string();
-    assert!(reason.contains("full for the namespace lab"), "{reason}");
+    assert!(
+        reason.contains("full: namespace lab has used up its share"),
+        "{reason}"
+    );
     deploy("timed", "schedule", "@every 1s");
     home.demo.wait("two dropped runs", || {
         (dropped("timed")["count"].as_u64() >= Some(2)).then_some(())

@@ -22,7 +22,7 @@ fn a_dead_letter_can_be_read_retried_and_deleted() {
     };
     let call = wait_for(1.0)[0].clone();
     assert_eq!(call["id"], "mine");
-    assert_eq!(call["reason"], "it failed once, the last time with status 200");
+    assert_eq!(call["reason"], "it failed with status 200");
     let path = format!("/api/v1/calls/{}", call["number"]);
     let request = client.get(&path).json();
     assert_eq!(
