@@ -10,7 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     functions::{secrets::SecretName, source},
-    state::{command::Actor, limit},
+    state::{
+        State,
+        command::{Actor, Command},
+        limit,
+    },
 };
 
 /// The result of a command.
@@ -133,6 +137,21 @@ pub enum Refusal {
     /// For a reason that only the leader's newer version knows.
     #[serde(other)]
     Unknown,
+}
+
+impl Refusal {
+    /// Restores the id of a [`Self::Quota`] message, which the leader sends to other controllers as text only. It applies the
+    /// refused `command` to a copy of `state`, and uses that refusal if its text is the same.
+    #[must_use]
+    pub fn with_message_id(self, state: &State, command: Command) -> Self {
+        if !matches!(&self, Self::Quota(message) if message.id().is_none()) {
+            return self;
+        }
+        match state.clone().apply(command) {
+            Outcome::Refused(local) if local == self => local,
+            _ => self,
+        }
+    }
 }
 
 /// The precondition that no longer holds.

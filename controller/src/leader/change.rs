@@ -67,7 +67,7 @@ impl Bramble {
         );
         let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
-        let bramble = self.clone();
+        let (bramble, copy) = (self.clone(), command.clone());
         // In a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls behind.
         let proposed = tokio::spawn(async move {
             let proposed = bramble.raft.propose(command).await;
@@ -80,7 +80,8 @@ impl Bramble {
         let proposed = proposed.await.unwrap_or(Err(ProposeError::Unconfirmed));
         let explain =
             |error| explain_failure(error, self.raft.card_stalls(), &self.state().node_name(self.id));
-        Ok(proposed.map_err(explain)?.into_result())
+        let result = proposed.map_err(explain)?.into_result();
+        Ok(result.map_err(|refusal| refusal.with_message_id(&self.state(), copy)))
     }
 
     /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.

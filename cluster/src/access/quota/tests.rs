@@ -1,4 +1,4 @@
-use api::{Cpu, Memory, Quota, Timestamp};
+use api::{Cpu, Memory, Quota, Timestamp, ToMessage};
 
 use crate::{
     FunctionAction, LeaderMemory, Outcome, PlacementAction, Refusal,
@@ -178,4 +178,35 @@ fn a_function_that_sleeps_is_not_woken_beyond_the_quota_and_calls_learn_why() {
         )
     };
     assert!(plan.actions.iter().any(wakes), "there is room again");
+}
+
+#[test]
+fn a_refusal_that_the_leader_sent_gets_its_id_back() {
+    let quota = Quota {
+        functions: Some(0),
+        ..NONE
+    };
+    let world = limited(bramble(), quota);
+    let (spec, expect) = (spec("env.shop"), Expect::Any);
+    let command =
+        crate::Command::by_bramble(Timestamp::default(), FunctionAction::PutFunction { spec, expect });
+    let refusal = world
+        .state
+        .clone()
+        .apply(command.clone())
+        .into_result()
+        .unwrap_err();
+    let id = |refusal: Refusal| {
+        refusal
+            .with_message_id(&world.state, command.clone())
+            .message()
+            .into_parts()
+            .1
+    };
+
+    assert_eq!(
+        id(Refusal::Quota(refusal.to_string().into())).unwrap().id,
+        "quota.exceeded"
+    );
+    assert_eq!(id(Refusal::Quota("in another version's words".into())), None);
 }
