@@ -102,7 +102,7 @@ impl Requests {
         let began = self.now();
         let seen = match ask(client, "GET", &format!("/{key}"), String::new()).await {
             Some(answer) if answer.status == 200 => number(&answer),
-            Some(answer) if answer.status == 404 && answer.text().contains("keeps nothing") => 0,
+            Some(answer) if answer.status == 404 && answer.text().contains("has no value") => 0,
             _ => return false,
         };
         self.record(key, began, self.now(), Request::Get(seen));

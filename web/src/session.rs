@@ -1,6 +1,6 @@
 //! Signing in and out.
 
-use api::Message;
+use api::{Message, ToMessage};
 use askama::Template;
 use axum::{
     Form,
@@ -116,7 +116,7 @@ pub(crate) async fn sign_out(visit: Visit) -> Response {
     if let Err(error) = visit.controller.auth().sign_out(&visit.headers).await {
         let mut frame = visit.frame();
         let problem = frame.standstill.take();
-        let problem = problem.unwrap_or_else(|| Message::from(error.to_string()).sentence());
+        let problem = problem.unwrap_or_else(|| error.message().sentence());
         let page = StillSignedInPage { frame, problem };
         return render(StatusCode::SERVICE_UNAVAILABLE, &page);
     }

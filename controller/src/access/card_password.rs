@@ -3,6 +3,7 @@
 //! At startup, each node sends the `admin_password` from its `bramble.toml` to the leader. Any member may do this, because anyone
 //! who can write to its card also has the join key. Each password works only once, and the state records which have been used.
 
+use api::{ToMessage, message};
 use cluster::{
     AccessAction,
     state::versions::{Release, controllers_before},
@@ -11,7 +12,10 @@ use http::StatusCode;
 use sha2::{Digest as _, Sha256};
 
 use super::{auth::Auth, first_visit::ADMIN};
-use crate::{http::NodeRequest, leader::Bramble};
+use crate::{
+    http::{ApiError, NodeRequest},
+    leader::Bramble,
+};
 
 /// The path on the node-to-node port. The body is the password. The response is 201 if the password was set, 200 if it has been
 /// used before, and 400 with the reason if it is invalid.
@@ -21,21 +25,25 @@ pub const CARD_PASSWORD_PATH: &str = "/v1/admin-password";
 pub(super) async fn receive(
     (bramble, auth): (Bramble, Auth),
     request: NodeRequest,
-) -> Result<StatusCode, (StatusCode, String)> {
-    let unavailable = |words: String| (StatusCode::SERVICE_UNAVAILABLE, words);
+) -> Result<StatusCode, ApiError> {
     if !bramble.is_followed() {
-        return Err((StatusCode::MISDIRECTED_REQUEST, String::new()));
+        return Err(ApiError::with_status(StatusCode::MISDIRECTED_REQUEST, ""));
     }
     let state = bramble.state();
     let outdated = controllers_before(&state, Release::V0_6).join(", ");
     if !outdated.is_empty() {
-        return Err(unavailable(format!(
-            "these controllers have to be updated first: {outdated}"
+        return Err(ApiError::unavailable(message!(
+            "access.controllers-outdated",
+            "update these controllers first: {outdated}",
+            outdated
         )));
     }
     // It comes last when a bramble is founded.
     let Some(authority) = state.authority() else {
-        return Err(unavailable("the bramble is being founded".to_owned()));
+        return Err(ApiError::unavailable(message!(
+            "access.still-founding",
+            "the bramble is still being set up"
+        )));
     };
     // Equal passwords have equal hashes in one bramble, so that one that has counted is recognised.
     let salt = Sha256::digest(&authority.certificate);
@@ -43,9 +51,9 @@ pub(super) async fn receive(
     let from = request.from;
     let body = request.bytes(4 * password::LONGEST).await.unwrap_or_default();
     let password = String::from_utf8_lossy(&body).into_owned();
-    password::check(&password).map_err(|refusal| (StatusCode::BAD_REQUEST, refusal.to_string()))?;
+    password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.message()))?;
     let hash = auth.hash_with_salt(password, salt.into()).await;
-    let password_hash = hash.map_err(|error| unavailable(error.to_string()))?;
+    let password_hash = hash.map_err(|error| ApiError::unavailable(error.message()))?;
     let _no_other_change = auth.changing.lock().await;
     if bramble.state().has_taken(&password_hash) {
         return Ok(StatusCode::OK);
@@ -56,6 +64,6 @@ pub(super) async fn receive(
         password_hash,
     };
     let taken = bramble.propose(action).await;
-    taken.map_err(|error| unavailable(error.to_string()))?;
+    taken.map_err(|error| ApiError::unavailable(error.message()))?;
     Ok(StatusCode::CREATED)
 }

@@ -1,6 +1,6 @@
 //! Lets the first visitor set the admin password with the first-visit code.
 
-use api::v1;
+use api::{ToMessage, message, v1};
 use axum::{Extension, body::Bytes, extract::State};
 use cluster::{AccessAction, Action, access::permissions::Role};
 use http::StatusCode;
@@ -48,27 +48,37 @@ pub(crate) async fn set_admin_password(
     let Some(wanted) = state.first_visit_code().filter(|_| state.users().is_empty()) else {
         return Err(ApiError::with_status(
             StatusCode::CONFLICT,
-            "the admin password is already set: sign in with it",
+            message!(
+                "access.admin-password-set",
+                "the admin password is already set; use it to sign in"
+            ),
         ));
     };
     if !limiter.lets_try(from, Instant::now()) {
         return Err(ApiError::with_status(
             StatusCode::TOO_MANY_REQUESTS,
-            "too many codes were tried from your address: wait a minute",
+            message!(
+                "access.too-many-codes",
+                "too many attempts from your address; wait a minute and try again"
+            ),
         ));
     }
     if !is_same_code(code, wanted) {
-        return Err(ApiError::forbidden(
-            "wrong code: each Pi shows the right one on its screen and in its log",
-        ));
+        return Err(ApiError::forbidden(message!(
+            "access.wrong-code",
+            "wrong code; each Pi shows the first-visit code on its screen and in its log"
+        )));
     }
-    password::check(password).map_err(|refusal| ApiError::bad_request(refusal.to_string()))?;
+    password::check(password).map_err(|refusal| ApiError::bad_request(refusal.message()))?;
     let password = password.to_owned();
     let hash = tokio::task::spawn_blocking(move || password::hash(&password)).await;
     let Ok(Ok(hash)) = hash else {
         return Err(ApiError::with_status(
             StatusCode::SERVICE_UNAVAILABLE,
-            "the password could not be saved: try again",
+            message!(
+                "access.password-not-saved",
+                "the password could not be saved; try again"
+            ),
         ));
     };
     bramble.change_as(ADMIN, put_admin(hash)).await?;

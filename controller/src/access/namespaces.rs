@@ -4,7 +4,7 @@
 
 pub(super) mod openfaas;
 
-use api::{ids::is_dns_label, v1};
+use api::{ids::is_dns_label, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -47,7 +47,13 @@ pub(super) fn routes() -> Vec<Route<Access>> {
 /// 404 if there is none.
 pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, ApiError> {
     let found = state.namespace(name).map(|found| (*found).clone());
-    found.ok_or_else(|| ApiError::not_found(format!("there is no namespace {name}")))
+    found.ok_or_else(|| {
+        ApiError::not_found(message!(
+            "access.unknown-namespace",
+            "namespace {name} not found",
+            name
+        ))
+    })
 }
 
 /// Stores a namespace for `user`.
@@ -59,9 +65,11 @@ pub(crate) async fn save(
     expect: Expect,
 ) -> Result<(), ApiError> {
     if !is_dns_label(&name) {
-        return Err(ApiError::bad_request(format!(
-            "`{name}` cannot be the name of a namespace: use 1 to 63 lowercase letters, digits or `-`, beginning and ending with a \
-             letter or digit"
+        return Err(ApiError::bad_request(message!(
+            "access.invalid-namespace-name",
+            "invalid namespace name `{name}`: use 1 to 63 lowercase letters, digits or `-`, starting and ending \
+             with a letter or digit",
+            name
         )));
     }
     let action = AccessAction::PutNamespace {

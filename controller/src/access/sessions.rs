@@ -1,6 +1,6 @@
 //! Shows and ends portal sessions. Users manage their own sessions, and admins manage all.
 
-use api::{SessionId, v1};
+use api::{SessionId, message, v1};
 use axum::{
     Extension, Json,
     extract::{Path, State},
@@ -64,7 +64,9 @@ async fn end(
     let state = bramble.state();
     let session = state.sessions().get(&id);
     if !session.is_some_and(|session| may_see(&state, &user, &session.user)) {
-        return Err(ApiError::not_found("this session has ended already").into());
+        return Err(
+            ApiError::not_found(message!("access.session-ended", "this session has already ended")).into(),
+        );
     }
     drop(state);
     let ids = [id].into();
@@ -77,7 +79,12 @@ async fn current(
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Result<Json<v1::Session>, V1Error> {
     let state = bramble.state();
-    let removed = || ApiError::with_status(StatusCode::UNAUTHORIZED, "this user was removed");
+    let removed = || {
+        ApiError::with_status(
+            StatusCode::UNAUTHORIZED,
+            message!("access.own-user-removed", "this user was removed"),
+        )
+    };
     let role = state
         .users()
         .get(&user)

@@ -1,6 +1,6 @@
 //! Manages the tokens that programs sign in with. Users manage their own tokens, and admins manage all.
 
-use api::{SessionId, Timestamp, v1};
+use api::{Message, SessionId, Timestamp, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -47,14 +47,18 @@ async fn list(
     let (state, now) = (bramble.state(), bramble.clock.wall());
     let tokens = state.tokens().iter();
     let tokens = tokens.filter(|(_, token)| may_see(&state, &user, &token.user));
-    let tokens = tokens.map(|(id, token)| v1::Token {
-        id: *id,
-        user: token.user.clone(),
-        name: token.name.clone(),
-        created: token.created.to_rfc3339(),
-        expires: token.expires.map(Timestamp::to_rfc3339),
-        problem: tokens::check(token, now).err().map(|problem| problem.to_string()),
-        problem_i18n: None,
+    let tokens = tokens.map(|(id, token)| {
+        let problem = tokens::check(token, now).err().map(|problem| problem.message());
+        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
+        v1::Token {
+            id: *id,
+            user: token.user.clone(),
+            name: token.name.clone(),
+            created: token.created.to_rfc3339(),
+            expires: token.expires.map(Timestamp::to_rfc3339),
+            problem,
+            problem_i18n: problem_i18n.flatten(),
+        }
     });
     Json(tokens.collect())
 }
@@ -70,8 +74,11 @@ async fn create(
     let v1::NewToken { name, days } = read_json(&body)?;
     let name = name.trim().to_owned();
     if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
-        let words = "name says what the token is for, in 1 to 63 characters";
-        return Err(ApiError::bad_request(words).into());
+        let reason = message!(
+            "access.invalid-token-name",
+            "the token needs a name of 1 to 63 characters that describes its purpose"
+        );
+        return Err(ApiError::bad_request(reason).into());
     }
     let created = bramble.clock.wall();
     let asked = days.map(|days| end(created, days)).transpose()?;
@@ -106,14 +113,16 @@ async fn create(
 
 fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
     if !(1..=MAX_DAYS).contains(&days) {
-        return Err(ApiError::bad_request(format!(
-            "days must be a number from 1 to {MAX_DAYS}, or absent for a token without an end"
+        return Err(ApiError::bad_request(message!(
+            "access.invalid-token-days",
+            "days must be a number from 1 to {max}; omit it for a token that never expires",
+            max = MAX_DAYS
         )));
     }
     tokens::end(now, days).ok_or_else(|| {
         ApiError::conflict(
-            "the clock of the Pi that leads is not set yet, so a token's end cannot be reckoned: connect it to the Internet, or \
-             create a token without an end",
+            message!("access.token-clock-not-set", "cannot calculate the token's expiry date because the leader's clock is not set; connect the leader \
+             to the internet, or create a token that never expires"),
         )
     })
 }
@@ -126,7 +135,7 @@ async fn remove(
     let state = bramble.state();
     let token = state.tokens().get(&id);
     if !token.is_some_and(|token| may_see(&state, &user, &token.user)) {
-        return Err(ApiError::not_found("there is no such token").into());
+        return Err(ApiError::not_found(message!("access.token-not-found", "token not found")).into());
     }
     drop(state);
     let ids = [id].into();

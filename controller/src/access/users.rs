@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::v1;
+use api::{ToMessage, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -57,8 +57,12 @@ pub(super) fn routes() -> Vec<Route<Access>> {
 fn role(text: &str) -> Result<Role, ApiError> {
     let found = ROLES.into_iter().find(|role| role.to_string() == text);
     found.ok_or_else(|| {
-        let words = format!("role must be admin, deployer, invoker or viewer, not `{text}`");
-        ApiError::bad_request(words)
+        let reason = message!(
+            "access.invalid-role",
+            "role must be admin, deployer, invoker or viewer, not `{text}`",
+            text
+        );
+        ApiError::bad_request(reason)
     })
 }
 
@@ -70,21 +74,25 @@ fn check_name(name: &str) -> Result<(), ApiError> {
         && name.bytes().all(is_allowed)
         && name.bytes().next().is_some_and(is_letter);
     if !is_name {
-        let words =
-            "a user's name has lower case letters, digits, and . - _ @ behind the first one, at most 63";
-        return Err(ApiError::bad_request(words));
+        let reason = message!(
+            "access.invalid-user-name",
+            "invalid user name: use up to 63 lowercase letters, digits, `.`, `-`, `_` or `@`, starting with a \
+             letter or digit"
+        );
+        return Err(ApiError::bad_request(reason));
     }
     match name == "bramble" {
-        true => Err(ApiError::bad_request(
-            "bramble is what the activity list calls the bramble itself: choose another name",
-        )),
+        true => Err(ApiError::bad_request(message!(
+            "access.reserved-user-name",
+            "the name bramble is reserved for system events in the activity list; choose another name"
+        ))),
         false => Ok(()),
     }
 }
 
 /// Checks and hashes a new password.
 async fn hash(auth: &Auth, headers: &HeaderMap, password: String) -> Result<String, ApiError> {
-    password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.to_string()))?;
+    password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.message()))?;
     let hash = auth.hash(password).await;
     hash.map_err(|error| error.for_request(headers))
 }
@@ -149,8 +157,10 @@ async fn create(
 /// Rejects namespaces for roles other than deployer, where they would silently have no effect.
 fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result<(), ApiError> {
     match namespaces {
-        Some(_) if role != Role::Deployer => Err(ApiError::bad_request(format!(
-            "only a deployer has namespaces; the role is {role}"
+        Some(_) if role != Role::Deployer => Err(ApiError::bad_request(message!(
+            "access.namespaces-need-deployer",
+            "only a deployer can be assigned namespaces, but the role is {role}",
+            role = role.to_string()
         ))),
         _ => Ok(()),
     }
@@ -211,9 +221,10 @@ async fn check_old(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> R
     match checked.await {
         Ok(_) => Ok(()),
         // Not 401 or 403: the user is signed in, and may do this.
-        Err(AuthError::Invalid) => Err(ApiError::bad_request(
-            "the old password is wrong: nothing was changed",
-        )),
+        Err(AuthError::Invalid) => Err(ApiError::bad_request(message!(
+            "access.wrong-old-password",
+            "the old password is wrong; nothing was changed"
+        ))),
         Err(error) => Err(error.for_request(headers)),
     }
 }

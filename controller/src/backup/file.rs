@@ -12,7 +12,9 @@
 use std::io::{self, BufRead, Read};
 
 use api::{
+    Message, ToMessage,
     backup::{Header, MAGIC, MAX_HEAD_BYTES},
+    message,
     text::{hex, unhex},
     versioned::{decode, encode},
 };
@@ -139,23 +141,53 @@ impl Sealer {
 
 /// Why a file cannot be restored.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub(crate) enum BadBackup {
-    #[error("this file is no backup of a bramble: their names end with .bramble")]
     Other,
-    #[error("the passphrase does not open this backup: type the one that it was made with")]
     Passphrase,
-    #[error("the end of this backup is missing: copy the file again, or take an earlier one")]
     CutOff,
-    #[error("this backup is damaged: copy the file again, or take an earlier one")]
     Damaged,
-    #[error("a later version of Bramble made this backup: update this bramble first")]
     Newer,
-    #[error(
-        "there is no room on the card: {needed_mb} MB are needed, and {free_mb} MB are free; remove images"
-    )]
     NoRoom { needed_mb: u64, free_mb: u64 },
-    #[error("this Pi's card cannot keep the file while it is read")]
-    Io(#[source] io::Error),
+    Io(io::Error),
+}
+
+impl ToMessage for BadBackup {
+    fn message(&self) -> Message {
+        match self {
+            Self::Other => message!(
+                "backup.not-a-backup",
+                "this file is not a Bramble backup; choose a file that ends in .bramble"
+            ),
+            Self::Passphrase => message!(
+                "backup.wrong-passphrase",
+                "wrong passphrase; enter the one that this backup was created with"
+            ),
+            Self::CutOff => message!(
+                "backup.truncated",
+                "this backup is incomplete; copy the file again, or use an earlier backup"
+            ),
+            Self::Damaged => message!(
+                "backup.damaged",
+                "this backup is damaged; copy the file again, or use an earlier backup"
+            ),
+            Self::Newer => message!(
+                "backup.newer-version",
+                "this backup was created by a newer version of Bramble; update this bramble first"
+            ),
+            Self::NoRoom { needed_mb, free_mb } => message!(
+                "backup.no-space",
+                "not enough space on the card ({needed_mb} MB needed, {free_mb} MB free); remove some images",
+                needed_mb,
+                free_mb
+            ),
+            Self::Io(error) => message!(
+                "backup.store-failed",
+                "failed to store the uploaded file on this Pi's card: {error}",
+                error
+            ),
+        }
+    }
 }
 
 impl From<io::Error> for BadBackup {

@@ -2,7 +2,7 @@
 
 use std::io::BufReader;
 
-use api::{backup::ENDING, text::hex, v1};
+use api::{ToMessage, backup::ENDING, message, text::hex, v1};
 use axum::{
     Extension, Json,
     body::{Body, Bytes},
@@ -63,17 +63,25 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
 async fn new_key(auth: &Auth, headers: &HeaderMap, passphrase: &str) -> Result<PassphraseKey, ApiError> {
     let letters = passphrase.trim().chars().count();
     if letters < SHORTEST {
-        return Err(ApiError::bad_request(format!(
-            "the passphrase has {letters} characters and needs at least {SHORTEST}, because whoever finds the backup can try as many as they \
-             like: take four or five random words"
+        return Err(ApiError::bad_request(message!(
+            "backup.passphrase-too-short",
+            [
+                "the passphrase has 1 character but needs at least {min}, because anyone who finds the backup can \
+                 make unlimited guesses; use four or five random words",
+                "the passphrase has {count} characters but needs at least {min}, because anyone who finds the backup \
+                 can make unlimited guesses; use four or five random words"
+            ],
+            min = SHORTEST,
+            count = letters
         )));
     }
     if passphrase.len() > password::LONGEST {
-        let words = format!(
-            "the passphrase may have {} characters at the most",
-            password::LONGEST
+        let reason = message!(
+            "backup.passphrase-too-long",
+            "the passphrase is longer than {max} characters",
+            max = password::LONGEST
         );
-        return Err(ApiError::bad_request(words));
+        return Err(ApiError::bad_request(reason));
     }
     let mut salt = [0; 16];
     getrandom::fill(&mut salt).map_err(|_| VaultError::Random)?;
@@ -102,7 +110,7 @@ async fn create(
     let v1::NewBackup { passphrase } = read_json(&body)?;
     let key = new_key(&auth, &headers, &passphrase).await?;
     let (name, file) = backups.back_up(&key).await?;
-    let note = BackupAction::note("A backup was made.", None, false);
+    let note = BackupAction::note(message!("backup.created", "A backup was created."), None, false);
     // Without a leader nothing can be noted, and a backup is wanted all the more.
     tokio::spawn(async move { _ = bramble.change(&user, note).await });
     let headers = [
@@ -138,9 +146,10 @@ async fn restore(
         .and_then(|value| value.to_str().ok());
     let passphrase = passphrase.and_then(|text| percent_decode_str(text).decode_utf8().ok());
     let passphrase = passphrase.ok_or_else(|| {
-        ApiError::bad_request(
-            "the passphrase is missing: the header X-Bramble-Passphrase has it, percent-encoded",
-        )
+        ApiError::bad_request(message!(
+            "backup.passphrase-missing",
+            "the passphrase is missing; send it, percent-encoded, in the X-Bramble-Passphrase header"
+        ))
     })?;
     let length = headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
@@ -181,7 +190,11 @@ async fn change_settings(
         (false, _) => None,
         (true, None) if bramble.state().sticks().is_some() => return Ok(StatusCode::NO_CONTENT),
         (true, None) => {
-            return Err(ApiError::bad_request("choose the passphrase that opens these backups").into());
+            return Err(ApiError::bad_request(message!(
+                "backup.passphrase-required",
+                "choose a passphrase for these backups"
+            ))
+            .into());
         }
         (true, Some(passphrase)) => {
             let key = new_key(&auth, &headers, &passphrase).await?;
@@ -201,14 +214,10 @@ async fn change_settings(
 
 impl From<BadBackup> for ApiError {
     fn from(error: BadBackup) -> Self {
-        match &error {
-            BadBackup::Io(cause) => {
-                Self::with_status(StatusCode::INSUFFICIENT_STORAGE, format!("{error}: {cause}"))
-            }
-            BadBackup::NoRoom { .. } => {
-                Self::with_status(StatusCode::INSUFFICIENT_STORAGE, error.to_string())
-            }
-            _ => Self::bad_request(error.to_string()),
-        }
+        let status = match error {
+            BadBackup::Io(_) | BadBackup::NoRoom { .. } => StatusCode::INSUFFICIENT_STORAGE,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        Self::with_status(status, error.message())
     }
 }

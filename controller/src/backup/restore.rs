@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use api::{FunctionName, backup::MAGIC, v1, versioned::decode};
+use api::{FunctionName, Message, backup::MAGIC, message, v1, versioned::decode};
 use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
@@ -140,28 +140,29 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
 }
 
 /// Returns the confirmation prompt for a bramble that is in use.
-fn question(changes: &Changes) -> String {
-    let named: Vec<_> = changes
-        .kept
-        .iter()
-        .take(NAMED)
-        .map(api::Message::as_str)
-        .collect();
-    let more = match changes.kept.len().saturating_sub(NAMED) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let kept = match named.is_empty() {
-        true => String::new(),
-        false => format!(
-            " What has the same name stays as it is here: {}{more}.",
-            named.join(", ")
+fn question(changes: &Changes) -> Message {
+    let added = Message::join(", ", changes.added.iter().cloned());
+    let adds = message!(
+        "backup.confirm",
+        "This bramble is in use. Restoring will add {added}. Nothing will be changed or removed.",
+        added
+    );
+    let kept = Message::join(", ", changes.kept.iter().take(NAMED).cloned());
+    let keeps = match changes.kept.len().saturating_sub(NAMED) {
+        _ if changes.kept.is_empty() => return adds,
+        0 => message!(
+            "backup.confirm-kept",
+            "Existing items with the same name will be kept: {kept}.",
+            kept
+        ),
+        more => message!(
+            "backup.confirm-kept-more",
+            "Existing items with the same name will be kept: {kept} and {more} more.",
+            kept,
+            more
         ),
     };
-    format!(
-        "This bramble is in use. Restoring adds {}, and changes and removes nothing.{kept}",
-        api::Message::join(", ", changes.added.clone())
-    )
+    Message::join(" ", [adds, keeps])
 }
 
 /// Free bytes on the card of `folder`.
@@ -214,8 +215,12 @@ impl Backups {
         });
         let mut length = 0;
         while let Some(frame) = body.frame().await {
-            let frame =
-                frame.map_err(|_| ApiError::bad_request("the file broke off on its way: send it again"))?;
+            let frame = frame.map_err(|_| {
+                ApiError::bad_request(message!(
+                    "backup.upload-interrupted",
+                    "the upload was interrupted; send the file again"
+                ))
+            })?;
             let piece = frame.into_data().unwrap_or_default();
             let begin = &piece[..piece.len().min(MAGIC.len())];
             if length == 0 && !MAGIC.as_bytes().starts_with(begin) {
@@ -224,8 +229,12 @@ impl Backups {
             }
             length += piece.len() as u64;
             if length > MAX_BYTES {
-                let words = format!("a backup has {} MB at the most", MAX_BYTES >> 20);
-                return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words));
+                let reason = message!(
+                    "backup.too-large",
+                    "the backup is larger than {max} MB",
+                    max = MAX_BYTES >> 20
+                );
+                return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, reason));
             }
             // The writer has failed, and reports its error below.
             if give.send(piece).await.is_err() {
@@ -265,10 +274,12 @@ impl Backups {
         let adds_functions = !functions.is_empty();
         let is_missing = missing_calls(&state, functions);
         let calls = backup.calls.into_iter().filter(&is_missing).count();
-        match calls {
-            0 => {}
-            1 => changes.added.push("1 queued call".into()),
-            count => changes.added.push(format!("{count} queued calls").into()),
+        if calls > 0 {
+            changes.added.push(message!(
+                "backup.queued-calls",
+                ["1 queued call", "{count} queued calls"],
+                count = calls
+            ));
         }
         if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
@@ -296,9 +307,15 @@ impl Backups {
         if !changes.added.is_empty() {
             let (bramble, added) = (
                 &backup.about.bramble,
-                api::Message::join(", ", changes.added.clone()),
+                Message::join(", ", changes.added.iter().cloned()),
             );
-            let text = format!("A backup of {bramble}, made {made}, was restored: {added}.");
+            let text = message!(
+                "backup.restored",
+                "A backup of {bramble} from {time} was restored: {added}.",
+                bramble,
+                time = made,
+                added
+            );
             let note = BackupAction::note(text, None, false);
             self.bramble.change(user, note).await?;
         }
@@ -312,8 +329,8 @@ impl Backups {
                 .change(user, BackupAction::Restore { revision, items })
                 .await?;
         }
-        let (added, added_i18n) = api::Message::unzip(changes.added);
-        let (kept, kept_i18n) = api::Message::unzip(changes.kept);
+        let (added, added_i18n) = Message::unzip(changes.added);
+        let (kept, kept_i18n) = Message::unzip(changes.kept);
         Ok(v1::Restored {
             bramble: backup.about.bramble,
             made,
@@ -379,7 +396,15 @@ impl Backups {
             None => Ok(()),
             Some(error) => Err(ApiError::with_status(
                 error.clone().into_response().status(),
-                format!("everything was restored but for {lost} queued calls: {error}"),
+                message!(
+                    "backup.calls-not-restored",
+                    [
+                        "everything was restored except 1 queued call: {error}",
+                        "everything was restored except {count} queued calls: {error}"
+                    ],
+                    error,
+                    count = lost
+                ),
             )),
         }
     }

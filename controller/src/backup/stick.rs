@@ -1,7 +1,9 @@
 //! Serves the current backup to nodes that have a USB stick, if USB backups are enabled.
 
 use api::{
+    Message,
     backup::{ENDING, StickReport},
+    message,
     text::unhex,
 };
 use axum::response::{IntoResponse, Response};
@@ -36,11 +38,8 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = backups.bramble.state();
-    let note = Action::Backup(BackupAction::note(
-        sentence(&state.node_name(from), &report),
-        Some(from),
-        report.saved,
-    ));
+    let text = sentence(&state.node_name(from), &report);
+    let note = Action::Backup(BackupAction::note(text, Some(from), report.saved));
     let is_known = controllers_without(&state, &note).is_empty();
     drop(state);
     if is_known {
@@ -67,13 +66,28 @@ fn key(vault: &Vault, state: &State) -> Result<Option<PassphraseKey>, VaultError
     }
 }
 
-fn sentence(node: &str, report: &StickReport) -> String {
+fn sentence(node: &str, report: &StickReport) -> Message {
     let file = format!("{}{ENDING}", report.name);
     match (&report.problem, report.saved) {
-        (Some(problem), _) => format!("There is no new backup on the USB stick in {node}: {problem}."),
-        (None, true) => format!("The USB stick in {node} can be taken out: {file} is on it."),
+        (Some(problem), _) => message!(
+            "backup.stick-not-saved",
+            "No backup was saved to the USB stick in {node}: {problem}.",
+            node,
+            problem = Message::from_parts(problem, report.problem_i18n.clone())
+        ),
+        (None, true) => message!(
+            "backup.stick-saved",
+            "The USB stick in {node} can be removed: {file} was saved to it.",
+            node,
+            file
+        ),
         (None, false) => {
-            format!("The USB stick in {node} can be taken out: it has the latest backup already, {file}.")
+            message!(
+                "backup.stick-up-to-date",
+                "The USB stick in {node} can be removed: it already has the latest backup, {file}.",
+                node,
+                file
+            )
         }
     }
 }
@@ -93,10 +107,10 @@ mod tests {
         let saved = sentence("pi-4b-7f2a", &report);
         assert_eq!(
             saved,
-            "The USB stick in pi-4b-7f2a can be taken out: class-4b-2026-11-21.bramble is on it."
+            "The USB stick in pi-4b-7f2a can be removed: class-4b-2026-11-21.bramble was saved to it."
         );
         report.saved = false;
-        assert!(sentence("pi-4b-7f2a", &report).contains("can be taken out"));
+        assert!(sentence("pi-4b-7f2a", &report).contains("can be removed"));
         report.problem = Some("it is full".to_owned());
         let full = sentence("pi-4b-7f2a", &report);
         assert!(full.ends_with("pi-4b-7f2a: it is full."), "{full}");

@@ -1,6 +1,6 @@
 //! The routes that let users view and delete a function's stored values.
 
-use api::{FunctionName, v1};
+use api::{FunctionName, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     extract::{Path, State},
@@ -41,7 +41,7 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
 
 /// The function of a path.
 fn function(bramble: &Bramble, namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
-    let name = FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.to_string()))?;
+    let name = FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.message()))?;
     match bramble.state().function(&name) {
         Some(_) => Ok(name),
         None => Err(Refusal::NoSuchFunction(name).into()),
@@ -79,7 +79,12 @@ async fn show(
 }
 
 fn no_such_key(function: &FunctionName, key: &str) -> ApiError {
-    ApiError::not_found(format!("{function} keeps nothing under `{key}`"))
+    ApiError::not_found(message!(
+        "kv.key-not-found",
+        "{function} has no value for the key `{key}`",
+        function,
+        key
+    ))
 }
 
 async fn remove(

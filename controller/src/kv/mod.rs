@@ -16,6 +16,7 @@ use std::{
 };
 
 use ::http::StatusCode;
+use api::{Message, ToMessage, message};
 use cluster::{
     KvAction, Outcome,
     kv::{Allowances, Change, Plan, Refused, Write, plan},
@@ -58,18 +59,34 @@ const ATTEMPTS: usize = 3;
 
 /// Why a request of a function is refused.
 #[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub(crate) enum KvError {
-    #[error("{1}")]
-    Request(StatusCode, String),
-    #[error("{0}")]
+    Request(StatusCode, Message),
     Refused(Refused),
     /// Nothing was changed. The request must be sent to the current leader.
-    #[error("this controller does not lead")]
     NotLeading,
-    #[error("nothing can be kept before these controllers are updated: {0}")]
     Outdated(String),
-    #[error("{0}: read the value before you write it again")]
-    Unconfirmed(String),
+    Unconfirmed(Message),
+}
+
+impl ToMessage for KvError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Request(_, reason) => reason.clone(),
+            Self::Refused(refused) => refused.message(),
+            Self::NotLeading => message!("kv.not-leader", "this controller is not the leader"),
+            Self::Outdated(names) => message!(
+                "kv.controllers-outdated",
+                "values cannot be stored until these controllers are updated: {names}",
+                names
+            ),
+            Self::Unconfirmed(reason) => message!(
+                "kv.unconfirmed",
+                "{reason}; read the value before you write it again",
+                reason
+            ),
+        }
+    }
 }
 
 /// The answer to a write: the sum, if something was added.
@@ -130,9 +147,10 @@ impl KeyValueStore {
         sent.map_err(|_| KvError::NotLeading)?;
         // This controller stops, in the middle of anything.
         let stopped = |_| {
-            Err(KvError::Unconfirmed(
-                "the leading controller has stopped".to_owned(),
-            ))
+            Err(KvError::Unconfirmed(message!(
+                "kv.leader-stopped",
+                "the leader has stopped"
+            )))
         };
         outcome.await.unwrap_or_else(stopped)
     }
@@ -160,12 +178,9 @@ impl KeyValueStore {
                 Ok(Outcome::Refused(_)) => {}
                 Err(ProposeError::NoLeader) => return Err(KvError::NotLeading),
                 Err(full @ ProposeError::Full) => {
-                    return Err(KvError::Request(
-                        StatusCode::INSUFFICIENT_STORAGE,
-                        full.to_string(),
-                    ));
+                    return Err(KvError::Request(StatusCode::INSUFFICIENT_STORAGE, full.message()));
                 }
-                Err(error) => return Err(KvError::Unconfirmed(error.to_string())),
+                Err(error) => return Err(KvError::Unconfirmed(error.message())),
             }
         }
         Err(KvError::NotLeading)

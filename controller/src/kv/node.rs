@@ -1,6 +1,6 @@
 //! Serves the key-value requests of functions, which their nodes forward to the leader.
 
-use api::{FunctionName, NodeId};
+use api::{FunctionName, Message, NodeId, ToMessage, message};
 use axum::{
     Json,
     body::{Body, to_bytes},
@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use percent_encoding::percent_decode_str;
 
 use super::{KV_ANSWER, KV_PREFIX, KeyValueStore, KvError};
-use crate::http::NodeRequest;
+use crate::http::{ApiError, NodeRequest};
 
 /// Handles a function's request. The calling node has already identified the function.
 pub(super) async fn serve(store: KeyValueStore, request: NodeRequest) -> Response {
@@ -35,28 +35,47 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
     let function = function.map_err(|_| KvError::Refused(Refused::Removed))?;
     may_ask(&store.bramble.state(), from, &function)?;
     let key = percent_decode_str(key).decode_utf8();
-    let key =
-        key.map_err(|_| bad_request("a key is text in UTF-8, with % and two digits for each other byte"))?;
+    let key = key.map_err(|_| {
+        bad_request(message!(
+            "kv.invalid-key",
+            "the key must be percent-encoded UTF-8"
+        ))
+    })?;
     if parts.method == Method::GET {
         return read(store.bramble.state().keys(&function), &key, &parts.uri);
     }
     if key.is_empty() || key.chars().count() > MAX_KEY {
-        let words = format!("name a key of up to {MAX_KEY} characters behind /kv/");
-        return Err(bad_request(&words));
+        let reason = message!(
+            "kv.key-length",
+            "specify a key of up to {max} characters after /kv/",
+            max = MAX_KEY
+        );
+        return Err(bad_request(reason));
     }
     let change = match parts.method {
         Method::PUT => {
             let value = to_bytes(body, MAX_VALUE).await;
-            let value = value.map_err(|_| bad_request("the value did not arrive whole: send it again"))?;
+            let value = value.map_err(|_| {
+                bad_request(message!(
+                    "kv.value-incomplete",
+                    "the value was not received in full; send it again"
+                ))
+            })?;
             Change::Put(value.as_ref().into())
         }
         Method::DELETE => Change::Delete,
         Method::POST => Change::Add(option(&parts.uri, "add").trim().parse().map_err(|_| {
-            bad_request("POST adds a whole number: name it in the address, as in /kv/visits?add=1; PUT replaces a value")
+            bad_request(message!(
+                "kv.add-missing",
+                "POST adds an integer given in the URL, as in /kv/visits?add=1; use PUT to replace a value"
+            ))
         })?),
         _ => {
-            let words = "use GET, PUT, POST with ?add=1, or DELETE".to_owned();
-            return Err(KvError::Request(StatusCode::METHOD_NOT_ALLOWED, words));
+            let reason = message!(
+                "kv.method-not-allowed",
+                "use GET, PUT, POST with ?add=1, or DELETE"
+            );
+            return Err(KvError::Request(StatusCode::METHOD_NOT_ALLOWED, reason));
         }
     };
     let write = Write {
@@ -80,9 +99,12 @@ fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Res
     }
     Err(match state.function(function) {
         Some(_) => {
-            let words = "other replicas have taken over from this one while its node was away, and it is about to stop: call the \
-                         function again";
-            KvError::Request(StatusCode::SERVICE_UNAVAILABLE, words.to_owned())
+            let reason = message!(
+                "kv.replica-replaced",
+                "this replica was replaced while its node was unreachable and is about to stop; call the function \
+                 again"
+            );
+            KvError::Request(StatusCode::SERVICE_UNAVAILABLE, reason)
         }
         None => KvError::Refused(Refused::Removed),
     })
@@ -97,8 +119,12 @@ fn read(keys: Option<&Keys>, key: &str, uri: &Uri) -> Result<Response, KvError> 
         return Ok(Json(keys).into_response());
     }
     let Some(value) = values.and_then(|values| values.get(key)) else {
-        let words = format!("this function keeps nothing under `{key}`");
-        return Err(KvError::Request(StatusCode::NOT_FOUND, words));
+        let reason = message!(
+            "kv.own-key-not-found",
+            "this function has no value for the key `{key}`",
+            key
+        );
+        return Err(KvError::Request(StatusCode::NOT_FOUND, reason));
     };
     Ok(([(header::ETAG, value.tag())], value.bytes().to_vec()).into_response())
 }
@@ -113,9 +139,10 @@ fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
         (None, None) => Ok(None),
         (Some(tags), None) => Ok(Some(Condition::Is(tags.to_owned()))),
         (None, Some("*")) => Ok(Some(Condition::Absent)),
-        _ => Err(bad_request(
-            "use either If-Match with the ETag of the value that was read, or If-None-Match: * for a new key",
-        )),
+        _ => Err(bad_request(message!(
+            "kv.invalid-condition",
+            "use either If-Match with the ETag of the value you read, or If-None-Match: * for a new key"
+        ))),
     }
 }
 
@@ -126,8 +153,8 @@ fn option(uri: &Uri, name: &str) -> String {
     found.map(|(_, value)| value.into_owned()).unwrap_or_default()
 }
 
-fn bad_request(words: &str) -> KvError {
-    KvError::Request(StatusCode::BAD_REQUEST, words.to_owned())
+fn bad_request(reason: Message) -> KvError {
+    KvError::Request(StatusCode::BAD_REQUEST, reason)
 }
 
 impl IntoResponse for KvError {
@@ -145,7 +172,9 @@ impl IntoResponse for KvError {
             Self::Outdated(_) => (StatusCode::NOT_IMPLEMENTED, None),
             Self::Unconfirmed(_) => (StatusCode::SERVICE_UNAVAILABLE, None),
         };
-        let mut response = (status, format!("{self}\n")).into_response();
+        let (text, id) = self.message().into_parts();
+        let mut response =
+            ApiError::with_status(status, Message::from_parts(text + "\n", id)).into_response();
         if let Some(wait) = wait {
             response.headers_mut().insert(header::RETRY_AFTER, wait.into());
         }

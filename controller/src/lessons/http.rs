@@ -2,7 +2,7 @@
 
 use std::{iter, sync::Arc};
 
-use api::{Cpu, Memory, Quota, v1};
+use api::{Cpu, Memory, Quota, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -59,7 +59,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
 }
 
 fn no_such_lesson() -> ApiError {
-    ApiError::not_found("there is no such lesson: it may have ended")
+    ApiError::not_found(message!("lessons.unknown", "lesson not found; it may have ended"))
 }
 
 fn lesson(bramble: &Bramble, code: &str) -> Result<v1::Lesson, ApiError> {
@@ -85,7 +85,12 @@ async fn start(
 ) -> Result<(StatusCode, Json<v1::Lesson>), V1Error> {
     let v1::NewLesson { title, quota } = read_json(&body)?;
     if title.chars().count() > MAX_TITLE {
-        return Err(ApiError::bad_request(format!("a title has at most {MAX_TITLE} letters")).into());
+        return Err(ApiError::bad_request(message!(
+            "lessons.title-too-long",
+            "the title is longer than {max} characters",
+            max = MAX_TITLE
+        ))
+        .into());
     }
     let state = bramble.state();
     let mut codes = iter::repeat_with(codes::draw);
@@ -145,10 +150,10 @@ async fn pause(
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Work {
-    /// Their functions stay.
+    /// Keep the pupils' functions.
     #[default]
     Keep,
-    /// Everything is removed.
+    /// Remove all of the pupils' work.
     Remove,
 }
 
@@ -184,15 +189,20 @@ async fn copy(
         return Err(no_such_lesson().into());
     }
     let function = state.function(&name);
-    let function = function.ok_or_else(|| ApiError::not_found(format!("function {name} not found")))?;
+    let function = function.ok_or_else(|| cluster::Refusal::NoSuchFunction(name.clone()))?;
     let source = function.source.as_ref().ok_or_else(|| {
-        ApiError::bad_request(format!(
-            "{name} runs an image: only functions with source code can be copied"
+        ApiError::bad_request(message!(
+            "lessons.copy-needs-source",
+            "{name} runs an image; only functions with source code can be copied",
+            name
         ))
     })?;
     if let Some(secret) = function.spec.secrets.first() {
-        return Err(ApiError::bad_request(format!(
-            "{name} reads the secret {secret}, which pupils do not have: copy a function without secrets"
+        return Err(ApiError::bad_request(message!(
+            "lessons.copy-has-secret",
+            "{name} uses the secret {secret}, which pupils do not have; copy a function without secrets",
+            name,
+            secret
         ))
         .into());
     }
@@ -213,7 +223,11 @@ async fn copy(
         match copied {
             None => answer.kept.push(pupil),
             Some(Ok(_)) => answer.copied += 1,
-            Some(Err(error)) => _ = answer.refused.insert(pupil, error.into_parts().1.into()),
+            Some(Err(error)) => {
+                let (reason, id) = error.into_parts().1.into_parts();
+                answer.refused_i18n.extend(id.map(|id| (pupil.clone(), id)));
+                answer.refused.insert(pupil, reason);
+            }
         }
     }
     Ok(Json(answer))
@@ -231,7 +245,11 @@ async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Res
     let archive = archive.map_err(|error| {
         ApiError::with_status(
             StatusCode::INTERNAL_SERVER_ERROR,
-            format!("the files cannot be written: {error}"),
+            message!(
+                "lessons.export-failed",
+                "failed to create the archive: {error}",
+                error
+            ),
         )
     })?;
     let headers = [

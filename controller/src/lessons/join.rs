@@ -1,7 +1,7 @@
 //! Lets a pupil join with the lesson code and a first name. One command creates the namespace, the user and the session, so that
 //! a class can join within a minute on slow cards.
 
-use api::v1;
+use api::{ToMessage, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -66,23 +66,30 @@ async fn join(
     if !limiter.lets_enter(from, Instant::now(), code.is_some()) {
         return Err(ApiError::with_status(
             StatusCode::TOO_MANY_REQUESTS,
-            "too many wrong codes came from your address: wait a minute",
+            message!(
+                "lessons.too-many-codes",
+                "too many wrong codes from your address; wait a minute and try again"
+            ),
         )
         .into());
     }
     let code = code.ok_or_else(|| {
-        ApiError::not_found("no lesson has this code: type the two words that your teacher shows")
+        ApiError::not_found(message!(
+            "lessons.wrong-code",
+            "no lesson has this code; type the two words that your teacher is showing"
+        ))
     })?;
     let name = read_name(&name).map_err(ApiError::bad_request)?;
     // Kept until this controller has applied the command.
     let (seat, _kept) = joins.seat(&state, &code, &name);
     let (namespace, pupil) = match seat {
         Seat::Taken { pupil, .. } if !again => {
-            let words = format!(
-                "{} has joined already: choose another name if that is not you",
-                pupil.name
+            let reason = message!(
+                "lessons.name-in-use",
+                "{name} has already joined; if that is not you, choose another name",
+                name = pupil.name
             );
-            return Err(ApiError::conflict(words).into());
+            return Err(ApiError::conflict(reason).into());
         }
         Seat::Taken { namespace, pupil } | Seat::Free { namespace, pupil } => (namespace, pupil),
     };
@@ -95,9 +102,11 @@ async fn join(
     };
     let has_password = |user: &User| !user.is_pupil();
     if bramble.state().users().get(&namespace).is_some_and(has_password) {
-        return Err(ApiError::forbidden(format!(
-            "{} has a password by now: sign in with it, as {namespace}, or choose another name",
-            pupil.name
+        return Err(ApiError::forbidden(message!(
+            "lessons.pupil-has-password",
+            "{name} now has a password; sign in as {user}, or choose another name",
+            name = pupil.name,
+            user = namespace
         ))
         .into());
     }
@@ -114,7 +123,7 @@ async fn join(
     });
     let token = opened.await?.map_err(|refusal| match refusal {
         // Other refusals mean that the name is taken.
-        Refusal::TooMany { .. } => ApiError::forbidden(refusal.to_string()),
+        Refusal::TooMany { .. } => ApiError::forbidden(refusal.message()),
         refusal => refusal.into(),
     })?;
     let function = last_written(&bramble.state(), &namespace);

@@ -7,6 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use api::{Message, message};
 use cluster::{State, lessons::Pupil};
 
 /// Longest first name, in characters.
@@ -110,7 +111,7 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
 ///
 /// # Errors
 /// A sentence for the pupil.
-pub(super) fn read_name(typed: &str) -> Result<String, String> {
+pub(super) fn read_name(typed: &str) -> Result<String, Message> {
     let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
     let words: Vec<&str> = seen.split_whitespace().collect();
     let name = words.join(" ");
@@ -119,12 +120,14 @@ pub(super) fn read_name(typed: &str) -> Result<String, String> {
         .chars()
         .all(|letter| matches!(letter, '\u{200d}' | '\u{fe0e}' | '\u{fe0f}'))
     {
-        return Err("type your first name".to_owned());
+        return Err(message!("lessons.name-missing", "type your first name"));
     }
     match name.chars().count() {
         0..=MAX_NAME => Ok(name),
-        _ => Err(format!(
-            "a name has at most {MAX_NAME} letters: use a shorter one"
+        _ => Err(message!(
+            "lessons.name-too-long",
+            "the name is longer than {max} characters; use a shorter one",
+            max = MAX_NAME
         )),
     }
 }

@@ -1,6 +1,6 @@
 //! Lets users admit or refuse the nodes that are waiting to join.
 
-use api::{NodeId, v1};
+use api::{Message, NodeId, v1};
 use axum::{
     Extension, Json,
     extract::{Path, State},
@@ -11,7 +11,7 @@ use cluster::{
 };
 use http::StatusCode;
 
-use super::{Nodes, WaitingNodes, joining::admit_action, manage::replace_node};
+use super::{Nodes, WaitingNodes, joining::admit_action, manage::replace_node, waiting_nodes::not_waiting};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, get, post},
     leader::Bramble,
@@ -89,18 +89,18 @@ async fn admit_each<F: Future<Output = Result<(), ApiError>>>(
     let mut refused = Vec::new();
     for node in waiting.into_iter().filter(|node| !node.removed) {
         if let Err(error) = admit(node.id).await {
-            let (status, words) = error.into_parts();
+            let (status, reason) = error.into_parts();
             // It will send another join request when it is back.
             if status != StatusCode::NOT_FOUND {
-                refused.push((status, format!("{}: {words}", node.name)));
+                refused.push((status, Message::join(": ", [node.name.into(), reason])));
             }
         }
     }
-    let Some((status, _)) = refused.first() else {
+    let Some(&(status, _)) = refused.first() else {
         return Ok(());
     };
-    let words: Vec<_> = refused.iter().map(|(_, words)| words.as_str()).collect();
-    Err(ApiError::with_status(*status, words.join("; ")))
+    let reasons = refused.into_iter().map(|(_, reason)| reason);
+    Err(ApiError::with_status(status, Message::join("; ", reasons)))
 }
 
 /// Admits a waiting node.
@@ -111,9 +111,7 @@ async fn admit_node(
     node: NodeId,
 ) -> Result<(), ApiError> {
     let Some(facts) = waiting_nodes.facts(node) else {
-        return Err(ApiError::not_found(
-            "no such node is waiting: it may be off or already admitted; look at the list again",
-        ));
+        return Err(not_waiting());
     };
     bramble.change(user, admit_action(node, facts)).await?;
     Ok(())
@@ -127,9 +125,7 @@ async fn refuse_node(
     node: NodeId,
 ) -> Result<(), ApiError> {
     let Some(facts) = waiting_nodes.facts(node) else {
-        return Err(ApiError::not_found(
-            "no such node is waiting; look at the list again",
-        ));
+        return Err(not_waiting());
     };
     let action = NodeAction::RefuseNode {
         id: node,
@@ -163,9 +159,7 @@ mod tests {
 
     /// Admits nodes 1 to 6, of which 3 was removed before; `answers` are for those that cannot be admitted. Returns
     /// which nodes were tried.
-    async fn admitted(
-        answers: &[(u128, StatusCode)],
-    ) -> (Vec<NodeId>, Result<(), (StatusCode, api::Message)>) {
+    async fn admitted(answers: &[(u128, StatusCode)]) -> (Vec<NodeId>, Result<(), (StatusCode, Message)>) {
         let asked = RefCell::new(Vec::new());
         let waiting = (1..=6).map(|number| waits(number, number == 3)).collect();
         let outcome = admit_each(waiting, |id| {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use api::{
-    NodeId,
+    Message, NodeId, message,
     sync::{RejectedPeer, Wanted},
 };
 use cluster::{Action, NodeAction};
@@ -30,7 +30,7 @@ struct NoticeLimiter(Vec<(Instant, RejectedPeer)>);
 
 impl NoticeLimiter {
     /// The notice about a peer rejected at `now`, unless the limit suppresses it.
-    fn notice(&mut self, rejected_peer: &RejectedPeer, now: Instant) -> Option<String> {
+    fn notice(&mut self, rejected_peer: &RejectedPeer, now: Instant) -> Option<Message> {
         let RejectedPeer {
             from, wanted, why, ..
         } = rejected_peer;
@@ -44,15 +44,28 @@ impl NoticeLimiter {
             return None;
         }
         self.0.push((now, rejected_peer.clone()));
-        let more = match self.0.len() {
-            MOST => " Further attempts are not recorded for ten minutes.",
-            _ => "",
+        let reason = Message::from_parts(why, rejected_peer.why_i18n.clone());
+        let notice = match wanted {
+            Wanted::In => message!(
+                "nodes.attempt-not-admitted",
+                "A node at {from} was not admitted: {reason}.",
+                from,
+                reason
+            ),
+            Wanted::Trust => message!(
+                "nodes.attempt-not-trusted",
+                "A bramble at {from} was not trusted: {reason}.",
+                from,
+                reason
+            ),
         };
-        let (who, what) = match wanted {
-            Wanted::In => ("A node", "admitted"),
-            Wanted::Trust => ("A bramble", "trusted"),
-        };
-        Some(format!("{who} at {from} was not {what}: {why}.{more}"))
+        let last = (self.0.len() == MOST).then(|| {
+            message!(
+                "nodes.attempts-muted",
+                "Further attempts are not recorded for ten minutes."
+            )
+        });
+        Some(Message::join(" ", [notice].into_iter().chain(last)))
     }
 }
 
@@ -142,6 +155,19 @@ mod tests {
                 .unwrap(),
             "A bramble at 192.168.1.9 was not trusted: it holds another join key."
         );
+    }
+
+    #[test]
+    fn a_notice_keeps_the_id_of_its_reason() {
+        let (why, why_i18n) = message!("example.too-often", "too many attempts").into_parts();
+        let peer = RejectedPeer {
+            why_i18n,
+            ..at(9, &why)
+        };
+        let notice = NoticeLimiter::default().notice(&peer, Instant::now()).unwrap();
+        let id = serde_json::to_value(notice.id()).unwrap();
+        assert_eq!(id["id"], "nodes.attempt-not-admitted");
+        assert_eq!(id["args"]["reason"]["id"], "example.too-often");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Lets users choose how many controllers the bramble has, and which nodes run them.
 
-use api::v1;
+use api::{message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -45,7 +45,8 @@ async fn set_count(
     let v1::Controllers { count } = read_json(&body)?;
     if count.is_some_and(|count| ![1, 3, 5].contains(&count)) {
         return Err(ApiError::bad_request(
-            "count must be 1, 3 or 5, or absent for as many as fit: an even number survives no more than one less",
+            message!("nodes.invalid-controller-count", "count must be 1, 3 or 5, or omitted to choose automatically; an even number of controllers tolerates \
+             no more failures than the odd number below it"),
         )
         .into());
     }
@@ -63,7 +64,11 @@ async fn set_preference(
 ) -> Result<StatusCode, V1Error> {
     let v1::NewControllerPreference { preference: wish } = read_json(&body)?;
     let wish = ControllerPreference::from_name(&wish).ok_or_else(|| {
-        ApiError::bad_request(format!("`wish` must be pinned, excluded or none, not `{wish}`"))
+        ApiError::bad_request(message!(
+            "nodes.invalid-controller-preference",
+            "`wish` must be pinned, excluded or none, not `{wish}`",
+            wish
+        ))
     })?;
     let id = find_node(&bramble, &name)?;
     bramble

@@ -87,7 +87,7 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
     if let Some(founding) = setup.founding
         && !bramble.state().is_founded()
     {
-        info!(name = founding.name, "founds the bramble");
+        info!(name = founding.name, "founding the bramble");
         let name = founding.name.clone();
         bramble.propose(Action::Node(NodeAction::Found { name })).await?;
     }

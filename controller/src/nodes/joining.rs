@@ -84,7 +84,7 @@ fn grant(
     let certificate = match vault.authority(state) {
         Ok(authority) => request.certify(&authority),
         Err(error) => {
-            info!(%error, "cannot certify a node yet");
+            info!(%error, "cannot issue a node certificate yet");
             return Decision::Refused(Refusal::Busy);
         }
     };

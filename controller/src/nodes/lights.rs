@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{NodeId, light::LightSettings, v1};
+use api::{NodeId, light::LightSettings, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -56,9 +56,8 @@ async fn identify(
         node.is_some_and(|node| node.phase == NodePhase::Down)
     };
     if !duration.is_zero() && is_down(&bramble.state()) {
-        return Err(ApiError::conflict(format!(
-            "{name} does not answer, so its light cannot identify it: is it plugged in and on this network?"
-        ))
+        return Err(ApiError::conflict(message!("nodes.identify-unreachable", "{name} is not responding, so its status light cannot blink; check that it is plugged in and on this \
+             network", name))
         .into());
     }
     let until = (!duration.is_zero()).then(|| bramble.clock.wall().after(duration));
@@ -77,9 +76,10 @@ fn read_duration(body: &[u8]) -> Result<Duration, ApiError> {
         .seconds
         .map_or(DEFAULT_DURATION, |seconds| Duration::from_secs(seconds.into()));
     match duration > LONGEST_IDENTIFY {
-        true => Err(ApiError::bad_request(
-            "a board identifies itself for 3600 seconds at most",
-        )),
+        true => Err(ApiError::bad_request(message!(
+            "nodes.identify-too-long",
+            "a status light can blink for at most 3600 seconds"
+        ))),
         false => Ok(duration),
     }
 }
@@ -104,7 +104,11 @@ async fn change(
 ) -> Result<StatusCode, V1Error> {
     let settings: LightSettings = read_json::<v1::NewLights>(&body)?.into();
     if settings.brightness > 100 {
-        return Err(ApiError::bad_request("brightness is a percentage: 0 is dark, 100 is full").into());
+        return Err(ApiError::bad_request(message!(
+            "nodes.invalid-brightness",
+            "brightness must be a percentage from 0 (off) to 100"
+        ))
+        .into());
     }
     bramble
         .change(&user, SettingsAction::SetLights { settings })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{NodeId, v1};
+use api::{NodeId, message, v1};
 use axum::{
     Json,
     extract::{Path, State},
@@ -38,7 +38,7 @@ async fn show(
     let state = bramble.seen_state();
     let nodes = views::nodes(&state, &bramble.memory());
     let node = nodes.into_iter().find(|node| node.name == name);
-    let node = node.ok_or_else(|| ApiError::not_found(format!("no node {name} in this bramble")))?;
+    let node = node.ok_or_else(|| unknown_node(&name))?;
     let about = views::about(&node);
     Ok(Json(v1::NodeInWords { node, about }))
 }
@@ -54,7 +54,15 @@ async fn history(
 /// Returns the id of the node with this name, or a 404 error.
 pub(super) fn find_node(bramble: &Bramble, name: &str) -> Result<NodeId, ApiError> {
     let state = bramble.state();
-    node_named(&state, name).ok_or_else(|| ApiError::not_found(format!("no node {name} in this bramble")))
+    node_named(&state, name).ok_or_else(|| unknown_node(name))
+}
+
+fn unknown_node(name: &str) -> ApiError {
+    ApiError::not_found(message!(
+        "nodes.unknown-name",
+        "node {name} not found in this bramble",
+        name
+    ))
 }
 
 /// The node with this name.

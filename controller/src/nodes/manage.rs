@@ -1,6 +1,6 @@
 //! Removes, renames, replaces and cordons nodes, and grants functions access to their devices.
 
-use api::{Device, Devices, NodeId, devices::UnknownDevice, settings::is_host_name, v1};
+use api::{Device, Devices, NodeId, ToMessage, devices::UnknownDevice, message, settings::is_host_name, v1};
 use axum::{
     Extension,
     body::Bytes,
@@ -54,14 +54,16 @@ async fn rename(
 ) -> Result<StatusCode, V1Error> {
     let wanted: v1::NewName = read_json(&body)?;
     if !is_host_name(&wanted.name) {
-        return Err(ApiError::bad_request(
-            "use lower case letters, digits and hyphens, at most 63, such as window-left",
-        )
+        return Err(ApiError::bad_request(message!(
+            "nodes.invalid-name",
+            "invalid name: use up to 63 lowercase letters, digits and hyphens, such as window-left"
+        ))
         .into());
     }
     if !bramble.state().is_node_name(&wanted.name) {
         return Err(ApiError::bad_request(
-            "this name is reserved for the bramble itself or for every computer: choose another",
+            message!("nodes.reserved-name", "this name is reserved for the bramble or has a special meaning on every computer; choose another \
+             name"),
         )
         .into());
     }
@@ -87,15 +89,16 @@ pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> R
         let state = bramble.state();
         // People are asked as soon as they see that the old one is silent.
         let seen = state.as_seen(&bramble.silent(&state), true);
-        let node = seen
-            .node(id)
-            .ok_or_else(|| ApiError::not_found("no such node in this bramble"))?;
+        let node = seen.node(id).ok_or_else(|| {
+            ApiError::not_found(message!("nodes.unknown", "node not found in this bramble"))
+        })?;
         seen.formerly(id, &node.facts).map(|(old, _)| old)
     };
     let Some(old) = old else {
-        return Err(ApiError::conflict(
-            "no silent node of this bramble has the same board: there is nothing to replace",
-        ));
+        return Err(ApiError::conflict(message!(
+            "nodes.nothing-to-replace",
+            "there is nothing to replace: no unreachable node in this bramble has the same board"
+        )));
     };
     // It may have been silent for a moment only.
     let phase = NodePhase::Down;
@@ -144,7 +147,7 @@ async fn allow_devices(
     let devices = allow.iter().map(|device| device.parse::<Device>());
     let devices: Devices = devices
         .collect::<Result<_, UnknownDevice>>()
-        .map_err(|unknown| ApiError::bad_request(unknown.to_string()))?;
+        .map_err(|unknown| ApiError::bad_request(unknown.message()))?;
     let id = find_node(&bramble, &name)?;
     bramble
         .change(&user, NodeAction::AllowDevices { id, devices })

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::{join::BrambleId, v1};
+use api::{join::BrambleId, message, v1};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     NodeAction,
@@ -71,9 +71,11 @@ async fn dissolve_for_user(
     into: BrambleId,
 ) -> Result<(), ApiError> {
     if !meetings.list().iter().any(|meeting| meeting.bramble == into) {
-        return Err(ApiError::conflict(
-            "no such bramble was found: it has to be powered on, on the same network, and have the same join key",
-        ));
+        return Err(ApiError::conflict(message!(
+            "nodes.other-bramble-not-found",
+            "the other bramble was not found; check that it is powered on, is on the same network and has the \
+             same join key"
+        )));
     }
     bramble
         .change(user, NodeAction::Dissolve { into, give_up: true })

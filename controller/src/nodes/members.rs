@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use api::NodeId;
+use api::{NodeId, message};
 use cluster::{
     Action, NodeAction,
     leader::candidates::candidates,
@@ -106,11 +106,11 @@ async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Pr
     }
     match bramble.raft.take(&next).await {
         Ok(()) => {
-            info!(step = ?next, "the controllers change");
+            info!(step = ?next, "changed the controller membership");
             true
         }
         Err(error) => {
-            debug!(step = ?next, %error, "the controllers do not change yet");
+            debug!(step = ?next, %error, "cannot change the controller membership yet");
             false
         }
     }
@@ -136,12 +136,17 @@ async fn stop_former_controllers(bramble: &Bramble, members: &Membership) {
 /// Removes a node from the Raft membership before the node is removed from the bramble.
 pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(), ApiError> {
     if id == bramble.id && bramble.state().nodes().len() > 1 {
-        return Err(ApiError::conflict(
-            "this node leads the bramble: exclude it from being a controller first, and remove it when another leads",
-        ));
+        return Err(ApiError::conflict(message!(
+            "nodes.cannot-remove-leader",
+            "this node is the leader; exclude it from being a controller, and remove it once another node has \
+             taken over"
+        )));
     }
     if id == bramble.id {
-        return Err(ApiError::conflict("this is the only Pi of the bramble"));
+        return Err(ApiError::conflict(message!(
+            "nodes.cannot-remove-last",
+            "this is the only Pi in the bramble"
+        )));
     }
     let deadline = Instant::now() + LEAVE_PATIENCE;
     loop {
@@ -160,8 +165,10 @@ pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(
         };
         if let Err(error) = outcome {
             if Instant::now() > deadline {
-                return Err(ApiError::conflict(format!(
-                    "it cannot stop being a controller at the moment: {error}"
+                return Err(ApiError::conflict(message!(
+                    "nodes.still-controller",
+                    "this node must remain a controller for now: {error}",
+                    error
                 )));
             }
             sleep(LOOK).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{NodeId, v1};
+use api::{NodeId, ToMessage, v1};
 use axum::{
     Extension,
     body::Bytes,
@@ -89,7 +89,7 @@ async fn order_power_action(
         let ordered = order(&bramble.state(), &bramble.memory().reports, node, action);
         match ordered {
             Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => sleep(LOOK).await,
-            ordered => break ordered.map_err(|problem| ApiError::conflict(problem.to_string()))?,
+            ordered => break ordered.map_err(|problem| ApiError::conflict(problem.message()))?,
         }
     };
     bramble.change(user, ordered).await?;

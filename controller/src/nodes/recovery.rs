@@ -9,6 +9,7 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
+    message,
     sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
     v1,
     versioned::decode,
@@ -68,7 +69,7 @@ async fn recover(
 ) -> Result<StatusCode, V1Error> {
     let v1::Recover { bramble: name } = read_json(&body)?;
     let after = recoverer.check_recovery(&name).await?;
-    info!(user, "recovers the bramble from the copy on this node");
+    info!(user, "recovering the bramble from the copy on this node");
     recoverer.requested.send_replace(Some(Recovery {
         on: recoverer.bramble.id,
         by: user,
@@ -103,37 +104,42 @@ impl Recoverer {
     async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
         let state = self.bramble.state();
         if !state.is_founded() || self.bramble.raft.is_behind() {
-            return Err(ApiError::conflict(
-                "this Pi's copy of the bramble's data is not complete: run `bramble recover` at another Pi",
-            ));
+            return Err(ApiError::conflict(message!(
+                "nodes.recover-incomplete",
+                "this Pi's copy of the bramble's data is incomplete; run `bramble recover` on another Pi"
+            )));
         }
         if state.name() != name {
-            return Err(ApiError::bad_request(format!(
-                "this bramble is called {}: type exactly this to recover it",
-                state.name()
+            return Err(ApiError::bad_request(message!(
+                "nodes.recover-wrong-name",
+                "this bramble is called {name}; type that exact name to recover it",
+                name = state.name()
             )));
         }
         let others = self.bramble.other_nodes(|_| true);
         if self.latest_epoch(&others, ROUTES_PATH).await.is_some() {
-            return Err(ApiError::conflict(
-                "nothing has to be recovered: another Pi leads this bramble, and takes changes",
-            ));
+            return Err(ApiError::conflict(message!(
+                "nodes.recover-has-leader",
+                "no recovery is needed: another Pi is the leader and is accepting changes"
+            )));
         }
         let known = self.known_epoch(&others).await;
         let survey = self.bramble.raft.survey().await;
         // Those that missed a recovery do not lead, however many they are.
         if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.able) {
             let names: Vec<String> = survey.able.iter().map(|id| state.node_name(*id)).collect();
-            return Err(ApiError::conflict(format!(
-                "nothing has to be recovered: enough controllers answer to change the bramble ({}). If it takes no changes all the \
-                 same, wait for some seconds",
-                names.join(", ")
+            return Err(ApiError::conflict(message!(
+                "nodes.recover-has-quorum",
+                "no recovery is needed: enough controllers are responding ({names}). If changes still fail, wait a \
+                 few seconds",
+                names = names.join(", ")
             )));
         }
         match survey.ahead {
-            Some(ahead) => Err(ApiError::conflict(format!(
-                "{} has changes that this Pi lacks: run `bramble recover` at that one",
-                state.node_name(ahead)
+            Some(ahead) => Err(ApiError::conflict(message!(
+                "nodes.recover-behind",
+                "{node} has changes that this Pi lacks; run `bramble recover` there instead",
+                node = state.node_name(ahead)
             ))),
             None => Ok(known),
         }
@@ -169,7 +175,7 @@ impl Recoverer {
             let is_missed = may_mislead && self.known_epoch(&self.nodes_to_ask()).await > own;
             match (is_missed, stands) {
                 (true, true) => {
-                    info!("the bramble was recovered without this controller, which gives up leading");
+                    info!("the bramble was recovered without this controller; stepping down");
                     return;
                 }
                 (false, false) => {

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeFacts, NodeId, v1};
+use api::{NodeFacts, NodeId, message, v1};
 use cluster::State;
 use tokio::time::Instant;
 use transport::join::JoinRequest;
@@ -39,6 +39,14 @@ struct Waiting {
 /// The waiting nodes. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WaitingNodes(Arc<Mutex<BTreeMap<NodeId, Waiting>>>);
+
+/// Returns the error for a node that is not on the waiting list.
+pub(super) fn not_waiting() -> ApiError {
+    ApiError::not_found(message!(
+        "nodes.not-waiting",
+        "no such node is waiting; it may be off or already admitted, so check the list again"
+    ))
+}
 
 impl WaitingNodes {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Waiting>> {
@@ -82,13 +90,12 @@ impl WaitingNodes {
     pub(crate) fn identify(&self, node: NodeId, duration: Duration) -> Result<(), ApiError> {
         let mut nodes = self.lock();
         match nodes.get_mut(&node) {
-            None => Err(ApiError::not_found(
-                "no such node is waiting; look at the list again",
-            )),
+            None => Err(not_waiting()),
             // It sends a join request now and then, and is rejected each time.
-            Some(waiting) if waiting.removed => Err(ApiError::conflict(
-                "a node that was removed cannot identify itself: only nodes that wait for the first time can",
-            )),
+            Some(waiting) if waiting.removed => Err(ApiError::conflict(message!(
+                "nodes.removed-cannot-identify",
+                "a node that was removed cannot blink its status light; only new nodes can"
+            ))),
             Some(waiting) => {
                 waiting.identify_until = (!duration.is_zero()).then(|| Instant::now() + duration);
                 Ok(())

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::FunctionName;
+use api::{FunctionName, Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::queue::QueuedCall;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
@@ -52,7 +52,7 @@ pub(super) struct CallResult {
 /// Why a result was not delivered.
 enum Failure {
     /// Another attempt may succeed.
-    Temporary(String),
+    Temporary(Message),
     /// The network rules forbid it.
     Blocked(egress::Blocked),
 }
@@ -66,7 +66,7 @@ pub(super) fn is_gateway(url: &Uri) -> bool {
 ///
 /// # Errors
 /// A sentence, if it is not one.
-pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, String> {
+pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, Message> {
     let url = text
         .to_str()
         .ok()
@@ -76,7 +76,10 @@ pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, String> {
             && url.host().is_some_and(|host| host.len() <= MAX_HOST_BYTES)
     };
     url.filter(is_http).ok_or_else(|| {
-        "X-Callback-Url has to be a whole address, such as http://gateway:8080/function/figlet".to_owned()
+        message!(
+            "queue.invalid-callback-url",
+            "X-Callback-Url must be an absolute URL, such as http://gateway:8080/function/figlet"
+        )
     })
 }
 
@@ -137,21 +140,30 @@ impl Queue {
         number: u64,
         result: CallResult,
         may_retry: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let mut pauses = PAUSES.iter().filter(|_| may_retry);
         // A deleted call frees its slot at the next attempt.
         while self.bramble.state().queue().call(number).is_some() {
             let (error, pause) = match timeout(LIMIT, self.deliver(&result)).await {
                 Ok(Ok(())) => break,
-                Ok(Err(Failure::Blocked(blocked))) => (blocked.to_string(), None),
+                Ok(Err(Failure::Blocked(blocked))) => (blocked.message(), None),
                 Ok(Err(Failure::Temporary(error))) => (error, pauses.next()),
-                Err(_) => (format!("no answer within {} s", LIMIT.as_secs()), pauses.next()),
+                Err(_) => (
+                    message!(
+                        "queue.callback-timeout",
+                        "no response within {seconds} s",
+                        seconds = LIMIT.as_secs()
+                    ),
+                    pauses.next(),
+                ),
             };
             let Some(pause) = pause else {
                 // Every user can read the reason.
-                return Err(format!(
-                    "its result could not be sent to {}: {error}",
-                    origin(&result.url)
+                return Err(message!(
+                    "queue.callback-failed",
+                    "its result could not be sent to {address}: {error}",
+                    address = origin(&result.url),
+                    error
                 ));
             };
             sleep(*pause).await;
@@ -169,7 +181,11 @@ impl Queue {
         };
         match status.is_success() {
             true => Ok(()),
-            false => Err(Failure::Temporary(format!("it answered {status}"))),
+            false => Err(Failure::Temporary(message!(
+                "queue.callback-status",
+                "the server returned {status}",
+                status
+            ))),
         }
     }
 
@@ -186,21 +202,26 @@ impl Queue {
             Some(rules) => {
                 let addresses = egress::addresses(&url, &rules).await.map_err(Failure::Blocked)?;
                 if addresses.is_empty() {
-                    return Err(Failure::Temporary("its name is not found".to_owned()));
+                    return Err(Failure::Temporary(message!(
+                        "queue.callback-host-not-found",
+                        "the host name could not be resolved"
+                    )));
                 }
                 open_at(&addresses, &Method::POST, &url, headers, body).await
             }
         };
         answer.map(|answer| answer.status()).map_err(|error| {
             Failure::Temporary(match error {
-                FetchError::Unreachable(reason) => reason.into(),
-                FetchError::TooLong => "its answer is too long".to_owned(),
+                FetchError::Unreachable(reason) => reason,
+                FetchError::TooLong => {
+                    message!("queue.callback-response-too-large", "the response is too large")
+                }
             })
         })
     }
 
     /// Queues a call of another function: whatever it does, the first one is not made again for it.
-    async fn deliver_inside(&self, result: CallResult) -> Result<StatusCode, String> {
+    async fn deliver_inside(&self, result: CallResult) -> Result<StatusCode, Message> {
         let CallResult {
             url,
             mut headers,
@@ -216,13 +237,18 @@ impl Queue {
             .strip_prefix("/async-function/")
             .or_else(|| path.strip_prefix("/function/"));
         let target = rest.and_then(|rest| super::http::target(rest).ok());
-        let (function, path) = target.ok_or("the gateway takes results only at /function/NAME")?;
+        let (function, path) = target.ok_or_else(|| {
+            message!(
+                "queue.callback-invalid-path",
+                "the gateway only accepts results at /function/NAME"
+            )
+        })?;
         let call = QueuedCall::new(super::http::call_id(&headers), function);
         let request = StoredRequest { path, headers, body };
         let queued = self.queue_call(call, request, None).await;
         queued
             .map(|()| StatusCode::ACCEPTED)
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.message())
     }
 }
 

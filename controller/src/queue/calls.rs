@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::{FunctionName, v1};
+use api::{FunctionName, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},
@@ -41,11 +41,11 @@ const HARMLESS: [&str; 5] = [
 /// The query of GET `/api/v1/calls`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Filter {
-    /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
+    /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
     function: Option<String>,
-    /// Only calls of functions in this namespace.
+    /// Only include calls to functions in this namespace.
     namespace: Option<String>,
-    /// Only calls in this state.
+    /// Only include calls in this state.
     state: Option<v1::CallState>,
 }
 
@@ -53,11 +53,11 @@ struct Filter {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Selection {
-    /// Only calls of this function: `NAME` or `NAME.NAMESPACE`.
+    /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
     function: Option<String>,
-    /// Only calls of functions in this namespace.
+    /// Only include calls to functions in this namespace.
     namespace: Option<String>,
-    /// Only calls in this state.
+    /// Only include calls in this state.
     state: Option<v1::CallState>,
     /// Must be `true` if there is no filter.
     #[serde(default)]
@@ -85,7 +85,7 @@ impl Filter {
             _ => name.parse(),
         };
         let function = self.function.as_ref().map(parse).transpose();
-        function.map_err(|error| ApiError::bad_request(error.to_string()))
+        function.map_err(|error| ApiError::bad_request(error.message()))
     }
 
     /// Returns the matching calls, the oldest first.
@@ -135,8 +135,10 @@ fn view(queue: &Queue, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1:
 }
 
 fn no_such_call(number: u64) -> ApiError {
-    ApiError::not_found(format!(
-        "there is no queued call {number}: it is done, or was deleted"
+    ApiError::not_found(message!(
+        "queue.call-not-found",
+        "queued call {number} not found; it has finished or was deleted",
+        number
     ))
 }
 
@@ -154,7 +156,12 @@ async fn show(
         (call, batch.file.clone(), place, may_change)
     };
     let request = queue.queued_request(&file, place).await;
-    let request = request.ok_or_else(|| ApiError::not_found("the request of this call is lost"))?;
+    let request = request.ok_or_else(|| {
+        ApiError::not_found(message!(
+            "queue.request-lost",
+            "the stored request for this call has been lost"
+        ))
+    })?;
     Ok(Json(request_view(call, request, may_change)))
 }
 
@@ -201,7 +208,12 @@ async fn retry(
         call.failed.is_some()
     };
     if !is_failed {
-        return Err(ApiError::conflict(format!("call {number} was not given up: it runs by itself")).into());
+        return Err(ApiError::conflict(message!(
+            "queue.not-dead-letter",
+            "call {number} is not a dead letter; it will run automatically",
+            number
+        ))
+        .into());
     }
     let calls = [number].into();
     bramble.change(&user, QueueAction::RetryCalls { calls }).await?;
@@ -234,9 +246,10 @@ async fn remove_many(
     }): Query<Selection>,
 ) -> Result<Json<v1::DeletedCalls>, V1Error> {
     if !all && function.is_none() && namespace.is_none() && state.is_none() {
-        return Err(ApiError::bad_request(
-            "choose the calls to delete with function, namespace or state, or add all=true",
-        )
+        return Err(ApiError::bad_request(message!(
+            "queue.filter-missing",
+            "select the calls to delete with function, namespace or state, or add all=true"
+        ))
         .into());
     }
     let filter = Filter {

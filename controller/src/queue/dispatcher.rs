@@ -5,6 +5,7 @@
 
 use std::{future::pending, time::Duration};
 
+use api::Message;
 use bytes::Bytes;
 use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
 use http::{HeaderName, Request, StatusCode};
@@ -37,7 +38,7 @@ enum Ended {
     /// A call; with its result, if that is wanted somewhere.
     Call(u64, Answer, Option<Box<CallResult>>),
     /// The delivery of a result.
-    Callback(u64, Option<CallbackSlot>, Result<(), api::Message>),
+    Callback(u64, Option<CallbackSlot>, Result<(), Message>),
     /// The change of the state, and whether it was made.
     Settled(Settled, bool),
 }
@@ -111,7 +112,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
                             let called_back = queue.call_back(number, *result, may_retry).await;
                             let outcome = match verdict {
                                 Verdict::GivenUp(reason) => Err(reason),
-                                _ => called_back.map_err(Into::into),
+                                _ => called_back,
                             };
                             Ended::Callback(number, slot, outcome)
                         });
@@ -136,7 +137,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
                     settled.failed.extend(ended.failed);
                 }
             }
-            Err(error) => warn!(%error, "a queued call broke down"),
+            Err(error) => warn!(%error, "the task for a queued call failed"),
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use api::{Egress, FunctionName, namespaces::Network};
+use api::{Egress, FunctionName, Message, ToMessage, message, namespaces::Network};
 use cluster::State;
 use http::{HeaderName, HeaderValue, Uri};
 use if_addrs::IfAddr;
@@ -34,10 +34,19 @@ pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egres
 
 /// Why a callback is not sent.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "the function that queued the call may not reach this address (its egress is {0}): ask an admin to allow it"
-)]
+#[error("{}", self.message())]
 pub(super) struct Blocked(Egress);
+
+impl ToMessage for Blocked {
+    fn message(&self) -> Message {
+        message!(
+            "queue.callback-blocked",
+            "the function that queued the call may not reach this address (its egress is {egress}); ask an admin \
+             to allow it",
+            egress = self.0
+        )
+    }
+}
 
 /// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these, because a
 /// second lookup could give another answer. The list is empty if the name does not resolve.

@@ -138,7 +138,7 @@ impl Queue {
     async fn own_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(
-            |error| warn!(%error, name, "a file of queued calls cannot be read: asks the other controllers for it"),
+            |error| warn!(%error, name, "cannot read a file of queued calls; fetching it from the other controllers"),
         );
         if matches!(&requests, Err(error) if !error.is_newer()) {
             files.remove(vec![name.to_owned()]).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::FunctionName;
+use api::{FunctionName, Message, ToMessage, message};
 use axum::{
     Extension,
     body::Bytes,
@@ -52,12 +52,17 @@ pub(super) fn routes() -> Vec<Route<Queue>> {
 ///
 /// # Errors
 /// A sentence, if no function can have this name.
-pub(super) fn target(rest: &str) -> Result<(FunctionName, String), String> {
+pub(super) fn target(rest: &str) -> Result<(FunctionName, String), Message> {
     let path = format!("/function/{rest}");
     let name = name_in(&path);
-    match name.parse() {
+    match name.parse::<FunctionName>() {
         Ok(function) => Ok((function, path)),
-        Err(error) => Err(format!("`{name}` is not the name of a function: {error}")),
+        Err(error) => Err(message!(
+            "queue.invalid-function-name",
+            "invalid function name `{name}`: {error}",
+            name,
+            error
+        )),
     }
 }
 
@@ -81,8 +86,12 @@ async fn enqueue(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, ApiError> {
     let body = body.map_err(|_| {
-        let words = format!("the body of a queued call may have {MAX_BODY_BYTES} bytes");
-        ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words)
+        let reason = message!(
+            "queue.body-too-large",
+            "the body of a queued call is limited to {max} bytes",
+            max = MAX_BODY_BYTES
+        );
+        ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, reason)
     })?;
     let path = parts.uri.path_and_query().map_or("", |path| path.as_str());
     let rest = path.strip_prefix("/async-function/").unwrap_or(path);
@@ -92,7 +101,14 @@ async fn enqueue(
         let url = callback::read_url(url).map_err(ApiError::bad_request)?;
         let rules = egress::rules(&bramble.state(), headers.get(CALLER));
         if let Some(rules) = rules.filter(|_| !callback::is_gateway(&url)) {
-            let refuse = |blocked| ApiError::forbidden(format!("X-Callback-Url {}: {blocked}", origin(&url)));
+            let refuse = |blocked: egress::Blocked| {
+                ApiError::forbidden(message!(
+                    "queue.callback-url-refused",
+                    "X-Callback-Url {address}: {blocked}",
+                    address = origin(&url),
+                    blocked
+                ))
+            };
             egress::check(&url, &rules).map_err(refuse)?;
         }
     }
@@ -122,7 +138,7 @@ impl IntoResponse for QueueError {
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         let again = [(header::RETRY_AFTER, HeaderValue::from_static("10"))];
-        (status, again, self.to_string()).into_response()
+        (again, ApiError::with_status(status, self.message())).into_response()
     }
 }
 
@@ -141,7 +157,11 @@ async fn cancel(
         calls.map(|(number, ..)| number).collect()
     };
     if calls.is_empty() {
-        return Err(ApiError::not_found(format!("no queued call has the id {id}")));
+        return Err(ApiError::not_found(message!(
+            "queue.call-id-not-found",
+            "no queued call has the id {id}",
+            id
+        )));
     }
     bramble.change(&user, delete_calls(calls)).await?;
     Ok(StatusCode::ACCEPTED)

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use api::Timestamp;
+use api::{Message, Timestamp, ToMessage, message};
 use bytes::Bytes;
 use cluster::{
     QueueAction,
@@ -53,22 +53,36 @@ pub(super) fn stored_id(id: &str) -> &str {
 
 /// Why a call is not queued.
 #[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub(crate) enum QueueError {
-    #[error(transparent)]
     Full(Exhausted),
-    #[error(
-        "calls are arriving faster than they can be stored: send fewer at a time, and try again in a moment"
-    )]
     Busy,
-    #[error("calls cannot be queued before these controllers are updated: {0}")]
     Outdated(String),
-    #[error(
-        "fewer than half of the controllers could store the call: try again in a moment; `bramble nodes` names cards that are full or \
-         failing"
-    )]
     NotStored,
-    #[error("{0}")]
-    NotProposed(String),
+    NotProposed(Message),
+}
+
+impl ToMessage for QueueError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Full(exhausted) => exhausted.message(),
+            Self::Busy => message!(
+                "queue.intake-busy",
+                "calls are arriving faster than they can be stored; send fewer at a time, and try again in a moment"
+            ),
+            Self::Outdated(names) => message!(
+                "queue.controllers-outdated",
+                "calls cannot be queued until these controllers are updated: {names}",
+                names
+            ),
+            Self::NotStored => message!(
+                "queue.not-stored",
+                "too few controllers could store the call; try again in a moment, or run `bramble nodes` to check for \
+                 full or failing cards"
+            ),
+            Self::NotProposed(reason) => reason.clone(),
+        }
+    }
 }
 
 /// A call that is to be queued.
@@ -217,9 +231,9 @@ impl Queue {
             fired: fired.collect::<BTreeMap<_, _>>(),
         };
         let proposed = self.bramble.propose(action).await;
-        proposed.map(drop).map_err(|error: ProposeError| {
-            QueueError::NotProposed(ApiError::from(error).into_parts().1.into())
-        })
+        proposed
+            .map(drop)
+            .map_err(|error: ProposeError| QueueError::NotProposed(ApiError::from(error).into_parts().1))
     }
 
     /// Stores a file here and on the other controllers; returns as soon as a majority has it.
@@ -243,7 +257,7 @@ impl Queue {
                 return true;
             }
         }
-        warn!(stored = ?have_it, members = ?self.bramble.raft.members(), "queued calls are on too few controllers");
+        warn!(stored = ?have_it, members = ?self.bramble.raft.members(), "too few controllers stored the queued calls");
         false
     }
 }

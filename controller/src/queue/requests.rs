@@ -89,7 +89,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
     if !is_whole {
         return Err(DecodeError::Malformed {
             name: Index::NAME,
-            source: serde_json::Error::custom("its checksum is wrong"),
+            source: serde_json::Error::custom("checksum mismatch"),
         });
     }
     let request = |entry: Entry| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Timestamp, schedule};
+use api::{FunctionName, Timestamp, ToMessage, schedule};
 use bytes::Bytes;
 use cluster::queue::{QueuedCall, triggers};
 use futures_util::{StreamExt, stream};
@@ -54,9 +54,9 @@ async fn queue_run(queue: &Queue, function: FunctionName, time: Timestamp) {
         Ok(()) => {}
         Err(error @ QueueError::Full(_)) => {
             let mut memory = queue.triggers();
-            memory.note_skipped(&queue.bramble.state(), &function, time, error.to_string());
+            memory.note_skipped(&queue.bramble.state(), &function, time, error.message());
         }
-        Err(error) => warn!(%function, %error, "failed to run a function by its schedule"),
+        Err(error) => warn!(%function, %error, "failed to queue a scheduled call"),
     }
 }
 

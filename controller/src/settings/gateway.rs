@@ -1,6 +1,6 @@
 //! Shows and changes the settings that apply to all gateways.
 
-use api::gateway::GatewaySettings;
+use api::{ToMessage, gateway::GatewaySettings};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     SettingsAction,
@@ -42,7 +42,7 @@ async fn change(
     let settings: GatewaySettings = read_json(&body)?;
     settings
         .check()
-        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+        .map_err(|error| ApiError::bad_request(error.message()))?;
     bramble
         .change(&user, SettingsAction::SetGateway { settings })
         .await?;

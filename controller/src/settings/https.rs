@@ -3,7 +3,9 @@
 //! The certificate authority is created on first use, because older versions cannot read a state that contains it.
 
 use api::{
+    ToMessage,
     https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain, NewCertificate},
+    message,
     secrets::SecretBytes,
     versioned::encode,
 };
@@ -97,16 +99,21 @@ async fn https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain
             .await;
     }
     let authority = bramble.state().https().authority.clone();
-    authority
-        .ok_or_else(|| ApiError::unavailable("HTTPS begins as soon as a Pi leads: try again in a moment"))
+    authority.ok_or_else(|| {
+        ApiError::unavailable(message!(
+            "settings.https-needs-leader",
+            "HTTPS is not available until there is a leader; try again in a moment"
+        ))
+    })
 }
 
 fn new_https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
     let state = bramble.state();
     if !bramble.all_controllers_have(Release::V0_6) {
-        return Err(ApiError::unavailable(
-            "HTTPS begins once all controllers are updated",
-        ));
+        return Err(ApiError::unavailable(message!(
+            "settings.https-needs-update",
+            "HTTPS is not available until all controllers are updated"
+        )));
     }
     let authority = new_authority(state.name()).map_err(|_| VaultError::Random)?;
     Ok(seal_chain(vault, &state, AUTHORITY_PURPOSE, authority)?)
@@ -183,8 +190,12 @@ async fn change(
             .get("x-forwarded-proto")
             .is_none_or(|kind| kind != "https")
     {
-        let words = "HTTPS only can be switched on only over HTTPS, so that you are not locked out: use the address with https://";
-        return Err(ApiError::bad_request(words).into());
+        let reason = message!(
+            "settings.https-only-needs-https",
+            "HTTPS-only mode can only be turned on over HTTPS, so that you are not locked out; use the https:// \
+             address"
+        );
+        return Err(ApiError::bad_request(reason).into());
     }
     change_https(&bramble, &user, HttpsChange::Only(only)).await
 }
@@ -209,7 +220,7 @@ async fn upload_certificate(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let given = check(&read_json(&body)?, bramble.clock.wall());
-    let given = given.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    let given = given.map_err(|error| ApiError::bad_request(error.message()))?;
     let given = seal_chain(&vault, &bramble.state(), GIVEN_PURPOSE, given)?;
     change_https(&bramble, &user, HttpsChange::Given(Some(given))).await
 }

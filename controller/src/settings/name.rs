@@ -1,6 +1,9 @@
 //! Shows and changes the name that the portal displays.
 
-use api::portal::{MAX_NAME, PortalName};
+use api::{
+    message,
+    portal::{MAX_NAME, PortalName},
+};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     SettingsAction,
@@ -54,8 +57,10 @@ fn tidy_name(typed: &str) -> Result<Option<String>, ApiError> {
     match name.chars().count() {
         0 => Ok(None),
         1..=MAX_NAME => Ok(Some(name)),
-        _ => Err(ApiError::bad_request(format!(
-            "the name may have {MAX_NAME} characters: choose a shorter one"
+        _ => Err(ApiError::bad_request(message!(
+            "settings.name-too-long",
+            "the name is longer than {max} characters; choose a shorter one",
+            max = MAX_NAME
         ))),
     }
 }

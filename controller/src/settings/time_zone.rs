@@ -1,6 +1,6 @@
 //! Shows and changes the time zone for schedules and quiet hours.
 
-use api::portal::TimeZone;
+use api::{message, portal::TimeZone};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     SettingsAction,
@@ -53,8 +53,10 @@ fn known_zone(typed: &str) -> Result<String, ApiError> {
     let zone = jiff::tz::TimeZone::get(typed.trim()).ok();
     let name = zone.and_then(|zone| zone.iana_name().map(str::to_owned));
     name.ok_or_else(|| {
-        ApiError::bad_request(format!(
-            "the time zone {typed:.64} is not known: write it like Europe/Berlin"
+        ApiError::bad_request(message!(
+            "settings.unknown-time-zone",
+            "unknown time zone {zone}; use a name such as Europe/Berlin",
+            zone = format!("{typed:.64}")
         ))
     })
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::{
+    Message, message,
     updates::{STICK_UPDATE_PATH, Version},
     v1,
 };
@@ -119,8 +120,11 @@ async fn stop(
 ) -> Result<StatusCode, V1Error> {
     let latest = bramble.state().updates().latest.clone();
     let update = latest.filter(|update| update.stopped.is_none());
-    let update = update.ok_or_else(|| ApiError::conflict("there is no update to stop"))?;
-    let change = UpdateChange::stop(update.number, format!("{user} stopped it"));
+    let update = update.ok_or_else(|| {
+        ApiError::conflict(message!("updates.nothing-to-stop", "there is no update to stop"))
+    })?;
+    let reason = message!("updates.stopped-by-user", "{user} stopped it", user);
+    let change = UpdateChange::stop(update.number, reason);
     bramble
         .change(&user, UpdateAction::ChangeUpdate { change })
         .await?;
@@ -153,7 +157,10 @@ async fn fetch(
     };
     let address = address.or_else(|| bramble.state().updates().address.clone());
     let address = address.ok_or_else(|| {
-        ApiError::bad_request("there is no address for updates: set one, or choose an update file")
+        ApiError::bad_request(message!(
+            "updates.no-address",
+            "no update URL is set; set one, or choose an update file"
+        ))
     })?;
     let answer = download(address).await?;
     let length = length(answer.headers());
@@ -170,7 +177,8 @@ async fn from_stick(
     let found = updates::on_stick(&bramble.state(), &bramble.memory().reports);
     let (_, node) = found.ok_or_else(|| {
         ApiError::conflict(
-            "there is no newer update on a USB stick: plug one in that has a file such as bramble-0.6.0.update, and wait some seconds",
+            message!("updates.none-on-stick", "no newer update was found on a USB stick; plug in a stick with a file such as bramble-0.6.0.update, \
+             and wait a few seconds"),
         )
     })?;
     let request = Request::post(STICK_UPDATE_PATH).body(transport::Body::empty());
@@ -183,8 +191,10 @@ fn url(address: &str) -> Result<Uri, ApiError> {
     let uri = address.parse::<Uri>().ok();
     let is_http = |uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some();
     uri.filter(is_http).ok_or_else(|| {
-        ApiError::bad_request(format!(
-            "`{address}` is no whole address, such as https://example.org/bramble.update"
+        ApiError::bad_request(message!(
+            "updates.invalid-address",
+            "invalid URL `{address}`: use a full URL such as https://example.org/bramble.update",
+            address
         ))
     })
 }
@@ -193,15 +203,21 @@ fn url(address: &str) -> Result<Uri, ApiError> {
 async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
     for _ in 0..MAX_REDIRECTS {
         let uri = url(&address)?;
-        let failed = |reason: String| {
-            let words = format!("{address} cannot be fetched: {reason}");
-            ApiError::with_status(StatusCode::BAD_GATEWAY, words)
+        let failed = |reason: Message| {
+            let reason = message!(
+                "updates.fetch-failed",
+                "failed to download {address}: {reason}",
+                address,
+                reason
+            );
+            ApiError::with_status(StatusCode::BAD_GATEWAY, reason)
         };
         let answer = timeout(PATIENCE, open(&Method::GET, &uri, HeaderMap::new(), Bytes::new())).await;
-        let answer = answer.map_err(|_| failed("no answer within a minute".to_owned()))?;
+        let answer =
+            answer.map_err(|_| failed(message!("updates.fetch-timeout", "no response within a minute")))?;
         let answer = answer.map_err(|error| match error {
-            FetchError::Unreachable(reason) => failed(reason.into()),
-            FetchError::TooLong => failed("its answer is too long".to_owned()),
+            FetchError::Unreachable(reason) => failed(reason),
+            FetchError::TooLong => failed(message!("updates.fetch-too-large", "the response is too large")),
         })?;
         if answer.status().is_success() {
             return Ok(answer);
@@ -209,7 +225,13 @@ async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
         let next = answer.headers().get(header::LOCATION);
         let next = next.and_then(|next| next.to_str().ok());
         let next = next.filter(|_| answer.status().is_redirection());
-        let next = next.ok_or_else(|| failed(format!("it answered {}", answer.status())))?;
+        let next = next.ok_or_else(|| {
+            failed(message!(
+                "updates.fetch-status",
+                "the server returned {status}",
+                status = answer.status()
+            ))
+        })?;
         address = match (next.starts_with('/'), uri.scheme_str(), uri.authority()) {
             (true, Some(scheme), Some(authority)) => format!("{scheme}://{authority}{next}"),
             _ => next.to_owned(),
@@ -217,6 +239,10 @@ async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
     }
     Err(ApiError::with_status(
         StatusCode::BAD_GATEWAY,
-        format!("there are too many redirects, the last one to {address}"),
+        message!(
+            "updates.too-many-redirects",
+            "too many redirects; the last was to {address}",
+            address
+        ),
     ))
 }

@@ -34,8 +34,8 @@ impl LeaderTask for Rollout<'_> {
             UpdateStep::HandOver(heir) => {
                 let step = MembershipStep::TransferLeadership(heir);
                 match bramble.raft.take(&step).await {
-                    Ok(()) => info!(%heir, "hands leadership over, to update itself"),
-                    Err(error) => debug!(%error, "leadership is not handed over yet"),
+                    Ok(()) => info!(%heir, "transferring leadership before updating this node"),
+                    Err(error) => debug!(%error, "cannot transfer leadership yet"),
                 }
             }
             UpdateStep::Wait(_) | UpdateStep::Nothing => {}

@@ -3,7 +3,7 @@
 use std::{future::ready, io::Read as _};
 
 use api::{
-    NodeId,
+    NodeId, message,
     updates::{Manifest, UPDATE_PATH, Version},
 };
 use axum::body::Bytes;
@@ -40,7 +40,12 @@ pub(super) async fn start_update(
     while head.len() < HEAD_BYTES
         && let Some(piece) = file.next().await
     {
-        let piece = piece.map_err(|_| ApiError::bad_request("the file broke off: send it again"))?;
+        let piece = piece.map_err(|_| {
+            ApiError::bad_request(message!(
+                "updates.transfer-interrupted",
+                "the transfer was interrupted; send the file again"
+            ))
+        })?;
         head.extend_from_slice(&piece);
     }
     version_in(&head).map_or(Ok(()), |version| check_update(bramble, version))?;

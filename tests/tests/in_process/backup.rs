@@ -167,12 +167,12 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
         &mut nodes,
         file.slice(..file.len() - 1),
         PASSPHRASE,
-        "end of this backup is missing",
+        "backup is incomplete",
     );
     let mut altered = file.to_vec();
     *altered.last_mut().unwrap() ^= 1;
     refused(&mut nodes, altered.into(), PASSPHRASE, "damaged");
-    refused(&mut nodes, "a letter".into(), PASSPHRASE, "no backup");
+    refused(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
     assert!(nodes.list(0, "/api/v1/functions").is_empty());
 
     // Somebody works here already.
@@ -182,7 +182,12 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
     let (status, question) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
     let words = question["error"].as_str().unwrap();
     assert!(
-        status == 428 && words.contains("adds 1 function, and changes and removes nothing"),
+        status == 428 && words.contains("will add 1 function. Nothing will be changed or removed"),
+        "{question}"
+    );
+    assert_eq!(question["error_i18n"]["id"], "backup.confirm");
+    assert!(
+        question["error_i18n"]["args"]["added"]["id"].is_string(),
         "{question}"
     );
     assert_eq!(nodes.list(0, "/api/v1/functions").len(), 1);
@@ -238,7 +243,7 @@ fn a_usb_stick_gets_a_backup_and_users_see_when_to_remove_it() {
     nodes.wait("the stick to be ready", |nodes| {
         lend(&machine);
         let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
-        activity.contains("can be taken out").then_some(())
+        activity.contains("can be removed").then_some(())
     });
     let files = fs::read_dir(machine.join("stick")).unwrap();
     let files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();

@@ -192,10 +192,16 @@ fn each_refusal_explains_what_is_valid() {
     };
     let nothing = Value::Null;
     refused("PUT", "text", &json!("seven"), 204, "");
-    refused("GET", "missing", &nothing, 404, "keeps nothing under `missing`");
+    refused(
+        "GET",
+        "missing",
+        &nothing,
+        404,
+        "has no value for the key `missing`",
+    );
     refused("POST", "text?add=1", &nothing, 409, "not an integer");
     refused("POST", "text", &nothing, 400, "?add=1");
-    refused("PUT", "", &nothing, 400, "name a key");
+    refused("PUT", "", &nothing, 400, "specify a key");
     refused("PUT", &"k".repeat(201), &nothing, 400, "200 characters");
     refused("PUT", "long", &json!("x".repeat(64 << 10)), 413, "64 KB");
     refused("PATCH", "text", &nothing, 405, "PUT");

@@ -128,7 +128,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
         &visitor,
         at,
         &join(&code, "ada 0"),
-        (409, "joined already"),
+        (409, "already joined"),
     );
     let elsewhere = visitor.clone().with("origin", "http://evil.example");
     refused(

@@ -105,7 +105,7 @@ fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
     let stick = format!("{UPDATES}/stick");
     let refused = nodes.ask(0, "POST", &stick, &Value::Null);
     assert!(
-        refused.status == 409 && refused.text().contains("plug one in"),
+        refused.status == 409 && refused.text().contains("plug in a stick"),
         "{}",
         refused.text()
     );

@@ -76,7 +76,7 @@ fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
     let mut nodes = with_three_voters(4);
     let changes = |nodes: &Nodes| {
         let logs = (0..4).map(|node| nodes.log(node));
-        logs.map(|log| log.matches("the controllers change").count())
+        logs.map(|log| log.matches("changed the controller membership").count())
             .sum::<usize>()
     };
     nodes.pass(Duration::from_secs(5));

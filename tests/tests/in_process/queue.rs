@@ -136,11 +136,7 @@ fn a_request_that_is_corrupt_on_the_leaders_card_is_fetched_from_another_control
         (received(nodes, "/busy").len() == 2).then_some(())
     });
     assert_eq!(received(&nodes, "/busy"), ["\"work\"", "\"work\""]);
-    assert!(
-        nodes
-            .log(leader)
-            .contains("a file of queued calls cannot be read")
-    );
+    assert!(nodes.log(leader).contains("cannot read a file of queued calls"));
 }
 
 /// How often functions ran by a schedule.

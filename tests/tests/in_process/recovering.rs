@@ -65,7 +65,7 @@ fn a_survivor_goes_on_and_controllers_that_return_late_follow_it() {
     let refused = recover(&mut nodes, simple, DEFAULT_NAME);
     assert_eq!(refused.status, 409, "{}", refused.text());
     assert!(
-        refused.text().contains("nothing has to be recovered"),
+        refused.text().contains("no recovery is needed"),
         "{}",
         refused.text()
     );

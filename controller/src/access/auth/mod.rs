@@ -12,7 +12,7 @@ mod sessions;
 
 use std::{sync::Arc, time::Duration};
 
-use api::{SessionId, v1};
+use api::{Message, SessionId, ToMessage, message, v1};
 use cluster::{
     AccessAction, Action, Refusal,
     access::{
@@ -55,22 +55,39 @@ pub struct Auth {
 
 /// Why a request is not authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum AuthError {
     /// No credentials, or wrong ones.
-    #[error("invalid credentials")]
     Invalid,
     /// The token exists, but is not currently valid.
-    #[error(transparent)]
     Token(#[from] Unusable),
     /// The session is valid, but the request was made by a page of another origin.
-    #[error("this request was refused because it came from a page of another origin")]
     CrossOrigin,
     /// Too many passwords are being checked at this moment.
-    #[error("too many sign-ins at once: try again in a few seconds")]
     Busy,
     /// There is no leader at this moment.
-    #[error("the bramble is choosing a new leader: try again in a few seconds")]
     NoLeader,
+}
+
+impl ToMessage for AuthError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Invalid => message!("access.invalid-credentials", "invalid credentials"),
+            Self::Token(error) => error.message(),
+            Self::CrossOrigin => message!(
+                "access.cross-origin",
+                "this request was refused because it came from a page on another origin"
+            ),
+            Self::Busy => message!(
+                "access.sign-in-busy",
+                "too many sign-ins at once; try again in a few seconds"
+            ),
+            Self::NoLeader => message!(
+                "access.electing-leader",
+                "the bramble is choosing a new leader; try again in a few seconds"
+            ),
+        }
+    }
 }
 
 /// A new token, with which a program signs in.
@@ -88,7 +105,7 @@ impl AuthError {
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
         };
-        ApiError::with_status(status, self.to_string())
+        ApiError::with_status(status, self.message())
             .asking_for_credentials(self == Self::Invalid && !is_browser(headers))
     }
 }

@@ -1,6 +1,6 @@
 //! The OpenFaaS API for namespaces. Clients use both `/system/namespace/` and `/system/namespaces/`.
 
-use api::{ids::DEFAULT_NAMESPACE, openfaas::FunctionNamespace};
+use api::{ids::DEFAULT_NAMESPACE, message, openfaas::FunctionNamespace};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -94,12 +94,17 @@ fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
         in_path.clone_into(&mut sent.name);
     }
     if sent.name.is_empty() {
-        return Err(ApiError::bad_request("the namespace's name is missing"));
+        return Err(ApiError::bad_request(message!(
+            "access.namespace-name-missing",
+            "the namespace name is missing"
+        )));
     }
     if !in_path.is_empty() && sent.name != in_path {
-        return Err(ApiError::bad_request(format!(
-            "the body names the namespace {}, the path {in_path}: name it once, or the same twice",
-            sent.name
+        return Err(ApiError::bad_request(message!(
+            "access.namespace-mismatch",
+            "the namespace in the body ({in_body}) does not match the one in the path ({in_path})",
+            in_body = sent.name,
+            in_path
         )));
     }
     Ok(sent)
@@ -176,7 +181,7 @@ mod tests {
         }
         for (path, body, words) in [
             ("", "", "name is missing"),
-            ("lab", r#"{"name":"other"}"#, "name it once"),
+            ("lab", r#"{"name":"other"}"#, "does not match"),
             ("lab", "{", "unmarshal"),
         ] {
             let (_, refused) = name(path, body).unwrap_err().into_parts();

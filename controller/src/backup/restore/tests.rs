@@ -111,7 +111,7 @@ fn a_bramble_in_use_is_changed_only_after_its_people_know_what_happens() {
     );
     assert_eq!(
         question(&changes),
-        "This bramble is in use. Restoring adds 2 settings, and changes and removes nothing."
+        "This bramble is in use. Restoring will add 2 settings. Nothing will be changed or removed."
     );
     changes.kept = (0..14)
         .map(|number| format!("the user {number}").into())

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use api::v1::STALE;
+use api::{ToMessage, v1::STALE};
 use axum::{
     extract::{Request, State},
     middleware::Next,
@@ -52,7 +52,7 @@ pub(crate) async fn refuse_changes(
     let path = request.uri().path();
     let mut response = match paths.needs_leader(request.method(), path) {
         true => {
-            let error = ApiError::unavailable(noticed.standstill.to_string());
+            let error = ApiError::unavailable(noticed.standstill.message());
             match path.starts_with("/api/v1/") {
                 true => V1Error::from(error).into_response(),
                 false => error.into_response(),

@@ -2,6 +2,7 @@
 
 use std::{io, mem::take, time::Duration};
 
+use api::{Message, message};
 use bytes::{Buf, BytesMut};
 use cluster::queue::topics::CERTIFICATE;
 use http::Uri;
@@ -22,8 +23,10 @@ const CLOSE: Duration = Duration::from_secs(1);
 /// The longest time between two pings.
 const PING_PERIOD: Duration = Duration::from_secs(20);
 
-/// Why a connection to a silent broker is given up.
-pub(super) const NO_ANSWER: &str = "the broker does not answer any more";
+/// Returns the reason for closing the connection to a silent broker.
+pub(super) fn no_response() -> Message {
+    message!("queue.mqtt-no-response", "the broker has stopped responding")
+}
 
 /// Where a broker is, and how it is spoken to.
 #[derive(Clone, PartialEq, Eq)]
@@ -38,9 +41,14 @@ pub(super) struct Broker {
 impl Broker {
     /// Reads `mqtts://user:password@host:8883`; all but the host may be left out. An encrypted connection goes by the
     /// `certificate`, if there is one.
-    pub(super) fn read(address: &str, certificate: Option<Vec<u8>>) -> Result<Self, String> {
-        let wrong = "the secret mqtt-broker is no address of a broker: write mqtt://user:password@host:1883, or \
-                     mqtts://user:password@host:8883 for an encrypted connection";
+    pub(super) fn read(address: &str, certificate: Option<Vec<u8>>) -> Result<Self, Message> {
+        let invalid = || {
+            message!(
+                "queue.mqtt-invalid-address",
+                "the secret mqtt-broker is not a valid broker address; use mqtt://user:password@host:1883, or \
+                 mqtts://user:password@host:8883 for an encrypted connection"
+            )
+        };
         let address = address.trim();
         let (rest, is_encrypted) = match address.strip_prefix("mqtts://") {
             Some(rest) => (rest, true),
@@ -50,11 +58,11 @@ impl Broker {
             Some((login, place)) => (Some(login), place),
             None => (None, rest),
         };
-        let place: Uri = format!("mqtt://{place}").parse().map_err(|_| wrong)?;
-        let host = place.host().filter(|host| !host.is_empty()).ok_or(wrong)?;
+        let place: Uri = format!("mqtt://{place}").parse().map_err(|_| invalid())?;
+        let host = place.host().filter(|host| !host.is_empty()).ok_or_else(invalid)?;
         // `Uri` accepts a port that is no number, and then reports none.
         if place.port().is_none() && place.authority().is_some_and(|authority| authority != host) {
-            return Err(wrong.to_owned());
+            return Err(invalid());
         }
         let login = login.map(|login| {
             let (user, password) = login.split_once(':').unwrap_or((login, ""));
@@ -83,7 +91,7 @@ impl Broker {
         &self,
         client: &str,
         is_clean: bool,
-    ) -> Result<(Connection, Welcome), String> {
+    ) -> Result<(Connection, Welcome), Message> {
         if let Some(accepted) = self.open(Version::Five, client, is_clean).await? {
             return Ok(accepted);
         }
@@ -95,13 +103,21 @@ impl Broker {
             return Ok(accepted);
         }
         let (host, port) = (&self.host, self.port);
-        let hint = match self.trust {
-            Some(_) => "",
-            None => "; if it wants encrypted connections, write mqtts:// in the secret mqtt-broker",
-        };
-        Err(format!(
-            "what answers at {host}, port {port} is no MQTT broker{hint}"
-        ))
+        Err(match self.trust {
+            Some(_) => message!(
+                "queue.mqtt-not-a-broker",
+                "the server at {host}, port {port} is not an MQTT broker",
+                host,
+                port
+            ),
+            None => message!(
+                "queue.mqtt-not-a-plain-broker",
+                "the server at {host}, port {port} is not an MQTT broker; if it requires encryption, use mqtts:// in \
+                 the secret mqtt-broker",
+                host,
+                port
+            ),
+        })
     }
 
     /// Connects with one version; `None` if the broker does not seem to speak it.
@@ -110,12 +126,19 @@ impl Broker {
         version: Version,
         client: &str,
         is_clean: bool,
-    ) -> Result<Option<(Connection, Welcome)>, String> {
+    ) -> Result<Option<(Connection, Welcome)>, Message> {
         let (host, port) = (&self.host, self.port);
         let stream = connect(host, port, self.trust.clone()).await;
         let mut connection = Connection {
-            stream: stream
-                .map_err(|error| format!("no connection to {host}, port {port}: {}", in_words(&error)))?,
+            stream: stream.map_err(|error| {
+                message!(
+                    "queue.mqtt-connect-failed",
+                    "cannot connect to {host}, port {port}: {reason}",
+                    host,
+                    port,
+                    reason = in_words(&error)
+                )
+            })?,
             version,
             unread: BytesMut::new(),
             excess: 0,
@@ -142,23 +165,34 @@ impl Broker {
 }
 
 /// Explains why there is no connection.
-fn in_words(error: &io::Error) -> String {
-    let words = connection::in_words(error).to_string();
+fn in_words(error: &io::Error) -> Message {
+    let reason = connection::in_words(error);
     if connection::refused_certificate(error).is_some() {
-        return format!(
-            "{words}; if this is your broker, put the broker's own certificate into the secret {CERTIFICATE}"
+        return message!(
+            "queue.mqtt-untrusted",
+            "{reason}; if this is your broker, put its certificate in the secret {secret}",
+            reason,
+            secret = CERTIFICATE
         );
     }
     let is_tls = error.get_ref().is_some_and(|error| error.is::<rustls::Error>());
     let hangs_up = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
     if is_tls || hangs_up.contains(&error.kind()) {
-        return format!("{words}; if the broker does not encrypt, write mqtt:// in the secret mqtt-broker");
+        return message!(
+            "queue.mqtt-not-encrypted",
+            "{reason}; if the broker does not use encryption, use mqtt:// in the secret mqtt-broker",
+            reason
+        );
     }
-    words
+    reason
 }
 
-fn broke(error: io::Error) -> String {
-    format!("the connection to the broker broke: {error}")
+fn broke(error: io::Error) -> Message {
+    message!(
+        "queue.mqtt-connection-lost",
+        "the connection to the broker was lost: {error}",
+        error
+    )
 }
 
 /// A connection to a broker that has let this client in.
@@ -176,7 +210,7 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Waits for the next packet; nothing is lost if the wait is given up.
-    pub(super) async fn receive(&mut self) -> Result<Received, String> {
+    pub(super) async fn receive(&mut self) -> Result<Received, Message> {
         loop {
             let skipped = self.excess.min(self.unread.len());
             self.unread.advance(skipped);
@@ -189,7 +223,7 @@ impl Connection {
             }
             self.unread.reserve(self.excess.min(64 << 10));
             match self.stream.read_buf(&mut self.unread).await {
-                Ok(0) => return Err("the broker ended the connection".to_owned()),
+                Ok(0) => return Err(message!("queue.mqtt-closed", "the broker closed the connection")),
                 Ok(_) => self.is_heard = true,
                 Err(error) => return Err(broke(error)),
             }
@@ -202,19 +236,19 @@ impl Connection {
         filter: &str,
         id: Option<u32>,
         retained: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let request = self.version.subscribe(filter, id, retained)?;
         self.send(&request).await
     }
 
     /// Asks for no more messages of `filter`.
-    pub(super) async fn unsubscribe(&mut self, filter: String) -> Result<(), String> {
+    pub(super) async fn unsubscribe(&mut self, filter: String) -> Result<(), Message> {
         let request = self.version.unsubscribe(filter)?;
         self.send(&request).await
     }
 
     /// Acknowledges a message, unless it has QoS 0.
-    pub(super) async fn acknowledge(&mut self, number: u16) -> Result<(), String> {
+    pub(super) async fn acknowledge(&mut self, number: u16) -> Result<(), Message> {
         match number {
             0 => Ok(()),
             _ => self.send(&acknowledgement(number)).await,
@@ -222,13 +256,13 @@ impl Connection {
     }
 
     /// Sends a ping if one is due. Fails if nothing has arrived since the last one, although the caller `is_reading`.
-    pub(super) async fn keep_alive(&mut self, is_reading: bool) -> Result<(), String> {
+    pub(super) async fn keep_alive(&mut self, is_reading: bool) -> Result<(), Message> {
         self.is_heard |= !is_reading;
         if self.pinged.elapsed() < self.ping_period {
             return Ok(());
         }
         if !take(&mut self.is_heard) {
-            return Err(NO_ANSWER.to_owned());
+            return Err(no_response());
         }
         self.pinged = Instant::now();
         self.send(&PING).await
@@ -243,12 +277,12 @@ impl Connection {
         _ = timeout(CLOSE, closed).await;
     }
 
-    async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), Message> {
         let sent = async {
             self.stream.write_all(bytes).await?;
             self.stream.flush().await
         };
-        let sent = timeout(PATIENCE, sent).await.map_err(|_| NO_ANSWER)?;
+        let sent = timeout(PATIENCE, sent).await.map_err(|_| no_response())?;
         sent.map_err(broke)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use api::FunctionName;
+use api::{FunctionName, ToMessage, message};
 use cluster::queue::topics;
 use futures_util::{
     FutureExt, StreamExt,
@@ -93,7 +93,10 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
         memory.note_dropped(&queue.bramble.state(), &function, clock.wall(), reason);
     };
     if message.is_too_long() {
-        return drop_call("the message is longer than 1 MiB".to_owned());
+        return drop_call(message!(
+            "queue.mqtt-message-too-large",
+            "the message is larger than 1 MiB"
+        ));
     }
     loop {
         // A schedule counts from the recorded time, so a message must not move it.
@@ -109,7 +112,7 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
                 return memory.note_message(&queue.bramble.state(), &function, clock.wall());
             }
             Err(QueueError::Busy) if started.elapsed() < BUSY_LIMIT => sleep(RETRY_BUSY).await,
-            Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.to_string()),
+            Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.message()),
             Err(error) => {
                 warn!(%function, %error, "failed to queue an MQTT message");
                 sleep(RETRY).await;

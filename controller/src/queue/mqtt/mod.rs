@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use api::{ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
+use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
 use cluster::{
     Action, QueueAction,
@@ -105,17 +105,17 @@ impl Client<'_> {
             with_session(queue, |session, _| session.disconnected(ended.is_err()));
             let mut memory = queue.triggers();
             if let Err(reason) = &ended {
-                if memory.connection_error.as_deref() != Some(reason) {
-                    warn!(reason, "no messages from the MQTT broker");
+                if memory.connection_error.as_ref() != Some(reason) {
+                    warn!(%reason, "cannot receive messages from the MQTT broker");
                 }
                 pause = RETRY;
             }
-            memory.connection_error = ended.err().map(Into::into);
+            memory.connection_error = ended.err();
         }
     }
 
     /// Connects, and receives messages until there is a reason to disconnect, or the connection fails.
-    async fn serve(&mut self, broker: Broker) -> Result<(), String> {
+    async fn serve(&mut self, broker: Broker) -> Result<(), Message> {
         let queue = self.queue;
         let is_other = self.broker.replace(broker.clone()).as_ref() != Some(&broker);
         let is_clean = with_session(queue, |session, _| {
@@ -152,7 +152,7 @@ impl Client<'_> {
         used: &Broker,
         connection: &mut Connection,
         inbox: &mut Inbox<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let queue = self.queue;
         let (mut state, mut leadership) = (queue.bramble.raft.watch(), queue.bramble.raft.leadership());
         let mut ticks = interval_at(Instant::now() + TICK, TICK);
@@ -184,7 +184,7 @@ impl Client<'_> {
                     let is_reading = !inbox.is_full();
                     connection.keep_alive(is_reading).await?;
                     if is_reading && !with_session(queue, |session, _| session.tick(!inbox.is_empty())) {
-                        return Err(broker::NO_ANSWER.to_owned());
+                        return Err(broker::no_response());
                     }
                     may_have_work = true;
                 }
@@ -194,7 +194,7 @@ impl Client<'_> {
     }
 
     /// Carries out the session's next steps. Returns whether the connection is to stay open.
-    async fn advance(&self, connection: &mut Connection) -> Result<bool, String> {
+    async fn advance(&self, connection: &mut Connection) -> Result<bool, Message> {
         loop {
             match with_session(self.queue, Session::step) {
                 Some(Step::Save) => self.save().await,
@@ -252,13 +252,13 @@ fn client_id(state: &cluster::State) -> String {
 }
 
 /// The broker that the secrets name, if they name one.
-fn broker(queue: &Queue) -> Result<Option<Broker>, String> {
+fn broker(queue: &Queue) -> Result<Option<Broker>, Message> {
     let state = queue.bramble.state();
     let secret = |name| {
         let value = queue
             .vault
             .open(&state, &SecretName::new(DEFAULT_NAMESPACE, name));
-        value.map_err(|error| error.to_string())
+        value.map_err(|error| error.message())
     };
     let Some(address) = secret(topics::BROKER)? else {
         return Ok(None);
@@ -279,19 +279,23 @@ async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
         Ok(Some(broker)) => {
             let is_wanted = queue.bramble.is_followed() && topics::are_wanted(&queue.bramble.state());
             let problem = queue.triggers().broker_problem().filter(|_| is_wanted);
+            let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
             Mqtt {
                 is_set: true,
                 broker: Some(broker.place()),
                 is_connected: is_wanted && problem.is_none(),
-                problem_i18n: problem.as_ref().and_then(|problem| problem.id().cloned()),
-                problem: problem.map(String::from),
+                problem,
+                problem_i18n: problem_i18n.flatten(),
             }
         }
-        Err(problem) => Mqtt {
-            is_set: true,
-            problem: Some(problem),
-            problem_i18n: None,
-            ..Mqtt::default()
-        },
+        Err(problem) => {
+            let (problem, problem_i18n) = problem.into_parts();
+            Mqtt {
+                is_set: true,
+                problem: Some(problem),
+                problem_i18n,
+                ..Mqtt::default()
+            }
+        }
     })
 }

@@ -1,5 +1,6 @@
 //! Encodes and decodes packets behind one interface for MQTT 5 and 3.1.1.
 
+use api::message;
 use bytes::BytesMut;
 use rumqttc::{
     mqttbytes::{self, v4},
@@ -55,7 +56,7 @@ pub(super) enum Received {
     /// The client may stay.
     Welcome(Welcome),
     /// It may not, or no longer, for this reason.
-    Refused(String),
+    Refused(api::Message),
     /// The broker does not speak this version.
     OtherVersion,
     /// The answer to a request to subscribe or unsubscribe.
@@ -84,7 +85,7 @@ impl Version {
         client: &str,
         login: Option<&(String, String)>,
         is_clean: bool,
-    ) -> Result<BytesMut, String> {
+    ) -> Result<BytesMut, api::Message> {
         let mut bytes = BytesMut::new();
         let (keep_alive, client_id) = (KEEP_ALIVE_SECONDS, client.to_owned());
         match self {
@@ -121,7 +122,12 @@ impl Version {
     }
 
     /// Asks for the messages of `filter`. Version 3.1.1 has no `id`, and always sends the `retained` messages.
-    pub(super) fn subscribe(self, filter: &str, id: Option<u32>, retained: bool) -> Result<BytesMut, String> {
+    pub(super) fn subscribe(
+        self,
+        filter: &str,
+        id: Option<u32>,
+        retained: bool,
+    ) -> Result<BytesMut, api::Message> {
         let mut bytes = BytesMut::new();
         match self {
             Self::Five => {
@@ -150,7 +156,7 @@ impl Version {
     }
 
     /// Asks for no more messages of `filter`.
-    pub(super) fn unsubscribe(self, filter: String) -> Result<BytesMut, String> {
+    pub(super) fn unsubscribe(self, filter: String) -> Result<BytesMut, api::Message> {
         let mut bytes = BytesMut::new();
         match self {
             Self::Five => {
@@ -168,7 +174,7 @@ impl Version {
     }
 
     /// Takes the next packet from `bytes`; `None` while some of it is missing.
-    pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, String> {
+    pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, api::Message> {
         if bytes.first().is_some_and(|first| first >> 4 == PUBLISH) {
             return Ok(Message::read(self, bytes)
                 .map_err(in_words)?
@@ -191,16 +197,23 @@ impl Version {
     }
 }
 
-fn in_words(error: impl std::fmt::Display) -> String {
-    format!("the broker and this bramble do not understand each other: {error}")
+fn in_words(error: impl std::fmt::Display) -> api::Message {
+    message!("queue.mqtt-protocol-error", "MQTT protocol error: {error}", error)
 }
 
 fn wrong_login() -> Received {
-    Received::Refused("the broker does not know this user, or the password is wrong".to_owned())
+    Received::Refused(message!(
+        "queue.mqtt-wrong-login",
+        "the broker rejected the user name or password"
+    ))
 }
 
 fn refused(reason: impl std::fmt::Debug) -> Received {
-    Received::Refused(format!("the broker ended the connection: {reason:?}"))
+    Received::Refused(message!(
+        "queue.mqtt-closed-with-reason",
+        "the broker closed the connection: {reason}",
+        reason = format!("{reason:?}")
+    ))
 }
 
 impl From<v5::Packet> for Received {

@@ -72,7 +72,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
         ("invoke figlte --body x", 5, "Did you mean figlet?"),
         ("describe other", 5, "Run `bramble functions`"),
         ("describe 'no name'", 2, "invalid function name"),
-        ("calls show 999", 5, "there is no queued call 999"),
+        ("calls show 999", 5, "queued call 999 not found"),
         ("invoke figlet --file missing", 5, "file missing does not exist"),
         ("invoke figlet -H nonsense --body x", 2, "Name: value"),
         ("invoke figlet -m 'NO METHOD'", 2, "not a valid HTTP method"),

@@ -103,7 +103,12 @@ fn nodes_are_admitted_refused_and_removed() {
     assert_eq!(name(&identifies(host)[0]), wanted);
     operator.succeeds(&format!("identify {wanted} --stop"));
     assert_eq!(identifies(host), [] as [Value; 0]);
-    fails(&operator, "identify nobody", 5, "no node nobody in this bramble");
+    fails(
+        &operator,
+        "identify nobody",
+        5,
+        "node nobody not found in this bramble",
+    );
     let refused = operator.succeeds(&format!("nodes refuse {unwanted}"));
     assert_eq!(refused, format!("Refused: {unwanted}.\n"));
     let again = format!("nodes admit {unwanted}");
@@ -123,13 +128,13 @@ fn nodes_are_admitted_refused_and_removed() {
         &operator,
         &format!("nodes remove {leader}"),
         1,
-        "this node leads the bramble",
+        "this node is the leader",
     );
     fails(
         &operator,
         "nodes remove nobody",
         5,
-        "no node nobody in this bramble",
+        "node nobody not found in this bramble",
     );
     let removed = operator.succeeds(&format!("nodes remove {wanted}"));
     assert_eq!(
@@ -179,7 +184,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         &operator,
         "nodes rename window Window",
         1,
-        "lower case letters, digits and hyphens",
+        "lowercase letters, digits and hyphens",
     );
     fails(
         &operator,
@@ -191,7 +196,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         &operator,
         &format!("nodes rename {other} door"),
         5,
-        &format!("no node {other} in this bramble"),
+        &format!("node {other} not found in this bramble"),
     );
     assert_eq!(shown("window"), "up");
 
@@ -227,7 +232,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         &operator,
         "nodes cordon nobody",
         5,
-        "no node nobody in this bramble",
+        "node nobody not found in this bramble",
     );
 
     let needed =

@@ -85,7 +85,7 @@ fn all_details_of_a_board_are_shown() {
 
     let nobody = operator.does("nodes show pi-9");
     assert!(
-        nobody.code != 0 && nobody.err.contains("no node pi-9"),
+        nobody.code != 0 && nobody.err.contains("node pi-9 not found"),
         "{nobody:?}"
     );
 }

@@ -97,10 +97,7 @@ fn an_update_is_fetched_from_the_address_in_the_settings() {
     wait_for("it to lead", || pi.nodes().first().cloned());
     operator.logs_in_at(&pi.portal(), PASSWORD);
     let nowhere = operator.does("update --fetch");
-    assert!(
-        nowhere.err.contains("there is no address for updates"),
-        "{nowhere:?}"
-    );
+    assert!(nowhere.err.contains("no update URL is set"), "{nowhere:?}");
 
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
     let address = offer(UpdateFile::new("99.0.0", &script).pack());

@@ -194,7 +194,7 @@ fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
     };
     ask_twice(&called(true));
     let refused = problem(&browser, &called(true));
-    assert!(refused.contains("leads the bramble"), "{refused}");
+    assert!(refused.contains("is the leader"), "{refused}");
 
     ask_twice(&called(false));
     browser.wait(
