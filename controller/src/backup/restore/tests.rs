@@ -73,10 +73,7 @@ fn a_backup_is_refused_in_words_where_the_card_has_no_room_for_it() {
     let mb = |mb: u64| mb << 20;
     assert!(check_room(Some(mb(10)), mb(20)).is_ok());
     let refused = check_room(Some(mb(10)), mb(19)).unwrap_err().to_string();
-    assert!(
-        refused.contains("20 MB are needed, and 19 MB are free"),
-        "{refused}"
-    );
+    assert!(refused.contains("20 MB needed, 19 MB free"), "{refused}");
     assert!(check_room(None, mb(1023)).is_err(), "it may be a long one");
     assert!(
         check_room(Some(u64::MAX), mb(1024)).is_ok(),
