@@ -186,8 +186,9 @@ mod tests {
     fn a_secret_is_missing_until_it_is_there_in_the_wanted_version() {
         let versions = |version| BTreeMap::from([("api-key".to_owned(), version)]);
         let missing = |there| SecretFiles::missing(&versions(7), &there);
-        assert_eq!(missing(BTreeMap::new()).as_deref(), Some("the secret api-key"));
-        assert_eq!(missing(versions(6)).as_deref(), Some("the secret api-key"));
+        let reason = Some("the secret api-key has not reached this Pi yet; retrying");
+        assert_eq!(missing(BTreeMap::new()).as_deref(), reason);
+        assert_eq!(missing(versions(6)).as_deref(), reason);
         assert_eq!(missing(versions(8)), None);
     }
 }
