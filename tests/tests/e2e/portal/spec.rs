@@ -233,7 +233,7 @@ fn clear_queue(visit: &Visit) {
         "the call",
         "document.querySelector('#queue .status')?.textContent === 'failed'",
     );
-    assert!(browser.text("#queue").contains("it failed once"));
+    assert!(browser.text("#queue").contains("it failed with status 200"));
     browser.click("#queue .line button:first-child");
     browser.wait("the answer", "document.body.innerText.includes('Retrying call')");
     // The second press means it.

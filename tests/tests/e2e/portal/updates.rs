@@ -17,7 +17,7 @@ pub(super) fn versions_are_shown_and_an_invalid_file_is_rejected(visit: &Visit) 
     browser.click("#update-file button");
     browser.wait(
         "the refusal",
-        "document.querySelector('#update-file .problem').textContent.includes('no update of Bramble')",
+        "document.querySelector('#update-file .problem').textContent.includes('not a Bramble update')",
     );
     visit.no_complaints("updates", &["400 ("]);
 }

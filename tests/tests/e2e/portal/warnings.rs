@@ -63,7 +63,7 @@ fn a_warning_is_shown_on_its_pi_or_only_once_if_every_pi_has_it() {
     demo.wait("it to be said once for all", || (seen() == (0, 1)).then_some(()));
     let everywhere = browser.text("#everywhere");
     assert!(
-        everywhere.contains("On every Pi: The power supply"),
+        everywhere.contains("On every Pi: This Pi's power supply"),
         "{everywhere}"
     );
 
