@@ -23,7 +23,7 @@ fn a_dead_letter_is_listed_shown_retried_and_deleted() {
         let list = operator.succeeds("calls list env --failed");
         list.contains("dead letter").then_some(list)
     });
-    assert!(list.contains("it failed once"), "{list}");
+    assert!(list.contains("it failed with status 200"), "{list}");
     let number = demo.client().get("/api/v1/calls").json()[0]["number"].clone();
 
     let shown = operator.succeeds(&format!("calls show {number}"));

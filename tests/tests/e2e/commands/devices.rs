@@ -51,7 +51,7 @@ fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
     );
     let activity = demo.client().get("/api/v1/activity").text();
     assert!(
-        activity.contains(&format!("Functions may use gpio, i2c of {node}.")),
+        activity.contains(&format!("Functions can now use gpio, i2c on {node}.")),
         "{activity}"
     );
 

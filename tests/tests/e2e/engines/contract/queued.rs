@@ -95,7 +95,7 @@ fn a_function_with_a_schedule_runs_automatically() {
     let answer = client.send("PUT", "/system/functions", function("at noon").to_string());
     assert_eq!(answer.status, 400);
     assert!(
-        answer.text().contains("`at noon` is not a schedule"),
+        answer.text().contains("`at noon` is not a valid schedule"),
         "{}",
         answer.text()
     );
