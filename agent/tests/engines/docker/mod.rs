@@ -324,7 +324,7 @@ fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
                 desired("env2", &format!("{registry}/team/foreign:1"), ""),
             ))
             .await;
-        assert!(words.contains("not made for this kind of Pi (linux/"), "{words}");
+        assert!(words.contains("not built for this kind of Pi (linux/"), "{words}");
     });
 }
 
