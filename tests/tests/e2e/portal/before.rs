@@ -71,7 +71,7 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
     says(
         browser,
         ".pis .no",
-        &format!("{} does not match the constraint", names[1]),
+        &format!("{} it does not match the constraint", names[1]),
     );
     assert_eq!(
         client.get("/system/function/figlet-2").status,
