@@ -127,12 +127,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Scale(change::ScaleArgs),
     /// Show or set the idle time after which functions sleep
     Sleep(sleep::SleepArgs),
-    /// Show or set the name displayed in the portal
-    Name(settings::NameArgs),
-    /// Show or set the time zone for schedules and quiet hours
-    TimeZone(settings::TimeZoneArgs),
-    /// Show or change HTTPS settings and certificates
-    Https(settings::HttpsArgs),
+    #[command(flatten)]
+    Settings(settings::SettingsCommand),
     /// Show or change gateway timeouts and external access
     Gateway(gateway_settings::GatewayArgs),
     /// Remove functions
@@ -201,9 +197,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Logs(args) => logs::logs(args, out).await,
         Command::Scale(args) => change::scale(args, out).await,
         Command::Sleep(args) => sleep::sleep(args, out).await,
-        Command::Name(args) => settings::name(args, out).await,
-        Command::TimeZone(args) => settings::time_zone(args, out).await,
-        Command::Https(args) => settings::https(args, out).await,
+        Command::Settings(command) => settings::run(command, out).await,
         Command::Gateway(args) => gateway_settings::gateway(args, out).await,
         Command::Remove(args) => change::remove(args, out).await,
         Command::Store(command) => store::run(command, out).await,

@@ -9,10 +9,28 @@ use api::{
     https::{Https, HttpsOnly, NewCertificate},
     portal::{PortalName, TimeZone},
 };
-use clap::{Args, builder::BoolishValueParser};
+use clap::{Args, Subcommand, builder::BoolishValueParser};
 use http::Method;
 
 use super::{connect::Target, failure::Failure, out::Out};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SettingsCommand {
+    /// Show or set the name displayed in the portal
+    Name(NameArgs),
+    /// Show or set the time zone for schedules and quiet hours
+    TimeZone(TimeZoneArgs),
+    /// Show or change HTTPS settings and certificates
+    Https(HttpsArgs),
+}
+
+pub(crate) async fn run(command: SettingsCommand, out: &Out) -> Result<(), Failure> {
+    match command {
+        SettingsCommand::Name(args) => name(args, out).await,
+        SettingsCommand::TimeZone(args) => time_zone(args, out).await,
+        SettingsCommand::Https(args) => https(args, out).await,
+    }
+}
 
 /// Arguments of `name`.
 #[derive(Args, Debug)]
@@ -35,7 +53,7 @@ pub(crate) struct NameArgs {
 }
 
 /// Shows or sets the portal's name.
-pub(crate) async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
+async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/name";
     let api = args.target.connect(None).await?;
     if args.reset || args.name.is_some() {
@@ -68,7 +86,7 @@ pub(crate) struct TimeZoneArgs {
 }
 
 /// Shows or sets the time zone.
-pub(crate) async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failure> {
+async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/time-zone";
     let api = args.target.connect(None).await?;
     if args.reset || args.zone.is_some() {
@@ -118,7 +136,7 @@ pub(crate) struct HttpsArgs {
 }
 
 /// Shows or changes how HTTPS is served.
-pub(crate) async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
+async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/https";
     const CERTIFICATE: &str = "/api/v1/https/certificate";
     let api = args.target.connect(None).await?;
