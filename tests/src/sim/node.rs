@@ -168,7 +168,9 @@ impl Node {
             } else {
                 Ok(())
             };
-            agent.replicas.ended(step, result, Duration::from_millis(now));
+            agent
+                .replicas
+                .ended(step, result.map_err(Into::into), Duration::from_millis(now));
         }
     }
 
