@@ -132,13 +132,13 @@ impl World {
     async fn restart_agent(&mut self) {
         self.engine = DockerEngine::new(self.config.clone());
         let opened = self.engine.open().await;
-        opened.unwrap_or_else(|error| panic!("{}", error.in_words()));
+        opened.unwrap_or_else(|error| panic!("{}", api::ToMessage::message(&error)));
     }
 
     async fn run(&self, step: Step) {
         let progress: agent::engine::Progress = std::sync::Arc::new(|_| {});
         let done = self.engine.run(&step, &progress).await;
-        done.unwrap_or_else(|error| panic!("{}", error.in_words()));
+        done.unwrap_or_else(|error| panic!("{}", api::ToMessage::message(&error)));
     }
 
     /// Starts a function that reaches this; answers its address once it listens there.
