@@ -178,6 +178,10 @@ mod tests {
     #[test]
     fn what_is_no_time_or_no_address_is_refused_with_examples() {
         assert!(seconds("soon").unwrap_err().contains("5m") && seconds("0").is_err());
-        assert!(networks("10.0.0.1,proxy").unwrap_err().starts_with("`proxy`"));
+        assert!(
+            networks("10.0.0.1,proxy")
+                .unwrap_err()
+                .starts_with("invalid proxy `proxy`")
+        );
     }
 }

@@ -105,7 +105,7 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
         ("HTTP/1.1 200 OK|Transfer-Encoding: gzip||2|", &encoded),
         ("HTTP/1.1 200 OK|Content-Length: 1|Transfer-Encoding: Chunked||2|hi|0||", r#"200 "hi" kept"#),
         (&format!("{chunked}2;a=b|hi|A|0123456789|00|Sum: 1||"), r#"200 "hi0123456789" kept"#),
-        ("", "the connection was closed before a response"),
+        ("", "the connection was closed before a response arrived"),
         ("HTTP/1.1 200 OK|Content-Le", "the response is incomplete"),
         ("HTTP/1.1 200 OK|Content-Length: 3||hi", "the response is incomplete"),
         (&format!("{chunked}2|hi|"), "the response is incomplete"),
