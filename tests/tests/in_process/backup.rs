@@ -185,11 +185,10 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
         status == 428 && words.contains("will add 1 function. Nothing will be changed or removed"),
         "{question}"
     );
-    assert_eq!(question["error_i18n"]["id"], "backup.confirm");
-    assert!(
-        question["error_i18n"]["args"]["added"]["id"].is_string(),
-        "{question}"
-    );
+    // A second sentence lists the items that are kept.
+    let first = &question["error_i18n"]["args"]["items"][0];
+    assert_eq!(first["id"], "backup.confirm");
+    assert!(first["args"]["added"]["id"].is_string(), "{question}");
     assert_eq!(nodes.list(0, "/api/v1/functions").len(), 1);
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
     assert_eq!(
