@@ -29,9 +29,10 @@ fn every_section_of_the_settings_page_works() {
     visit.open("/ui/");
     visit.sign_in();
     let steps: [fn(&Visit); 5] = [
+        // First, because restoring asks for confirmation once a setting has been changed.
+        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
         updates::versions_are_shown_and_an_invalid_file_is_rejected,
         lights::brightness_and_quiet_hours_are_saved,
-        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
         name_time_zone_sleep_and_broker_are_saved,
         https_only_is_offered_over_https_and_can_be_turned_off,
     ];
