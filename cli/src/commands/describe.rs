@@ -178,7 +178,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
         out.table(&placements(&function.placements))?;
     }
     if !function.refusals.is_empty() {
-        let mut table = Table::new([Column::new("NODE"), Column::new("WHY NO MORE THERE").flexible()]);
+        let mut table = Table::new([Column::new("NODE"), Column::new("PLACEMENT PROBLEM").flexible()]);
         for refusal in &function.refusals {
             table.row([refusal.node.as_str().into(), refusal.reason.as_str().into()]);
         }
@@ -187,9 +187,9 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     }
     if !function.events.is_empty() {
         let mut table = Table::new([
-            Column::new("WHEN"),
-            Column::new("WHO"),
-            Column::new("WHAT HAPPENED").flexible(),
+            Column::new("TIME"),
+            Column::new("ACTOR"),
+            Column::new("EVENT").flexible(),
         ]);
         for event in function.events.iter().take(EVENTS) {
             table.row([

@@ -165,11 +165,11 @@ fn node_table(nodes: &[Node]) -> Table {
         Column::new("STATE"),
         Column::new("ROLE").spare(2),
         Column::new("REPLICAS").right(),
-        Column::new("MEMORY PROMISED").right(),
+        Column::new("MEMORY RESERVED").right(),
         Column::new("FREE").right().spare(3),
         Column::new("LOAD").right().spare(4),
         Column::new("TEMP").right().spare(5),
-        Column::new("UP").right().spare(6),
+        Column::new("UPTIME").right().spare(6),
         Column::new("PLATFORM").spare(7),
         Column::new("BOARD").flexible().spare(1),
     ]);
@@ -184,7 +184,7 @@ fn node_table(nodes: &[Node]) -> Table {
             (None, NodePhase::Cordoned) => Cell::toned("cordoned", Tone::Fair),
         };
         let unknown = || "-".to_owned();
-        let promised = format!(
+        let reserved = format!(
             "{} of {}",
             human::bytes(node.memory_requested_bytes),
             human::bytes(node.memory_for_replicas_bytes)
@@ -194,7 +194,7 @@ fn node_table(nodes: &[Node]) -> Table {
             state,
             role(node).into(),
             node.replicas.to_string().into(),
-            promised.into(),
+            reserved.into(),
             node.memory_available_bytes
                 .map_or_else(unknown, human::bytes)
                 .into(),
@@ -239,7 +239,7 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
         Column::new("STATUS"),
         Column::new("READY").right(),
         Column::new("INVOCATIONS").right(),
-        Column::new("PER SECOND").right().spare(2),
+        Column::new("CALLS/S").right().spare(2),
         Column::new("IMAGE").flexible().spare(1),
         Column::new("NODES").flexible().spare(3),
     ]);

@@ -198,7 +198,7 @@ fn table(namespaces: &[Namespace]) -> Table {
         Column::new("REPLICAS").right(),
         Column::new("MEMORY").right(),
         Column::new("CPU").right(),
-        Column::new("REACHES").flexible().spare(1),
+        Column::new("EGRESS").flexible().spare(1),
     ]);
     for Namespace {
         name,
@@ -329,7 +329,7 @@ mod tests {
         let namespaces: Vec<Namespace> = serde_json::from_str(text).unwrap();
         assert_eq!(
             table(&namespaces).render(None, false),
-            "NAME  FUNCTIONS  REPLICAS  MEMORY   CPU  REACHES\n\
+            "NAME  FUNCTIONS  REPLICAS  MEMORY   CPU  EGRESS\n\
              lab      3 of 5         4   256Mi  200m  internet\n"
         );
     }

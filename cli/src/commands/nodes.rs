@@ -95,7 +95,7 @@ pub(crate) struct OneArgs {
 /// Arguments of `nodes admit`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  bramble nodes waiting                  compare the SHOWS column with each node's screen
+  bramble nodes waiting                  compare the fingerprint with each node's screen
   bramble nodes admit pi-4b-7f2a
   bramble nodes admit pi-4b-7f2a --replace      after reflashing its card; keeps its name and settings")]
 pub(crate) struct AdmitArgs {
@@ -249,7 +249,7 @@ async fn waiting(args: WaitingArgs, out: &Out) -> Result<(), Failure> {
 fn table(all: &[WaitingNode]) -> Table {
     let mut table = Table::new([
         Column::new("NAME"),
-        Column::new("SHOWS"),
+        Column::new("FINGERPRINT"),
         Column::new("ADDRESS").spare(2),
         Column::new("MEMORY").right().spare(3),
         Column::new("BOARD").spare(1),

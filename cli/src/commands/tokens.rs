@@ -77,11 +77,11 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
         Column::new("NAME").flexible(),
         Column::new("USER"),
         Column::new("CREATED").spare(1),
-        Column::new("ENDS"),
+        Column::new("EXPIRES"),
         Column::new("ID"),
     ]);
     for token in &tokens {
-        let ends = match (&token.problem, &token.expires) {
+        let expiry = match (&token.problem, &token.expires) {
             (Some(problem), _) => Cell::toned(problem, Tone::Bad),
             (None, Some(expires)) => expires.into(),
             (None, None) => "never".into(),
@@ -90,7 +90,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
             token.name.as_str().into(),
             token.user.as_str().into(),
             human::ago(&token.created, human::now()).into(),
-            ends,
+            expiry,
             token.id.to_string().into(),
         ]);
     }
@@ -110,10 +110,10 @@ async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
         ))
     })?;
     out.line(&created.token)?;
-    let ends = created.expires.map(|at| format!(" It expires at {at}."));
+    let expiry = created.expires.map(|at| format!(" It expires at {at}."));
     out.note(format!(
         "Store this token as securely as a password. It will not be shown again.{}",
-        ends.unwrap_or_default()
+        expiry.unwrap_or_default()
     ));
     Ok(())
 }

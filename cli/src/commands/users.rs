@@ -145,7 +145,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
     let mut table = Table::new([
         Column::new("NAME"),
         Column::new("ROLE"),
-        Column::new("CHANGES FUNCTIONS IN").flexible(),
+        Column::new("WRITE ACCESS").flexible(),
     ]);
     for user in &users {
         let places = match (&user.namespaces, user.role.as_str()) {

@@ -99,7 +99,7 @@ fn every_command_prints_the_expected_output() {
                 "os=linux",
                 "read-only",
                 "REPLICA",
-                "WHAT HAPPENED",
+                "EVENT",
             ],
         ),
         ("describe env --json", &["\"placements\""]),

@@ -82,7 +82,7 @@ fn nodes_are_admitted_refused_and_removed() {
         row.trim_end().to_owned()
     };
     let mut shown = words(&operator.succeeds("nodes waiting"));
-    assert_eq!(shown.remove(0), "NAME SHOWS ADDRESS MEMORY BOARD NOTE");
+    assert_eq!(shown.remove(0), "NAME FINGERPRINT ADDRESS MEMORY BOARD NOTE");
     shown.sort();
     let mut expected = [row(&wanted, ""), row(&unwanted, "")];
     expected.sort();
