@@ -132,7 +132,10 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
             reason = "the API sends a whole number of bytes as a float"
         )]
         let memory = human::bytes(usage.total_memory_bytes as u64);
-        field("Uses", &format!("{:.0} milli-CPU, {memory} of memory", usage.cpu))?;
+        field(
+            "Usage",
+            &format!("{:.0} millicores of CPU, {memory} of memory", usage.cpu),
+        )?;
     }
     if let Some(trigger) = &function.trigger {
         let last = trigger
@@ -143,7 +146,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
         let remarks = [&trigger.problem, &trigger.notice];
         let remarks = remarks.map(|remark| remark.as_ref().map(|remark| format!("; {remark}")));
         let rest: String = [last, next].into_iter().chain(remarks).flatten().collect();
-        field("Runs by", &format!("{}{rest}", trigger.by))?;
+        field("Triggered by", &format!("{}{rest}", trigger.by))?;
         if let Some(dropped) = &trigger.dropped {
             let (count, last) = (dropped.count, human::ago(&dropped.last, now));
             field(
@@ -156,7 +159,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     field("Limits", &amounts(status.limits.as_ref()))?;
     field("Requests", &amounts(status.requests.as_ref()))?;
     field(
-        "Root",
+        "File system",
         if status.read_only_root_filesystem {
             "read-only except for /tmp"
         } else {

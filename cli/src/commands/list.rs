@@ -125,7 +125,7 @@ fn keep_on(nodes: &[Node]) -> Option<String> {
     let them = if names.len() > 1 { "any of them" } else { "it" };
     (!names.is_empty()).then(|| {
         format!(
-            "Keep on: {}. Without {them}, functions keep running, but no changes can be made.",
+            "Keep {} switched on. Without {them}, functions keep running, but no changes can be made.",
             names.join(", ")
         )
     })

@@ -16,7 +16,7 @@ pub(crate) struct RenameArgs {
     /// Name of the node
     node: String,
 
-    /// New name: up to 63 lower-case letters, digits and hyphens
+    /// New name: up to 63 lowercase letters, digits and hyphens
     name: String,
 
     #[command(flatten)]

@@ -73,7 +73,7 @@ pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
     }
     fs::write(stack_file, stack).map_err(|error| cannot(Path::new(stack_file), error))?;
     out.line(format!(
-        "Written: {}. Added to {stack_file}: {name}.",
+        "Created {} and added {name} to {stack_file}.",
         files.join(", ")
     ))?;
     out.line("Run `bramble up` to deploy it.")

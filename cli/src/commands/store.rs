@@ -241,7 +241,7 @@ async fn inspect(args: InspectArgs, out: &Out) -> Result<(), Failure> {
         let pairs: Vec<String> = map.iter().map(|(key, value)| format!("{key}={value}")).collect();
         field(label, &pairs.join(" "))?;
     }
-    field("More", &entry.repo_url)?;
+    field("Website", &entry.repo_url)?;
     if let Some(example) = example(entry) {
         out.line("")?;
         out.line(format!(

@@ -235,8 +235,9 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         "node nobody not found in this bramble",
     );
 
-    let needed =
-        format!("Keep on: {leader}. Without it, functions keep running, but no changes can be made.\n");
+    let needed = format!(
+        "Keep {leader} switched on. Without it, functions keep running, but no changes can be made.\n"
+    );
     let shown_all = operator.succeeds("nodes");
     assert!(shown_all.contains(&needed), "{shown_all}");
 
