@@ -29,7 +29,7 @@ pub struct Function {
     /// The OpenFaaS fields.
     #[serde(flatten)]
     pub status: FunctionStatus,
-    /// The function's version. Replicas of older versions are replaced. Bramble versions before 0.4 report 0.
+    /// The function's version. Replicas of older versions are replaced. Bramble 0.1 reports 0.
     #[serde(default)]
     pub version: u64,
     /// The replicas and their nodes.
