@@ -1,8 +1,8 @@
 //! Measures the cost of a commit to the card, and commits per second: `cargo bench -p raft --bench commit`.
 //!
 //! Bytes are counted twice: those that the log asked the disk to write, and those that the kernel attributes to this
-//! process (`write_bytes` of `/proc/self/io`: whole pages, without the file system's own journal; 0 if the directory
-//! is in memory). `BENCH_DIR` sets another directory than the temporary one.
+//! process (`write_bytes` of `/proc/self/io`: whole pages, without the file system's own journal; 0 if the directory is
+//! in memory). `BENCH_DIR` overrides the temporary directory.
 
 #![expect(clippy::print_stdout, reason = "figures for people are what a bench is for")]
 #![expect(clippy::unwrap_used, reason = "a bench fails by panicking")]

@@ -1,10 +1,10 @@
 //! Measures how long a bramble is without a leader: `cargo bench -p raft --bench failover`.
 //!
 //! Measured from the loss of the leader to the next command confirmed by a majority, requested from any of the others
-//! every 10 ms, over 100 losses each; the simulated network takes 0.2 to 2 ms each way. The clock is paused: the
-//! result is waiting time, not this computer's work. Finally, checks whether slow cards cause an election within an
-//! hour. `FAILOVERS` sets another number of losses, `TIMINGS` other timings than the bramble's: heartbeat and the
-//! shortest and longest election timeout in ms, as `100,200,300`.
+//! every 10 ms, over 100 losses each; the simulated network takes 0.2 to 2 ms each way. The clock is paused: the result
+//! is waiting time, not this computer's work. Finally, checks whether slow cards cause an election within an hour.
+//! `FAILOVERS` overrides the number of losses, and `TIMINGS` the default timings: the heartbeat and the shortest and
+//! longest election timeout in ms, as `100,200,300`.
 
 #![expect(clippy::print_stdout, reason = "figures for people are what a bench is for")]
 #![expect(clippy::unwrap_used, reason = "a bench fails by panicking")]

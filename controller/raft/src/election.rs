@@ -38,19 +38,19 @@ use super::{
     types::{Machine, Types},
 };
 
-/// How long a candidate waits for a voter's card: the sync that is under way and that of the vote may both stall.
+/// How long a candidate waits for a voter's card. Both the sync in progress and the sync of the vote may stall.
 const VOTE_PATIENCE: Duration = Duration::from_secs(2);
 
 /// One member's part in elections.
 pub(crate) struct Elections<M: Machine> {
     id: NodeId,
     peers: Arc<dyn Peers>,
-    /// How long the winner of an election may take to make itself known, once the votes are durable.
+    /// How long the winner of an election may take to announce itself, once the votes are durable.
     grace: Duration,
     /// Provides the set of voters. It is set once Raft is running.
     metrics: OnceLock<WatchReceiverOf<Types<M>, RaftMetrics<Types<M>>>>,
     stands: AtomicBool,
-    /// The highest candidate or leader that has called.
+    /// The highest vote received from a candidate or leader.
     rival: watch::Sender<Option<LeaderIdOf<Types<M>>>>,
     /// When this member last finished voting for a candidate.
     voted: Mutex<Option<Instant>>,
@@ -69,7 +69,7 @@ impl<M: Machine> Elections<M> {
         }
     }
 
-    /// Takes the voters from `raft` from now on.
+    /// Starts reading the voters from `raft`.
     pub(crate) fn follow(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
         self.metrics.get_or_init(|| raft.metrics());
     }
@@ -85,7 +85,7 @@ impl<M: Machine> Elections<M> {
         self.stands.load(Ordering::Relaxed)
     }
 
-    /// Notes the vote of a call before Raft gets it: two candidates must not wait for each other.
+    /// Records the vote in a call before Raft receives it, so that two candidates do not wait for each other.
     pub(crate) fn called_with(&self, vote: &VoteOf<Types<M>>) {
         self.rival.send_if_modified(|rival| {
             let is_higher = *rival < Some(vote.leader_id);
@@ -96,8 +96,8 @@ impl<M: Machine> Elections<M> {
         });
     }
 
-    /// Gives the election in which this member has just voted time to end, before it helps to begin another; returns whether
-    /// there was one.
+    /// Gives the election in which this member has just voted time to finish, before it helps to start another. Returns
+    /// whether there was such an election.
     pub(crate) async fn let_finish(&self) -> bool {
         let voted = *self.voted.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(left) = voted.and_then(|voted| self.grace.checked_sub(voted.elapsed())) else {
@@ -107,7 +107,7 @@ impl<M: Machine> Elections<M> {
         true
     }
 
-    /// The sets of voters of which a candidate needs a majority each: two while the voters change.
+    /// Returns the voter sets in which a candidate needs a majority. There are two during a membership change.
     fn voters(&self) -> Vec<BTreeSet<NodeId>> {
         self.metrics.get().map_or_else(Vec::new, |metrics| {
             let metrics = metrics.borrow_watched();
@@ -115,8 +115,8 @@ impl<M: Machine> Elections<M> {
         })
     }
 
-    /// Asks the voters for `vote`, if it is this member's candidacy. Returns when a majority has it on its cards, or that is
-    /// in doubt.
+    /// Asks the voters for `vote`, if it is this member's candidacy. Returns once a majority has stored it, or once
+    /// that seems unlikely.
     async fn ask_ahead(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
         if vote.leader_id.node_id != self.id {
             return;
@@ -159,7 +159,7 @@ impl<M: Machine> Elections<M> {
     }
 }
 
-/// The log as Raft gets it: the same, but that a candidate's voters write their votes while it writes its own.
+/// Wraps the log for Raft, so that the voters write their votes while the candidate writes its own.
 pub(crate) struct VotingLog<M: Machine> {
     pub(crate) log: LogStore<Types<M>>,
     pub(crate) elections: Arc<Elections<M>>,

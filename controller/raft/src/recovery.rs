@@ -20,7 +20,7 @@ use super::{
     types::{Machine, Types},
 };
 
-/// Bits of a term that count elections; the others are its era.
+/// The number of bits in a term that count elections. The remaining bits are its era.
 const ELECTION_BITS: u32 = 32;
 
 /// The era of a term.
@@ -28,8 +28,8 @@ pub(super) fn era(term: u64) -> u64 {
     term >> ELECTION_BITS
 }
 
-/// Creates on the empty disk `next` the store of a bramble whose only controller is `node`, from the one on `last`. `change`
-/// makes the last change of the state, and returns the era, which has to be later than any before.
+/// Creates a store on the empty disk `next` from the one on `last`, with `node` as the only controller. `change` makes
+/// the final change to the state and returns the era, which must be later than any previous one.
 ///
 /// Entries are applied even if `last` does not mark them as committed, because some were committed with this controller's help.
 ///

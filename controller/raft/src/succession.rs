@@ -24,19 +24,19 @@ use super::{
     types::{Machine, Types},
 };
 
-/// More terms than can have passed in the lost part of a log.
+/// More terms than could have elapsed in the lost part of a log.
 const LEAP: u64 = 1 << 20;
 
 /// The condition of a controller's store that is to be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Store {
-    /// Intact: the node is to be no controller for a while.
+    /// The store is intact, and the node stops being a controller for a while.
     Whole,
     /// Damaged.
     Damaged,
 }
 
-/// Creates on the empty disk `next` the log that replaces the one on `last`.
+/// Creates the log that replaces the one on `last`, on the empty disk `next`.
 ///
 /// # Errors
 /// [`StoreError`] if `next` reports an error.

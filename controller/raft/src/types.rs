@@ -20,8 +20,8 @@ pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
     /// The result of a command, returned to its proposer.
     type Outcome: Serialize + DeserializeOwned + Clone + fmt::Debug + Send + Sync + 'static;
 
-    /// Whether the command adds data that stays. On a full disk it is refused: the rest of the log is for votes and for
-    /// what frees space.
+    /// Returns whether the command adds persistent data. Such commands are refused on a full disk, where the rest of
+    /// the log is reserved for votes and for commands that free space.
     fn takes_space(_command: &Self::Command) -> bool {
         false
     }
@@ -30,8 +30,8 @@ pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
     fn apply(&mut self, command: Self::Command) -> Self::Outcome;
 }
 
-/// Raft's data on a member beside its id: none, as members are found by id and addresses may change. A struct, so
-/// that a field with a default can be added.
+/// Raft's data about a member, apart from its id. It is empty, because members are found by id and addresses may
+/// change. It is a struct so that a field with a default can be added.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {}
 

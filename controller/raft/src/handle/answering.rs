@@ -43,7 +43,7 @@ pub(super) fn stopped(error: impl std::fmt::Display) -> CallError {
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Answers the call `rpc` (one of [`call`]) of the node `from`, which another controller made with
+    /// Handles the call `rpc` (one of [`call`]) that the controller on node `from` made with
     /// [`Peers::call`](crate::Peers::call).
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl<M: Machine> RaftHandle<M> {
                 let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
                 self.check_vote(from, call::PRE_VOTE, &request.vote)?;
                 let mut answered = raft.pre_vote(request.clone()).await.map_err(stopped)?;
-                // Only now: Raft may have been writing a vote while the request waited.
+                // Check this late, because Raft may have been writing a vote while the request waited.
                 if answered.vote_granted && elections.let_finish().await {
                     answered = raft.pre_vote(request).await.map_err(stopped)?;
                 }
@@ -130,8 +130,8 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.raft.append_entries(request).await.map_err(stopped)
     }
 
-    /// Whether a leader other than `candidate` has just been heard. Raft goes by its lease, which stays off for the rest of the term
-    /// once the lookout has given it up by mistake.
+    /// Returns whether a leader other than `candidate` was heard recently. Raft relies on its lease, which stays
+    /// disabled for the rest of the term if the lookout drops it by mistake.
     async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
         let raft = &self.inner.raft;
         let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
@@ -140,8 +140,8 @@ impl<M: Machine> RaftHandle<M> {
         Ok(is_led && heard.is_some_and(|heard| heard.elapsed() < self.inner.timings.missed()))
     }
 
-    /// Refuses a call whose vote belongs to another member than the caller, or to another era. A member with an empty log
-    /// follows any later one.
+    /// Refuses a call whose vote does not belong to the caller, or belongs to another era. A member with an empty log
+    /// follows any later era.
     pub(super) fn check_vote(
         &self,
         from: NodeId,
@@ -163,14 +163,14 @@ impl<M: Machine> RaftHandle<M> {
         Err(CallError::Recovered)
     }
 
-    /// Reads what this controller is to store.
+    /// Decodes data that this controller must store.
     fn understand<T: Versioned>(&self, from: NodeId, rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
         versioned::decode(body).map_err(|source| self.not_understood(from, rpc, source))
     }
 
-    /// The error for something that this controller should store and cannot read. If only a newer version can, this one is
-    /// outdated: its log ends before what it does not know, so that it neither votes for less than the others have nor applies
-    /// anything differently.
+    /// Returns the error for data that this controller must store but cannot read. If the data needs a newer version,
+    /// this controller is outdated. Its log then ends before the unknown data, so that it neither votes for a shorter
+    /// log than the others have nor applies anything differently.
     pub(super) fn not_understood(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
         if source.is_newer() && self.may_be_followed(from) {
             self.inner.outdated.send_if_modified(|outdated| {
@@ -182,7 +182,7 @@ impl<M: Machine> RaftHandle<M> {
         CallError::Unreadable { rpc, source }
     }
 
-    /// Whether `id` is a member, or this controller is so new that it knows none.
+    /// Returns whether `id` is a member, or this controller is too new to know any members.
     fn may_be_followed(&self, id: NodeId) -> bool {
         let is_new = {
             let metrics = self.inner.raft.metrics();

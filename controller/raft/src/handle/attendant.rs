@@ -19,10 +19,10 @@ use crate::{
 pub struct Leadership {
     /// The leader; `None` while none is known.
     pub leader: Option<NodeId>,
-    /// Whether this controller leads, and has applied everything committed under earlier leaders: until then it would
-    /// decide and answer from an old state.
+    /// Whether this controller is the leader and has applied everything committed under earlier leaders. Until then,
+    /// its decisions and responses would be based on stale state.
     pub is_me: bool,
-    /// The term: grows with every election.
+    /// The term, which increases with every election.
     pub term: u64,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct AttendantStatus {
     pub(crate) stopped: watch::Receiver<Option<String>>,
 }
 
-/// Starts the task; it ends with `raft`.
+/// Starts the task, which stops when `raft` does.
 pub(crate) fn start<M: Machine>(
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
@@ -65,7 +65,7 @@ async fn attend<M: Machine>(
 ) -> String {
     let mut metrics = raft.metrics();
     let mut learns = log.is_behind();
-    // Set while a snapshot is due because the log has grown: the last entry of the snapshot before.
+    // The last entry of the previous snapshot. It is set while a snapshot is due because the log has grown.
     let mut outgrown: Option<Option<u64>> = None;
     loop {
         let snapshot = {
@@ -76,7 +76,7 @@ async fn attend<M: Machine>(
             let applied = metrics.last_applied.as_ref();
             let now = Leadership {
                 leader: metrics.current_leader,
-                // Not by id alone: during a transfer of leadership, the old leader is still named.
+                // The id alone is not enough, because the old leader is still reported during a leadership transfer.
                 is_me: metrics.state == ServerState::Leader
                     && metrics.current_leader == Some(metrics.id)
                     && applied.is_some_and(|id| *id.committed_leader_id() == metrics.vote.leader_id),
@@ -93,7 +93,7 @@ async fn attend<M: Machine>(
             && let Some(last) = snapshot
             && snapshot > before
         {
-            // Purge everything, not only down to the few hundred entries that usually stay: these are large ones.
+            // These entries are large, so purge them all instead of keeping the usual few hundred.
             _ = raft.trigger().purge_log(last).await;
             outgrown = None;
         }

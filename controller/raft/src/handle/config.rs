@@ -5,17 +5,17 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use api::NodeId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Number of commands after which a snapshot is written and the log purged; 1 MiB of log does the same (in the log's
-/// writer). Limits wear: at some 300 bytes per command and a 4 KiB page per commit, a snapshot of 100 KB adds one
-/// part in eighty. A large state is written less often.
+/// Number of commands after which a snapshot is written and the log is purged. The log's writer also requests one after
+/// 1 MiB. This limits wear: at about 300 bytes per command and one 4 KiB page per commit, a 100 KB snapshot adds one
+/// eightieth. A large state is written less often.
 const SNAPSHOT_AFTER: u64 = 2000;
 
-/// Entries that stay in the log though a snapshot holds them, so that a member that was away for a moment catches up
-/// without receiving the whole state.
+/// Number of entries kept in the log after a snapshot, so that a member that was briefly offline can catch up without
+/// receiving the whole state.
 const KEEP_BEHIND_SNAPSHOT: u64 = 256;
 
-/// How many entries a member may lack before it receives the whole state instead; more than the log keeps between two
-/// snapshots.
+/// How many entries a member may be missing before it receives the whole state instead; more than the log keeps between
+/// two snapshots.
 const TOO_FAR_BEHIND: u64 = 2 * SNAPSHOT_AFTER;
 
 /// Maximum number of entries in one append call; the log also limits their size.
@@ -42,12 +42,12 @@ pub struct Timings {
     pub heartbeat: Duration,
     /// The shortest election timeout: silence after which a member stands for election.
     pub election_min: Duration,
-    /// The longest.
+    /// The longest election timeout.
     pub election_max: Duration,
 }
 
 impl Default for Timings {
-    /// Defaults for a LAN. Heartbeats and votes that change nothing are answered without the disk, so that a slow
+    /// Defaults for a LAN. Heartbeats and votes that change nothing are handled without disk access, so that a slow
     /// card does not look like a lost controller.
     fn default() -> Self {
         Self {

@@ -20,7 +20,7 @@ pub enum OpenError {
     /// shorter than the longest.
     #[error("the heartbeat and election timeouts are inconsistent")]
     Timings(#[source] openraft::ConfigError),
-    /// Raft does not start from the stored data.
+    /// Raft failed to start from the stored data.
     #[error("failed to start from the stored state: {reason}")]
     Start {
         /// Raft's reason.
@@ -32,22 +32,22 @@ pub enum OpenError {
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum ProposeError {
-    /// This controller's disk is full; the command was not accepted, because it would add to that.
+    /// The command was rejected because it needs space and this controller's disk is full.
     Full,
     /// There is no leader; the command was not accepted.
     NoLeader,
-    /// The leader does not answer. Whether the command was applied is unknown.
+    /// The leader did not respond. Whether the command was applied is unknown.
     Unreachable {
         /// The leader.
         leader: NodeId,
-        /// Why there is no answer.
+        /// Why there was no response.
         #[source]
         source: AskError,
     },
     /// The command was accepted, but no majority confirmed it in time, or the leadership changed meanwhile. Whether
     /// it was or will be applied is unknown.
     Unconfirmed,
-    /// This controller has stopped and has to be started again; mostly because its disk failed.
+    /// This controller has stopped and must be restarted, usually because its disk failed.
     Fatal {
         /// Why it stopped.
         reason: String,
@@ -82,7 +82,7 @@ impl ToMessage for ProposeError {
     }
 }
 
-/// Why the first members cannot be set.
+/// Why the initial membership cannot be set.
 #[derive(Debug, thiserror::Error)]
 pub enum InitializeError {
     /// A controller can only initialise a membership that includes itself.
@@ -96,7 +96,7 @@ pub enum InitializeError {
     },
 }
 
-/// Why a call of another controller was not answered.
+/// Why a call from another controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// Unknown call; the caller runs a newer version, which recognises this error by "knows no call".
@@ -123,7 +123,7 @@ pub enum CallError {
     /// See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
     #[error("this controller has a new log and does not vote until it has caught up")]
     Learns,
-    /// The caller or this controller missed that the bramble was recovered without it.
+    /// Either the caller or this controller was left out of a recovery and has not noticed.
     #[error(
         "the bramble was recovered without one of these two controllers, which must discard its state and rejoin"
     )]

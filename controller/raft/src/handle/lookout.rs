@@ -36,7 +36,7 @@ impl<M: Machine> Lookout<M> {
         while self.look().await.is_ok() {}
     }
 
-    /// Looks once, and returns when it is time to look again.
+    /// Checks the leader once, and returns when the next check is due.
     async fn look(&self) -> Result<(), Fatal<Types<M>>> {
         let Timings {
             heartbeat,
@@ -71,8 +71,8 @@ impl<M: Machine> Lookout<M> {
         Ok(())
     }
 
-    /// This member's place among the voters that may succeed `leader`, from 1; `None` if it does not vote. The highest id is
-    /// first, because it wins against the others of the same term.
+    /// Returns this member's rank, starting at 1, among the voters that may succeed `leader`, or `None` if it is not a
+    /// voter. The highest id comes first, because it beats the others in the same term.
     fn place(&self, leader: NodeId) -> Option<u32> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -87,12 +87,12 @@ impl<M: Machine> Lookout<M> {
             .find_map(|(place, id)| (id == self.id).then_some(place))
     }
 
-    /// Gives up the lease of the leader that has `vote`, and stands for election when it is this member's turn.
+    /// Drops the lease of the leader with `vote`, and stands for election when it is this member's turn.
     async fn replace(&self, vote: VoteOf<Types<M>>, place: u32) -> Result<(), Fatal<Types<M>>> {
-        // A transfer to another member does nothing but end the lease, and not even that if the vote has changed meanwhile.
+        // A transfer to another member only ends the lease, and does nothing if the vote has changed in the meantime.
         let release = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
         _ = self.raft.handle_transfer_leader(release).await?;
-        // The first one waits too, for the others to give up the lease.
+        // The first in line also waits, so that the others can drop the lease.
         sleep(self.timings.heartbeat / 5 * place).await;
         let is_vacant = self
             .raft

@@ -20,11 +20,11 @@ use tokio::time::timeout;
 use super::RaftHandle;
 use crate::types::{Machine, Member};
 
-/// Time limit for a change of the membership: a majority of both the old and the new voters has to store it.
+/// Time limit for a membership change, which a majority of both the old and the new voters must store.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// A member that lacks no more entries than this has caught up, provided that they are small: about as many arrive while
-/// it receives the last ones.
+/// A member has caught up if it is missing at most this many entries and they are small. About this many new entries
+/// arrive while it receives the last ones.
 const CAUGHT_UP_WITHIN: u64 = 16;
 
 /// A leader assumes that it has lost its majority after this long without responses. This is three times as long as the others
@@ -37,16 +37,16 @@ const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
 pub enum MembersError {
     /// Only the leader changes the membership.
     NotLeader,
-    /// One change at a time: another one is under way, or this leader is new and has not committed anything yet.
+    /// Another change is in progress, or this leader is new and has not committed anything yet.
     Underway,
-    /// The change is not possible: there would be no voter left, or a new voter was no learner before.
+    /// The change would leave no voters, or a new voter was not a learner first.
     Refused {
         /// Raft's reason.
         reason: String,
     },
     /// No majority confirmed the change in time, so it may or may not take effect. Check [`RaftHandle::members`].
     Unconfirmed,
-    /// This controller has stopped and has to be started again.
+    /// This controller has stopped and must be restarted.
     Fatal {
         /// Why it stopped.
         reason: String,
@@ -106,7 +106,8 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// The other members that lack entries, and how far each has come; empty unless this member leads.
+    /// Returns the other members that are missing entries, with their progress. It is empty unless this member is the
+    /// leader.
     pub fn lagging(&self) -> BTreeMap<NodeId, Position> {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -121,8 +122,8 @@ impl<M: Machine> RaftHandle<M> {
             .collect()
     }
 
-    /// Whether a majority of the voters answers this member, provided that it leads. A leader that is cut off still
-    /// considers itself the leader, while the others have elected another.
+    /// Returns whether this member is the leader and a majority of the voters respond to it. A leader that is cut off
+    /// still considers itself the leader after the others have elected another.
     pub fn has_majority(&self) -> bool {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -160,9 +161,9 @@ impl<M: Machine> RaftHandle<M> {
             .await
     }
 
-    /// Makes `voters` the voters; each has to be a member already. Former voters that are not among them leave. Raft
-    /// takes two entries for this; an interruption between them leaves [`Membership::voters_before`] set, and the
-    /// same call with the same voters finishes the change.
+    /// Sets the voters, which must already be members. Any other former voters leave the membership. Raft needs two
+    /// entries for this; an interruption between them leaves [`Membership::voters_before`] set, and the same call with
+    /// the same voters finishes the change.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.

@@ -47,10 +47,10 @@ use attendant::AttendantStatus;
 use lookout::Lookout;
 use receiving::Incoming;
 
-/// How long a card that is well may take for a write, while it makes room for itself.
+/// How long a write may take on a healthy card that is reclaiming space internally.
 const STALL: Duration = Duration::from_secs(5);
 
-/// One controller's member of Raft.
+/// One controller's Raft member.
 pub struct RaftHandle<M: Machine> {
     inner: Arc<Inner<M>>,
 }
@@ -243,7 +243,7 @@ impl<M: Machine> RaftHandle<M> {
         })
     }
 
-    /// Lets this member stand for election from now on; one that is behind does so as soon as it is not.
+    /// Lets this member stand for election from now on. A member that is behind waits until it has caught up.
     pub async fn stand(&self) {
         if self.is_behind() {
             return;
@@ -263,13 +263,13 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// Whether the bramble was recovered without this controller, whose log is of no use to the others any more.
+    /// Returns whether the bramble was recovered without this controller, which makes its log useless to the others.
     pub fn is_left_behind(&self) -> bool {
         self.inner.left_behind.load(Ordering::Relaxed)
     }
 
-    /// Makes `members`, which must include this controller, the first members. Does nothing if there are members
-    /// already, so that it may be called at every start.
+    /// Sets the initial membership to `members`, which must include this controller. Does nothing if there are already
+    /// members, so it can be called at every start.
     ///
     /// # Errors
     /// [`InitializeError`] if this controller is not among them, or has stopped.
@@ -307,8 +307,8 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.news.leadership.clone()
     }
 
-    /// Whether this controller leads at this moment, confirmed by a majority; it has then applied every command that any
-    /// controller has confirmed so far. Costs a heartbeat.
+    /// Confirms with a majority that this controller is currently the leader. If so, it has applied every command that
+    /// any controller has confirmed so far. Costs one heartbeat.
     pub async fn is_latest(&self) -> bool {
         self.inner
             .raft
@@ -317,13 +317,14 @@ impl<M: Machine> RaftHandle<M> {
             .is_ok()
     }
 
-    /// Whether this controller is only a learner for now, because its log is new and replaces another one: see
-    /// `succession`.
+    /// Returns whether this controller is temporarily a learner, because its log replaces an earlier one (see
+    /// `succession`).
     pub fn is_behind(&self) -> bool {
         self.inner.log.is_behind()
     }
 
-    /// Whether the card has not finished a write for so long that it may be failing. Other controllers confirm changes meanwhile.
+    /// Returns whether a write has been running for so long that the card may be failing. Other controllers confirm
+    /// changes in the meantime.
     pub fn card_stalls(&self) -> bool {
         self.inner.log.busy_for() >= STALL
     }
@@ -356,8 +357,8 @@ impl<M: Machine> RaftHandle<M> {
         })
     }
 
-    /// Returns the reason when this controller has stopped: its disk failed, or it was shut down. The process has to
-    /// end then; starting again finds what is really on the disk.
+    /// Waits until this controller stops, after a disk failure or a shutdown, and returns the reason. The process must
+    /// then exit. A restart reads what is actually on the disk.
     pub async fn stopped(&self) -> String {
         let mut stopped = self.inner.news.stopped.clone();
         match stopped.wait_for(Option::is_some).await {
@@ -370,7 +371,7 @@ impl<M: Machine> RaftHandle<M> {
     /// accepts nothing more and must be shut down. After an update, it resumes where it stopped.
     pub async fn outdated(&self) -> String {
         let mut outdated = self.inner.outdated.subscribe();
-        // The sender lives as long as this.
+        // The sender lives as long as `self`.
         let reason = outdated.wait_for(Option::is_some).await;
         reason.map_or_else(|_| String::new(), |reason| reason.clone().unwrap_or_default())
     }
@@ -383,7 +384,7 @@ impl<M: Machine> RaftHandle<M> {
         // Waits for a piece that is being written.
         self.inner.incoming.lock().await.take();
         let lock = self.inner.lock.lock().await.take();
-        // Closing it is not enough: a process that is being started shares it until its program begins.
+        // Closing the file is not enough, because a child process that is being spawned shares it until `exec`.
         _ = lock.map(|lock| lock.unlock());
     }
 }

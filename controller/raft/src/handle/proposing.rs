@@ -18,24 +18,24 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a proposer waits until a majority has the command. A card may stall for seconds.
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long the leader's answer may take: its own time limit, and the network.
+/// How long the leader's response may take, allowing for its own time limit and the network.
 const FORWARD_PATIENCE: Duration = Duration::from_secs(11);
 
-/// How long to wait for the answer of a leader that has been replaced. One that was cut off never answers, and a
-/// proposer should not wait [`FORWARD_PATIENCE`] for that.
+/// How long to wait for a response from a leader that has been replaced. A leader that was cut off never responds, and
+/// a proposer should not wait [`FORWARD_PATIENCE`] for it.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 
 /// The result of one attempt.
 pub(super) enum Attempt<M: Machine> {
     /// Applied by the leader, as entry `index`.
     Applied { index: u64, outcome: M::Outcome },
-    /// Certainly not accepted; another controller leads, or none.
+    /// Definitely not accepted, because another controller is the leader or there is none.
     NotTaken { leader: Option<NodeId> },
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Proposes `command` and waits until this controller has applied it. If there is no leader, waits a moment for
-    /// one; sends a command again only if it was certainly not accepted.
+    /// Proposes `command` and waits until this controller has applied it. If there is no leader, waits briefly for one.
+    /// A command is resent only if it was definitely not accepted.
     ///
     /// # Errors
     /// [`ProposeError`]. Some variants mean that the command may still have been applied.
@@ -47,7 +47,7 @@ impl<M: Machine> RaftHandle<M> {
         loop {
             let mut leadership = self.leadership();
             let seen = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
-            // Copied at once: the value lent by `wait_for` must not be held while waiting.
+            // Copy the value immediately, because the borrow from `wait_for` must not be held while waiting.
             let leader = seen.ok().and_then(|now| now.ok()?.leader);
             let Some(leader) = leader else {
                 return Err(self.fatal().unwrap_or(ProposeError::NoLeader));
@@ -88,7 +88,7 @@ impl<M: Machine> RaftHandle<M> {
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
                 Ok(Attempt::NotTaken { leader: to.leader_id })
             }
-            // The other refusals concern changes of the membership and conditions, which commands do not have.
+            // The other errors concern membership changes and conditions, neither of which applies to commands.
             Err(RaftError::APIError(_)) => Err(ProposeError::Unconfirmed),
             Err(RaftError::Fatal(fatal)) => Err(ProposeError::Fatal {
                 reason: fatal.to_string(),
@@ -106,7 +106,7 @@ impl<M: Machine> RaftHandle<M> {
             () = self.replaced(leader) => Err(AskError::Silent { peer: leader, patience: asked.elapsed() }),
         };
         let answer = match answer {
-            // The leader has just died: another one will be elected.
+            // The leader has just died, so another one will be elected.
             Err(error) if error.nothing_was_asked() => return Ok(Attempt::NotTaken { leader: None }),
             answer => answer.map_err(|source| ProposeError::Unreachable { leader, source })?,
         };
@@ -117,7 +117,7 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// Returns some time after another member than `leader` has taken over.
+    /// Returns shortly after a member other than `leader` has taken over.
     async fn replaced(&self, leader: NodeId) {
         let mut leadership = self.leadership();
         let other = |now: &Leadership| now.leader.is_some_and(|now| now != leader);
@@ -136,7 +136,7 @@ impl<M: Machine> RaftHandle<M> {
         Ok(())
     }
 
-    /// The error of a controller that has stopped; `None` while it runs.
+    /// Returns the error if this controller has stopped, or `None` while it is running.
     fn fatal(&self) -> Option<ProposeError> {
         let reason = self.inner.news.stopped.borrow().clone()?;
         Some(ProposeError::Fatal { reason })

@@ -17,7 +17,7 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// The transfer under way. There is only one, because a leader sends one thing at a time.
+/// The transfer in progress. There is only one, because a leader sends one thing at a time.
 pub(super) struct Incoming<M: Machine> {
     /// The header of the next piece.
     expected: PieceHeader<M>,
@@ -27,12 +27,12 @@ pub(super) struct Incoming<M: Machine> {
 enum Received<M: Machine> {
     Append(Vec<u8>),
     Snapshot(IncomingFile),
-    /// The snapshot was installed with this vote. Kept, because the leader may have missed the answer.
+    /// The snapshot was installed with this vote. It is kept in case the leader missed the response.
     Installed(VoteOf<Types<M>>),
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Answers [`call::PIECE`].
+    /// Handles [`call::PIECE`].
     pub(super) async fn receive(&self, from: NodeId, mut body: Bytes) -> Result<PieceAnswer<M>, CallError> {
         let line = body.iter().position(|byte| *byte == b'\n');
         let line = body.split_to(line.map_or(body.len(), |end| end + 1));
@@ -155,7 +155,7 @@ impl<M: Machine> RaftHandle<M> {
             Err(StoreError::Unreadable { source, .. }) => Err(self.not_understood(from, call::PIECE, source)),
             Err(error) => Err(error.into()),
         };
-        // It is still there unless Raft took it.
+        // The file still exists unless Raft installed it.
         snapshots.on_disk(|snapshots| snapshots.remove_incoming()).await?;
         installed
     }

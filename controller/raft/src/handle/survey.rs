@@ -18,7 +18,7 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// Time limit for an answer. One that is there answers within milliseconds, without its card.
+/// Time limit for a response. A running member responds within milliseconds, without accessing its card.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The last entry of a member's log.
@@ -29,12 +29,12 @@ type Last<M> = Option<LogIdOf<Types<M>>>;
 pub struct Survey {
     /// This member, and the members that responded and can vote.
     pub able: BTreeSet<NodeId>,
-    /// One that has entries which this one lacks.
+    /// A member that has entries which this one is missing.
     pub ahead: Option<NodeId>,
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Asks all other members what they are asked before an election. Changes nothing.
+    /// Sends a pre-vote request to all other members. This changes nothing.
     pub async fn survey(&self) -> Survey {
         let me = self.inner.id;
         let Memory { vote, last, .. } = self.inner.log.memory();

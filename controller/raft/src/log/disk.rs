@@ -32,7 +32,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn size_of(&self, name: &str) -> io::Result<u64> {
         Ok(self.read(name)?.len() as u64)
     }
-    /// Creates an empty file; none of that name may exist.
+    /// Creates an empty file, which must not exist yet.
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     /// Opens an existing file for writing.
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
@@ -40,10 +40,10 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Makes all changes of names so far durable.
+    /// Makes all directory changes so far durable.
     fn sync_names(&self) -> io::Result<()>;
-    /// Whether there is space for new files, one of them with `bytes`. On a full disk, files are overwritten and removed
-    /// only.
+    /// Returns whether there is space for new files, including one of size `bytes`. On a full disk, files are only
+    /// overwritten or removed.
     fn has_room(&self, _bytes: u64) -> bool {
         true
     }
@@ -100,7 +100,7 @@ impl RealDisk {
     }
 }
 
-/// Free space that new parts of the log and other small files should find.
+/// The free space required for new log segments and other small files.
 const ROOM_BYTES: u64 = 8 << 20;
 
 impl Disk for RealDisk {

@@ -8,9 +8,9 @@ use api::{Message, ToMessage, message, versioned::DecodeError};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum StoreError {
-    /// The disk reported an error. Fatal while running: the kernel never writes again what it dropped after a failed
-    /// sync, so a retry could acknowledge lost data. The log has to be opened again, which finds what is really
-    /// there.
+    /// The disk reported an error. This is fatal at runtime, because the kernel never rewrites data that it dropped
+    /// after a failed sync, so a retry could acknowledge lost data. The log must be reopened to find out what is
+    /// actually stored.
     Disk {
         /// The operation that failed: "sync".
         action: &'static str,
@@ -22,7 +22,7 @@ pub enum StoreError {
     },
     /// An earlier write failed; see [`StoreError::Disk`].
     Stopped,
-    /// Bytes that were durable on the disk are not what was written.
+    /// Data that was once durable is now corrupt.
     Damaged {
         /// The damaged file.
         file: String,
@@ -34,7 +34,7 @@ pub enum StoreError {
         /// The missing file.
         file: String,
     },
-    /// Intact, but not understood: written by a newer version of this program.
+    /// The data is intact, but was written by a newer version and cannot be read.
     Unreadable {
         /// The file.
         file: String,
@@ -94,7 +94,7 @@ impl StoreError {
         )
     }
 
-    /// Durable bytes of `file` are not what was written, from `offset` on.
+    /// Returns the error for durable data in `file` that is corrupt from `offset` onwards.
     pub(crate) fn damaged(file: &str, offset: usize) -> Self {
         let file = file.to_owned();
         Self::Damaged { file, offset }
@@ -105,13 +105,13 @@ impl StoreError {
         matches!(self, Self::Unreadable { source, .. } if source.is_newer())
     }
 
-    /// Makes an error of the operation `action` on `file`, for `map_err`.
+    /// Returns a `map_err` function that builds the error for the operation `action` on `file`.
     pub(crate) fn disk(action: &'static str, file: &str) -> impl FnOnce(io::Error) -> Self {
         let file = file.to_owned();
         move |source| Self::Disk { action, file, source }
     }
 
-    /// Converts the error for openraft; the whole chain is in the text, because openraft keeps only that.
+    /// Converts the error for openraft. The message includes all causes, because openraft keeps only the text.
     pub(crate) fn into_io(self) -> io::Error {
         io::Error::other(api::text::with_causes(&self))
     }

@@ -28,7 +28,7 @@ const WRITE_BYTES: usize = 128 << 10;
 /// Frames the versioned form of `value`.
 ///
 /// # Panics
-/// If the value's form has 4 GiB or more.
+/// If the encoded value is 4 GiB or larger.
 pub(crate) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     let payload = versioned::encode(value);
     let length = u32::try_from(payload.len())
@@ -41,7 +41,8 @@ pub(crate) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     frame
 }
 
-/// Writes the same frame as [`encode`] at `offset` of `file`, without holding it in memory; returns the offset behind it.
+/// Writes the same frame as [`encode`] at `offset` of `file`, without holding it in memory; returns the offset after
+/// it.
 pub(crate) fn write<T: Versioned>(file: &mut dyn DiskFile, offset: u64, value: &T) -> io::Result<u64> {
     let start = offset + HEADER_BYTES as u64;
     let payload = Payload {
@@ -91,18 +92,18 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
 /// The content at some offset of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Found<'a> {
-    /// A whole frame; the next one would begin at `next`.
+    /// A complete frame. The next one would start at `next`.
     Frame {
         /// The framed bytes.
         payload: &'a [u8],
-        /// Offset behind the frame.
+        /// The offset after the frame.
         next: usize,
     },
     /// No frame: zeros, or the end of the file.
     LogEnd,
-    /// Neither, and no whole frame behind it: a torn write.
+    /// A torn write: invalid data with no intact frame after it.
     Torn,
-    /// Neither, though a whole frame follows: the content was durable once, and is lost.
+    /// Invalid data followed by an intact frame, so data that was once durable has been lost.
     Damaged,
 }
 
@@ -139,7 +140,7 @@ pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The payload of the intact frame at `offset`, if there is one, and the offset behind it.
+/// The payload of the intact frame at `offset`, if there is one, and the offset after it.
 fn whole(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
     let (header, rest) = file.get(offset..)?.split_at_checked(HEADER_BYTES)?;
     if !rest.starts_with(PAYLOAD_BEGINS) {

@@ -9,7 +9,7 @@ use openraft::{
 
 use super::record::{Begin, Record};
 
-/// The log's state beside its entries.
+/// The log's state, apart from its entries.
 #[derive(Clone, Debug)]
 pub struct Memory<C: RaftTypeConfig> {
     /// This node's last vote.

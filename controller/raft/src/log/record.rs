@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
 pub enum Record<C: RaftTypeConfig> {
-    /// The log's state when the segment began, so that earlier segments can be removed. The first record of every
-    /// segment, and nowhere else.
+    /// The log's state at the start of the segment, so that earlier segments can be removed. It appears only as the
+    /// first record of each segment.
     Begin(Box<Begin<C>>),
     /// This node's vote: for itself or another candidate, or for the leader it follows.
     Vote(VoteOf<C>),
-    /// One more entry after the last one.
+    /// An entry appended to the log.
     Entry(EntryOf<C>),
     /// The entries after `after` are discarded; if there is none, all are.
     Truncate {
-        /// The last entry that stays.
+        /// The last entry that is kept.
         after: Option<LogIdOf<C>>,
     },
     /// The entries up to this one are in a snapshot and no longer needed.
@@ -46,7 +46,7 @@ pub struct Begin<C: RaftTypeConfig> {
     pub acknowledged: Option<LogIdOf<C>>,
 }
 
-/// Records written together: after a power cut, all of them are there or none.
+/// Records that are written atomically. After a power cut, either all or none of them exist.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(transparent, bound = "")]
 pub struct Batch<C: RaftTypeConfig>(pub Vec<Record<C>>);

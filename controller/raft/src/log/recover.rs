@@ -24,7 +24,7 @@ pub struct Recovered<C: RaftTypeConfig> {
     pub memory: Memory<C>,
     /// The entries that were not purged, by index, without gaps.
     pub entries: BTreeMap<u64, C::Entry>,
-    /// The torn write that was cut off.
+    /// The torn write that was discarded.
     pub cut: Option<TornWrite>,
     /// Whether there was no log, so that a new one was created.
     pub fresh: bool,
@@ -70,7 +70,7 @@ pub(crate) struct LogEnd {
     pub(crate) bytes_since_purge: u64,
 }
 
-/// The state of the log on `disk` beside its entries.
+/// Returns the state of the log on `disk`, apart from its entries.
 pub(crate) fn memory_of<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Memory<C>, StoreError> {
     Ok(read(disk)?.map_or_else(Memory::default, |(_, recovered)| recovered.memory))
 }
@@ -86,8 +86,8 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
         let content = disk.read(&name).map_err(StoreError::disk("read", &name))?;
         let Stop { at, torn } = replay.segment(&name, &content, &end)?;
         if torn {
-            // Only the newest segment can have been written to when the power failed; and if all of it is corrupt, it
-            // must be one that nothing relied on yet: the very first, or one whose predecessor is still there.
+            // Only the newest segment can have been in use when the power failed. If it is entirely corrupt, nothing
+            // may depend on it yet, so it must be the very first segment or its predecessor must still exist.
             let new = at > 0 || *number == 1 || !end.segments.is_empty();
             if Some(number) != numbers.last() || !new {
                 return Err(StoreError::damaged(&name, at));
@@ -127,7 +127,7 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
 /// The numbers of the segments that form the log, in order, and of older ones that remain.
 ///
 /// A purge removes segments from the front, and a power cut may undo some of these removals and not others. Segments
-/// below a gap are of no use; whether they should be gone is checked by the segments above.
+/// below a gap are useless. The segments above it show whether they were meant to be removed.
 fn numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> {
     let names = disk.list().map_err(StoreError::disk("list", "log"))?;
     let mut remains: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
@@ -137,8 +137,8 @@ fn numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> {
     Ok((numbers, remains))
 }
 
-/// Removes what follows `at` in a segment, whose `content` this is; the file itself where nothing is left. Otherwise the
-/// file keeps its length: a full card would not give it back, and the next vote needs it.
+/// Discards everything after `at` in a segment with this `content`, and removes the file if nothing is left. Otherwise
+/// the file keeps its length, because the next vote needs the space and a full card could not allocate it again.
 fn cut_off(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Result<(), StoreError> {
     if at == 0 {
         disk.remove(name).map_err(StoreError::disk("remove", name))?;
@@ -162,7 +162,7 @@ struct Stop {
     torn: bool,
 }
 
-/// Records that do not follow from the earlier ones.
+/// Records that are inconsistent with earlier ones.
 struct Broken;
 
 /// The state that results from the records so far.
@@ -171,7 +171,7 @@ struct Replay<C: RaftTypeConfig> {
     entries: BTreeMap<u64, C::Entry>,
     /// The greatest index in the current segment.
     greatest: Option<u64>,
-    /// The last entry that was in removed segments; they may be removed only when it is purged.
+    /// The last entry in the removed segments. They may only be removed once it has been purged.
     owed: Option<u64>,
     bytes_since_purge: u64,
     begun: bool,
@@ -205,7 +205,8 @@ impl<C: RaftTypeConfig> Replay<C> {
                     })?;
                     self.batch(batch, at == 0)
                         .map_err(|Broken| match end.segments.back() {
-                            // A segment begins with the state at the end of the one before: that one has lost its end.
+                            // A segment starts with the final state of the previous one, so the previous one must have
+                            // lost its end.
                             Some(before) if at == 0 => {
                                 let offset = usize::try_from(end.offset).expect("the file was in memory");
                                 StoreError::damaged(&segment_name(before.number), offset)
@@ -251,7 +252,7 @@ impl<C: RaftTypeConfig> Replay<C> {
     fn record(&mut self, record: Record<C>) -> Result<(), Broken> {
         match &record {
             Record::Begin(begin) if self.begun => {
-                // The state with which the segment before should have ended: this reveals a closed segment that lost
+                // The state that the previous segment should have ended with. This detects a closed segment that lost
                 // its end.
                 if !self.agrees(begin) {
                     return Err(Broken);

@@ -35,21 +35,21 @@ pub struct Counts {
 /// The speed of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Usual duration of a batch; a fifth more or less.
+    /// The usual duration of a batch, which varies by up to 20%.
     pub usual: Duration,
     /// Duration of a batch while the card is busy with its own housekeeping.
     pub stall: Duration,
-    /// One batch in this many stalls; 0: none.
+    /// One batch in this many stalls, or none if this is 0.
     pub stall_one_in: u32,
 }
 
 #[derive(Debug, Default)]
 struct State {
     files: Vec<SimFile>,
-    /// The file of each name, now and after a power cut.
+    /// The file that each name refers to, now and after a power cut.
     names: BTreeMap<String, usize>,
     safe_names: BTreeMap<String, usize>,
-    /// Changes of names since the last `sync_names`.
+    /// Directory changes since the last `sync_names`.
     renamings: Vec<Renaming>,
     counts: Counts,
     power_off: bool,
@@ -120,8 +120,8 @@ impl SimDisk {
         Self::default()
     }
 
-    /// Cuts the power: returns the disk as the next start finds it, which has lost a part of what was not synced.
-    /// `seed` chooses the part. This disk, and every file open on it, returns errors from now on.
+    /// Cuts the power, and returns the disk as the next start finds it. Some unsynced data is lost, as chosen by
+    /// `seed`. From now on, this disk and all its open files return errors.
     pub fn crash(&self, seed: u64) -> Self {
         let mut luck = Luck(seed);
         let mut state = self.lock();
@@ -160,7 +160,7 @@ impl SimDisk {
         self.lock().skip_syncs = true;
     }
 
-    /// Lets `syncs` more syncs pass and fails all later ones.
+    /// Lets `syncs` more syncs succeed, and fails all later ones.
     pub fn fail_after(&self, syncs: u64) {
         let mut state = self.lock();
         state.fail_from_sync = Some(state.counts.syncs + syncs);

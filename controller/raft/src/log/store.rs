@@ -61,15 +61,15 @@ impl io::Write for ByteCount {
     }
 }
 
-/// The content of the log, on the disk or on its way there.
+/// The content of the log, including writes that are not durable yet.
 struct Contents<C: RaftTypeConfig> {
     memory: Memory<C>,
     entries: BTreeMap<u64, Measured<C>>,
-    /// The vote that is known to be durable; whether it won the election may not be durable yet.
+    /// The vote that is known to be durable. The fact that it won the election may not be durable yet.
     safe_vote: Option<VoteOf<C>>,
-    /// The record that this vote has won, until there is another record to write it with.
+    /// The record that this vote has won, held until it can be written together with another record.
     won: Option<Record<C>>,
-    /// The newest commit mark; the one in `memory` is the newest that is on the disk or on its way there.
+    /// The newest commit mark. The one in `memory` is the newest that has been written or queued.
     committed: Option<LogIdOf<C>>,
 }
 
@@ -105,12 +105,12 @@ pub struct Opened {
     pub fresh: bool,
     /// The index of the last purged entry.
     pub purged: Option<u64>,
-    /// The torn write that was cut off.
+    /// The torn write that was discarded.
     pub cut: Option<TornWrite>,
 }
 
 impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
-    /// Opens the log on `disk`; `tell` is called with its news, from whichever thread writes it.
+    /// Opens the log on `disk`. `notify` receives its events, on whichever thread writes the log.
     ///
     /// # Errors
     /// See [`Wal::open`].
@@ -149,7 +149,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
 
     /// Waits until everything written so far is durable or has failed, and closes the files; later writes fail.
     pub async fn close(&self) {
-        // For the record of a vote that has won. An error means that the log is closed already.
+        // Flush the record that a vote has won. An error means that the log is already closed.
         _ = self.write(Done::Nobody, |_| Vec::new());
         self.shared.writer.close().await;
     }
@@ -164,7 +164,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         self.shared.writer.busy_for()
     }
 
-    /// The log's state beside its entries.
+    /// Returns the log's state, apart from its entries.
     pub(crate) fn memory(&self) -> Memory<C> {
         self.contents().memory.clone()
     }
@@ -178,7 +178,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             && later.map(|(_, it)| it.bytes).sum::<u64>() <= APPEND_BYTES
     }
 
-    /// Whether the disk has space for what adds to the state.
+    /// Returns whether the disk has space for commands that enlarge the state.
     pub(crate) fn has_room(&self) -> bool {
         self.shared.disk.has_room(0)
     }
@@ -272,9 +272,9 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
             return Ok(());
         }
         if safe.is_some_and(|safe| safe.leader_id() == vote.leader_id() && vote.is_committed()) {
-            // The vote is durable already; this only adds that it won. It is written with the leader's first entry,
-            // which would otherwise wait for one more sync. Should a power cut undo this, the log names a candidate
-            // instead of a leader; what that leader sent comes later in the same log.
+            // The vote is already durable, and this only records that it won. It is written with the leader's first
+            // entry, which would otherwise wait for an extra sync. If a power cut undoes this, the log shows a
+            // candidate instead of a leader. Anything that this leader sent comes later in the same log.
             let won = Record::Vote(vote.clone());
             let mut contents = self.contents();
             contents.memory.take(&won);
@@ -332,7 +332,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> Result<(), io::Error> {
-        // No need to wait either: whatever a power cut brings back is in the snapshot too.
+        // There is no need to wait, because any entries that a power cut restores are also in the snapshot.
         self.write(Done::Nobody, |contents| {
             contents.entries = contents.entries.split_off(&(upto.index + 1));
             vec![Record::Purge(upto)]

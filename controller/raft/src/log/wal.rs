@@ -29,25 +29,25 @@ use super::{
     recover::{self, Recovered},
 };
 
-/// Size at which a segment is closed and a new one begun. Small, because a purge frees only whole segments; large
-/// compared with [`GROW_BYTES`].
+/// The size at which a segment is closed and a new one is started. It is small, because a purge frees only whole
+/// segments, but much larger than [`GROW_BYTES`].
 pub(crate) const SEGMENT_BYTES: u64 = 512 * 1024;
 
 /// Step by which a segment grows. Every step costs one journal write and writes these bytes twice (once as zeros); at
-/// some 300 bytes per command that is one journal write in 400 commands.
+/// about 300 bytes per command that is one journal write in 400 commands.
 const GROW_BYTES: u64 = 128 * 1024;
 
-/// Zeros that stay behind the last batch while the card has space. On a full one they take some two hundred commands,
-/// or as many elections.
+/// The zeros reserved after the last batch while the card has space. On a full card, they hold about two hundred
+/// commands or elections.
 const RESERVE_BYTES: u64 = 64 * 1024;
 
 /// A page of the kernel's cache, all zeros.
 const PAGE: [u8; 4096] = [0; 4096];
 
-/// Writes zeros from `at` to `end`, and moves `at` along.
+/// Writes zeros from `at` to `end`, and advances `at`.
 ///
-/// One page at a time: if the kernel keeps zeros written at once as one large page, every later commit counts all of it
-/// as written.
+/// Writes one page at a time. The kernel may cache a larger write as one large page, and every later commit would then
+/// count all of it as written.
 pub(crate) fn write_zeros(file: &mut dyn DiskFile, at: &mut u64, end: u64) -> io::Result<()> {
     while *at < end {
         let piece = (end - *at).min(PAGE.len() as u64 - *at % PAGE.len() as u64);
@@ -84,7 +84,7 @@ pub struct Wal<C: RaftTypeConfig> {
     file: Box<dyn DiskFile>,
     /// Offset of the next frame.
     offset: u64,
-    /// The file's length; zeros from `offset` on.
+    /// The file's length. Everything from `offset` onwards is zeros.
     length: u64,
     memory: Memory<C>,
     bytes_since_purge: u64,
@@ -152,8 +152,8 @@ impl<C: RaftTypeConfig> Wal<C> {
         Ok(wal)
     }
 
-    /// Writes `records` durably, with one sync. If this succeeds, all of them survive a power cut; if it fails, all
-    /// or none may be there, and the log accepts no more.
+    /// Writes `records` durably, with one sync. If this succeeds, all of them survive a power cut; if it fails, all or
+    /// none may be there, and the log accepts no more writes.
     ///
     /// # Errors
     /// [`StoreError::Disk`] if the disk reports an error, [`StoreError::Stopped`] if it did so before.
@@ -167,7 +167,7 @@ impl<C: RaftTypeConfig> Wal<C> {
     }
 
     fn try_write(&mut self, mut records: Vec<Record<C>>) -> Result<(), StoreError> {
-        // On a full card the reserve is here, and there may be none for another segment.
+        // On a full card, stay in this segment. It holds the reserve, and there may be no space for another.
         let rolled = self.offset >= SEGMENT_BYTES && self.disk.has_room(0);
         if rolled {
             self.next_segment()?;
@@ -227,8 +227,8 @@ impl<C: RaftTypeConfig> Wal<C> {
         Ok(())
     }
 
-    /// Grows the segment so that a batch may end at `end` and the reserve is behind it; on a full card, that batch uses
-    /// the reserve.
+    /// Grows the segment to fit a batch that ends at `end`, followed by the reserve. On a full card, the batch uses the
+    /// reserve.
     fn grow_for(&mut self, end: u64) -> io::Result<()> {
         let wanted = end + RESERVE_BYTES;
         if wanted <= self.length {
@@ -267,7 +267,7 @@ impl<C: RaftTypeConfig> Wal<C> {
         *self.segments.back().expect("there is always a current segment")
     }
 
-    /// Bytes written since the last purge: what a restart has to read again.
+    /// Returns the bytes written since the last purge, which a restart must read again.
     pub fn bytes_since_purge(&self) -> u64 {
         self.bytes_since_purge
     }

@@ -20,16 +20,17 @@ use tokio::{
 
 use super::{disk::Disk, error::StoreError, record::Record, wal::Wal};
 
-/// Log size at which a snapshot is due, however few commands it has: bounds the store, and what a restart reads. A large
-/// state waits for more of them.
+/// The log size at which a snapshot is due, regardless of the number of commands. This limits the size of the store and
+/// how much a restart reads. A large state waits for a multiple of this.
 const GROWTH_BYTES: u64 = 1024 * 1024;
 
-/// Events of the log, beside the completion of single writes.
+/// Log events other than the completion of individual writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogNews {
-    /// The log has become long enough for a snapshot; reported again for every further MiB, as a full card delays it.
+    /// The log is long enough for a snapshot. This is reported again for every further MiB, because a full card delays
+    /// the snapshot.
     Grown,
-    /// The disk reported an error. The log accepts no more, and has to be opened again.
+    /// The disk reported an error. The log accepts no more writes and must be reopened.
     Failed {
         /// The disk's error.
         reason: String,
@@ -51,7 +52,7 @@ impl<C: RaftTypeConfig> Done<C> {
         match self {
             Self::Nobody => {}
             Self::Flushed(callback) => callback.io_completed(result),
-            // An error means that the task does not wait any more.
+            // An error means that the task is no longer waiting.
             Self::Tell(waiting) => _ = waiting.send(result),
         }
     }
@@ -72,7 +73,7 @@ struct LogFiles<C: RaftTypeConfig> {
 
 impl<C: RaftTypeConfig> LogFiles<C> {
     fn write(&mut self, records: Vec<Record<C>>) -> Result<(), String> {
-        // As text, because several receivers may need it.
+        // Convert the error to text, because several receivers may need it.
         if let Err(reason) = self
             .wal
             .write(records)
@@ -146,9 +147,9 @@ pub(crate) struct Writer<C: RaftTypeConfig> {
 }
 
 enum Backend<C: RaftTypeConfig> {
-    /// The queue of the task that has batches written.
+    /// The queue of the task that writes the batches.
     Queue(UnboundedSender<Job<C>>),
-    /// Written at once, by the caller: for disks that never stall. `None` once closed.
+    /// The caller writes immediately, on disks that never stall. It is `None` once closed.
     Here(Mutex<Option<LogFiles<C>>>),
 }
 
@@ -242,7 +243,7 @@ async fn run<C: RaftTypeConfig>(
                 _ = closed.send(());
                 return;
             }
-            // The program ends.
+            // The program is exiting.
             Err(_) => return,
         }
     }

@@ -86,7 +86,7 @@ pub(crate) struct Newest<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
     /// The size of its file.
     pub(crate) bytes: u64,
-    /// When another member last took a piece of it.
+    /// When another member last read a piece of it.
     sent: Option<Instant>,
 }
 
@@ -100,15 +100,16 @@ impl<M: Machine, N: MemberId> Newest<M, N> {
 /// The snapshots on a disk.
 pub(crate) struct Snapshots<M: Machine, N: MemberId = api::NodeId> {
     disk: Arc<dyn Disk>,
-    /// Only one is written at a time: this member's own snapshot may be under way while the leader sends another.
+    /// Ensures that only one snapshot is written at a time. This member may be writing its own while the leader sends
+    /// another.
     saving: Mutex<()>,
-    /// Changes before the file that it names is removed. Never held during disk operations.
+    /// Updated before the file that it refers to is removed. The lock is never held during disk operations.
     newest: Mutex<Option<Newest<M, N>>>,
 }
 
 impl<M: Machine, N: MemberId> Snapshots<M, N> {
-    /// Finds the newest intact snapshot on `disk` and removes leftovers of a stop or a dying card. `needed` is the
-    /// index of the first entry that the log still has: a snapshot that ends before it is of no use.
+    /// Finds the newest intact snapshot on `disk` and removes files left by an interruption or a failing card. `needed`
+    /// is the index of the first entry that the log still has. A snapshot that ends before it is useless.
     ///
     /// # Errors
     /// [`StoreError`] if the disk reports an error, or a snapshot is needed and there is no intact one.
@@ -159,14 +160,15 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         *self.lock_newest() = Some(Newest { meta, bytes, sent });
     }
 
-    /// Notes that another member has taken a piece of the newest snapshot and needs more.
+    /// Records that another member has read a piece of the newest snapshot and needs more.
     pub(crate) fn note_sending(&self) {
         if let Some(newest) = &mut *self.lock_newest() {
             newest.sent = Some(Instant::now());
         }
     }
 
-    /// Whether to write another one now: it replaces enough of the log, and the disk has space for both.
+    /// Returns whether to write a new snapshot now. It must replace enough of the log, and the disk must have space for
+    /// both snapshots.
     pub(crate) fn are_due(&self) -> bool {
         let (last, sent) = self.newest().map_or((0, None), |it| (it.bytes, it.sent));
         let names = self.disk.list().unwrap_or_default();
@@ -177,7 +179,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
             true => last.max(LOG_WHILE_SENDING),
             false => last / PART_OF_SNAPSHOT,
         };
-        // The next one is larger, by some of the log at most.
+        // The next snapshot is larger by at most a part of the log.
         log >= enough && self.disk.has_room(last + log)
     }
 
@@ -245,7 +247,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self.unless_replaced(next, checked).map(drop)
     }
 
-    /// A snapshot may be replaced while it is being read, which is no fault of the disk.
+    /// A snapshot may be replaced while it is being read, which is not a disk error.
     fn unless_replaced<T>(&self, next: u64, read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
         match read {
             Err(_) if self.newest().is_some_and(|newest| newest.next_index() > next) => Ok(None),
@@ -275,7 +277,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self.replace(meta, INCOMING, || Ok(()))
     }
 
-    /// Removes what has arrived of a snapshot, if anything.
+    /// Removes a partially received snapshot, if there is one.
     pub(crate) fn remove_incoming(&self) -> Result<(), StoreError> {
         self.remove_if_present(INCOMING)
     }
@@ -337,7 +339,8 @@ pub(crate) struct IncomingFile {
 }
 
 impl IncomingFile {
-    /// Bytes between two syncs. They keep the sender to the card's pace, and the log's own syncs from waiting for long.
+    /// The number of bytes between syncs. Syncing limits the sender to the card's speed, and stops the log's own syncs
+    /// from waiting too long.
     const SYNC_BYTES: usize = 2 << 20;
 
     pub(crate) fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<(), StoreError> {

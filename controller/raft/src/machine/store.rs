@@ -42,7 +42,7 @@ impl<M: Machine, N: MemberId> fmt::Debug for MachineStore<M, N> {
 }
 
 impl<M: Machine, N: MemberId> MachineStore<M, N> {
-    /// Restores the newest snapshot on `disk`, or begins with the default state. `log` is the result of opening the
+    /// Restores the newest snapshot on `disk`, or starts with the default state. `log` is the result of opening the
     /// log: the snapshot has to cover at least the entries that the log no longer has.
     ///
     /// # Errors
@@ -167,8 +167,8 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
         Ok(())
     }
 
-    /// None on a full disk, where a snapshot that cannot be written would stop this controller, and none of a large state
-    /// for a few changes.
+    /// Declines on a full disk, where a failed snapshot would stop this controller, and if a large state has had only a
+    /// few changes.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
         match force || self.snapshots.are_due() {
             true => Some(self.get_snapshot_builder().await),
@@ -212,7 +212,8 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
         Ok(())
     }
 
-    /// Reads nothing: openraft asks again and again while a member is unreachable, and applies no entries meanwhile.
+    /// Reads nothing, because openraft calls this repeatedly while a member is unreachable, and applies no entries in
+    /// the meantime.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types<M, N>, Self::SnapshotData>>, io::Error> {

@@ -34,8 +34,8 @@ use crate::{
     types::{Enveloped, Machine, Member, Types},
 };
 
-/// Time limit for storing a few entries on a peer. A card can stall for seconds, and a repeated call would write the same
-/// entries again; whether the peer is there at all is known from its heartbeats.
+/// Time limit for storing a few entries on a peer. A card can stall for seconds, and a repeated call would write the
+/// same entries again. Heartbeats already show whether the peer is alive.
 const APPEND_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The slowest link or card that time limits allow for.
@@ -76,13 +76,13 @@ impl Peer {
         self.to
     }
 
-    /// Whether the peer's machine answers within `patience` that nothing listens at its port.
+    /// Returns whether the peer's machine refuses the connection within `patience`.
     pub(crate) async fn refuses(&self, patience: Duration) -> bool {
         let answer = timeout(patience, self.peers.call(self.to, call::PING, Bytes::new())).await;
         matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Makes a call, waits at most `patience`, and decodes the answer.
+    /// Makes a call, waits at most `patience`, and decodes the response.
     pub(crate) async fn ask<Q: Versioned, A: Versioned>(
         &self,
         rpc: &'static str,
@@ -115,10 +115,10 @@ impl Peer {
     }
 }
 
-/// Why a peer gave no usable answer.
+/// Why a peer gave no usable response.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    /// Not reached, or the peer refused the call.
+    /// The peer was unreachable or refused the call.
     #[error("controller {peer} cannot be reached")]
     Unreachable {
         /// The peer.
@@ -127,7 +127,7 @@ pub enum AskError {
         #[source]
         source: io::Error,
     },
-    /// No answer in time.
+    /// The peer did not respond in time.
     #[error("controller {peer} did not respond within {patience:?}")]
     Silent {
         /// The peer.
@@ -135,7 +135,7 @@ pub enum AskError {
         /// The time limit.
         patience: Duration,
     },
-    /// The answer is corrupt or of another version.
+    /// The response is corrupt or from another version.
     #[error("failed to read the response from controller {peer}")]
     Unreadable {
         /// The peer.
@@ -149,7 +149,7 @@ pub enum AskError {
 impl<M: Machine> From<AskError> for RPCError<Types<M>> {
     fn from(error: AskError) -> Self {
         match error {
-            // openraft waits a while before it asks an unreachable peer again.
+            // openraft backs off before it retries an unreachable peer.
             AskError::Unreachable { .. } => Self::Unreachable(Unreachable::new(&error)),
             AskError::Silent { .. } | AskError::Unreadable { .. } => Self::Network(NetworkError::new(&error)),
         }
@@ -170,7 +170,7 @@ impl AskError {
     }
 }
 
-/// Makes a [`Peer`] for every member that openraft calls.
+/// Creates a [`Peer`] for every member that openraft calls.
 pub(crate) struct Network<M: Machine> {
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) elections: Arc<Elections<M>>,
@@ -208,7 +208,7 @@ impl<M: Machine> PeerNetwork<M> {
         Ok(answer.0)
     }
 
-    /// Sends an encoded append request in pieces; `None` if the peer's version does not know them.
+    /// Sends an encoded append request in pieces; `None` if the peer's version does not support pieces.
     async fn append_in_pieces(
         &mut self,
         vote: VoteOf<Types<M>>,
@@ -272,7 +272,7 @@ impl<M: Machine> PeerNetwork<M> {
         let Stored { meta, state } = stored.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
         let state = Enveloped(state);
         let body = versioned::encode(&SnapshotRequest { vote, meta, state });
-        // A minute more, as such a peer writes the snapshot only after it has arrived.
+        // Allow an extra minute, because such a peer writes the snapshot only after receiving all of it.
         let patience = patience_for(total) + Duration::from_secs(60);
         let answer = self
             .peer

@@ -24,7 +24,7 @@ pub mod call {
     pub const VOTE: &str = "vote";
     /// Ask whether a vote would be given.
     pub const PRE_VOTE: &str = "pre_vote";
-    /// Send one piece of a snapshot, or of a large append request. Versions before 0.7 do not know it.
+    /// Send one piece of a snapshot, or of a large append request. Versions before 0.7 do not support it.
     pub const PIECE: &str = "piece";
     /// Send the whole state at once; used only by and for versions before 0.7.
     pub const SNAPSHOT: &str = "snapshot";
@@ -57,7 +57,7 @@ message!(
     AppendRequest(raft::AppendEntriesRequest<Types<M>>), "append request"
 );
 message!(
-    /// Answer to [`call::APPEND`].
+    /// The response to [`call::APPEND`].
     AppendAnswer(raft::AppendEntriesResponse<Types<M>>), "append answer"
 );
 message!(
@@ -65,11 +65,11 @@ message!(
     VoteRequest(raft::VoteRequest<Types<M>>), "vote request"
 );
 message!(
-    /// Answer to [`call::VOTE`] and [`call::PRE_VOTE`].
+    /// The response to [`call::VOTE`] and [`call::PRE_VOTE`].
     VoteAnswer(raft::VoteResponse<Types<M>>), "vote answer"
 );
 message!(
-    /// Answer to [`call::SNAPSHOT`].
+    /// The response to [`call::SNAPSHOT`].
     SnapshotAnswer(raft::SnapshotResponse<Types<M>>), "snapshot answer"
 );
 message!(
@@ -77,7 +77,7 @@ message!(
     TransferRequest(raft::TransferLeaderRequest<Types<M>>), "transfer request"
 );
 message!(
-    /// Answer to [`call::TRANSFER`].
+    /// The response to [`call::TRANSFER`].
     TransferAnswer(raft::TransferLeaderResponse<Types<M>>), "transfer answer"
 );
 
@@ -135,7 +135,7 @@ impl<M: Machine> Versioned for PieceHeader<M> {
     const EXACT: bool = true;
 }
 
-/// Answer to [`call::PIECE`].
+/// The response to [`call::PIECE`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
 pub enum PieceAnswer<M: Machine> {
@@ -144,7 +144,7 @@ pub enum PieceAnswer<M: Machine> {
         /// How many bytes it has, including those of earlier attempts.
         offset: u64,
     },
-    /// The append request is complete, and this is its answer.
+    /// The append request is complete, and this is its response.
     Appended(raft::AppendEntriesResponse<Types<M>>),
     /// The snapshot is complete, and Raft has dealt with it.
     Installed {
@@ -172,7 +172,7 @@ impl<M: Machine> Versioned for ProposeRequest<M> {
     const EXACT: bool = true;
 }
 
-/// Answer to [`call::PROPOSE`].
+/// The response to [`call::PROPOSE`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
 pub enum ProposeAnswer<M: Machine> {
@@ -183,7 +183,7 @@ pub enum ProposeAnswer<M: Machine> {
         /// Its outcome.
         outcome: M::Outcome,
     },
-    /// Not accepted: the receiver does not lead (any more).
+    /// Not accepted, because the receiver is not the leader, or no longer is.
     NotLeader {
         /// The leader, if the member knows it.
         leader: Option<NodeId>,

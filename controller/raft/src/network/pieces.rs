@@ -22,7 +22,7 @@ use super::{
 };
 use crate::types::Machine;
 
-/// The smallest and the largest size of a piece, in bytes.
+/// The minimum and maximum size of a piece, in bytes.
 const PIECE_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
 /// Pieces grow while they take less than the first of these on top of the quickest round trip, and shrink when they take more
@@ -57,16 +57,17 @@ impl Pace {
     }
 }
 
-/// How far the transfers to each peer have come. Raft's own metrics do not change during a transfer.
+/// The progress of the transfers to each peer. Raft's own metrics do not change during a transfer.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers(Mutex<BTreeMap<NodeId, Progress>>);
 
 #[derive(Debug, Default)]
 struct Progress {
-    /// The size of the content being sent, and the most that the peer has had of it. Sending the same bytes again is no progress.
+    /// The size of the content being sent, and the most that the peer has received. Resending the same bytes does not
+    /// count as progress.
     total: u64,
     furthest: u64,
-    /// The number of pieces that were progress.
+    /// The number of pieces that made progress.
     pieces: u64,
 }
 
@@ -85,7 +86,7 @@ impl Transfers {
         }
     }
 
-    /// Lets the next transfer to `peer` count from its start.
+    /// Resets the progress for the next transfer to `peer`.
     fn reset(&self, peer: NodeId) {
         self.lock().entry(peer).or_default().furthest = 0;
     }
@@ -123,7 +124,7 @@ impl PieceSender {
         self.pace = Pace::default();
     }
 
-    /// Sends one piece. Returns the peer's final answer, or moves `header` on to the next piece.
+    /// Sends one piece. Returns the peer's final response, or advances `header` to the next piece.
     pub(super) async fn send<M: Machine>(
         &mut self,
         peer: &Peer,
@@ -131,7 +132,7 @@ impl PieceSender {
         piece: &[u8],
     ) -> Result<Option<PieceAnswer<M>>, AskError> {
         let body = Bytes::from([&versioned::encode(header), &b"\n"[..], piece].concat());
-        // The answer to the last piece comes when everything is stored.
+        // The peer responds to the last piece only once everything is stored.
         let is_last = header.offset + piece.len() as u64 == header.total;
         let patience = patience_for(if is_last { header.total } else { piece.len() as u64 });
         let began = Instant::now();

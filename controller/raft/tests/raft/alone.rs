@@ -279,7 +279,8 @@ async fn large_commands_leave_a_small_store_too() {
     assert!(largest < 40 * 100_000 + (4 << 20), "{largest} bytes");
 }
 
-/// The variable that turns this executable into a controller to be killed; contains its directory.
+/// The environment variable that turns this executable into a controller to be killed. It contains the controller's
+/// directory.
 const VICTIM: &str = "RAFT_TEST_VICTIM_DIR";
 /// The first number that it proposes.
 const VICTIM_FROM: &str = "RAFT_TEST_VICTIM_FROM";
@@ -351,7 +352,7 @@ fn killed_at_any_moment_it_comes_back_with_everything_it_acknowledged() {
         }
         let state = runtime.block_on(async {
             let raft = alone(dir.path()).await;
-            // A command of its own, so that everything before it is applied.
+            // Propose a new command, so that everything before it is applied.
             raft.propose(tell(OWN)).await.unwrap();
             let state = raft.watch().borrow().clone();
             raft.shutdown().await;

@@ -41,7 +41,7 @@ impl Case {
     async fn far_behind() -> Self {
         let mut case = Self::new().await;
         case.bramble.kill(case.late);
-        // Each makes a snapshot due as soon as it is in the log, before it is applied.
+        // Each command makes a snapshot due as soon as it is in the log, before it is applied.
         for bytes in [STATE - 1100 * KIB, 1100 * KIB] {
             case.add(bytes).await;
             sleep(Duration::from_secs(5)).await;
@@ -142,7 +142,7 @@ async fn version_0_6_gets_snapshots_and_entries_in_the_calls_that_it_knows() {
     case.bramble.link(case.late).is_old.store(true, SeqCst);
     case.limit_link(100);
     case.bramble.start(case.late).await;
-    // The receiver is really this version, which thereby shows that it accepts these calls from 0.6.
+    // The receiver actually runs this version, so this also shows that it accepts these calls from 0.6.
     case.catches_up().await;
     assert!(case.received(call::SNAPSHOT) > STATE / 2);
     assert!(case.received(call::APPEND) > 1100 * KIB);

@@ -1,4 +1,4 @@
-//! Tests controllers that agree by Raft, and go by clocks. What only computes is in `raft_stored`.
+//! Tests Raft controllers that depend on timers. The tests that need no clock are in `raft_stored`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -255,7 +255,7 @@ async fn a_vote_waits_for_the_card_and_that_it_won_does_not() {
     assert_eq!(asked.elapsed(), took);
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 7)));
 
-    // Another vote, or the victory of another candidate, is waited for.
+    // The log does wait for a different vote, or for another candidate's victory.
     log.save_vote(&Vote::new_committed(5, 8)).await.unwrap();
     assert!(asked.elapsed() >= SECOND * 2, "{:?}", asked.elapsed());
     let (mut log, _) = open(disk.crash(1)).unwrap();
@@ -335,7 +335,7 @@ async fn the_news_of_a_failed_disk_does_not_wait_for_the_next_entry() {
     assert!(matches!(news.try_recv(), Ok(LogNews::Failed { reason }) if reason.contains("the card refuses")));
 }
 
-/// Applies the entries `from..to` and makes a snapshot of it.
+/// Applies the entries `from..to` and takes a snapshot.
 async fn snapshot(machine: &mut Machine, from: u64, to: u64) {
     let entries = (from..to).map(|index| Ok((entry(index), None)));
     machine.apply(futures_util::stream::iter(entries)).await.unwrap();
@@ -366,7 +366,7 @@ async fn a_snapshot_torn_by_a_power_cut_leaves_the_one_before() {
         let disk = SimDisk::new();
         let (_, mut machine) = open(disk.clone()).unwrap();
         snapshot(&mut machine, 0, 10).await;
-        // The power fails at one of the syncs of the next one: of the file, or of its name.
+        // The power fails during one of the next snapshot's syncs, either of the file or of its name.
         disk.fail_after(seed % 2);
         let entries = (10..20).map(|index| Ok((entry(index), None)));
         machine.apply(futures_util::stream::iter(entries)).await.unwrap();

@@ -20,10 +20,10 @@ const SLOW: Pace = Pace {
     stall_one_in: 20,
 };
 
-/// A sync of a good card.
+/// The duration of a sync on a good card.
 const QUICK: Duration = Duration::from_millis(5);
 
-/// By the paused clock; the bench covers a whole hour.
+/// Measured on the paused clock. The benchmark covers a whole hour.
 const WHILE: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::test(start_paused = true)]
@@ -102,7 +102,8 @@ fn steady(time: Duration) -> Pace {
     }
 }
 
-/// Three members at rest, whose followers' cards then take `syncs`; the leader, and the followers by their ids.
+/// Starts three idle members, and then sets the followers' sync times to `syncs`. Returns the leader, and the followers
+/// sorted by id.
 async fn with_followers_cards(syncs: [Duration; 2], seed: u64) -> (Bramble, NodeId, Vec<NodeId>) {
     let bramble = Bramble::of(3, Timings::default(), Some(steady(QUICK)), seed).await;
     let leader = bramble.settled().await;
@@ -163,7 +164,7 @@ async fn a_follower_that_alone_is_refused_deposes_nobody() {
         assert!(bramble.elections() > calls, "it has tried");
         assert_eq!(bramble.leaderships(), before);
 
-        // Nor does it help the other one later, when that is refused and has as long a log.
+        // It also does not help the other follower later, when that one is refused and has an equally long log.
         bramble.bar(leader, leader);
         sleep(Duration::from_secs(5)).await;
         bramble.bar(leader, followers[1 - follower]);

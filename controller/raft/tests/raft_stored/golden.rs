@@ -253,7 +253,7 @@ fn what_a_released_version_wrote_is_read_as_it_was_and_an_unknown_field_changes_
         assert_eq!(read(&message).unwrap(), message, "{name}");
         let mut newer = message.clone();
         released::add_unknown(&mut newer);
-        // Others are variants, which have no other field.
+        // The others are enum variants, which have no other fields.
         if newer["body"].as_object().is_some_and(|body| body.len() > 1) {
             released::add_unknown(&mut newer["body"]);
         }

@@ -47,7 +47,7 @@ fn used(disk: &SimDisk) -> usize {
         .map_or(0, |last| last + 1)
 }
 
-/// A log of five batches of one entry each, and the offsets at which they end; the first is where they begin.
+/// A log of five batches of one entry each, and the offsets at which they end; the first offset is where they start.
 fn five_batches() -> (SimDisk, Vec<usize>) {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
@@ -328,7 +328,7 @@ fn a_power_cut_while_the_first_segment_or_a_cut_is_made_is_survived() {
 
 #[test]
 fn a_full_card_has_room_for_votes_also_after_power_cuts() {
-    // However far the segment was filled.
+    // This must hold however full the segment was.
     for entries in (0..70).step_by(5) {
         let mut disk = SimDisk::new();
         let (mut wal, _) = open(&disk).unwrap();
@@ -374,8 +374,8 @@ fn a_full_card_begins_no_segment_before_it_has_room_again() {
     );
 }
 
-/// Goes through four lives: each writes and purges at random until the power fails during a write, and then checks
-/// what is left. Returns the number of acknowledged entries, or what is missing.
+/// Runs four cycles. Each writes and purges at random until the power fails during a write, and then checks what is
+/// left. Returns the number of acknowledged entries, or a description of what is missing.
 fn live_and_die(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     let mut random = fastrand::Rng::with_seed(seed);
     let mut disk = SimDisk::new();
@@ -430,7 +430,7 @@ fn live_and_die(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     Ok(acknowledged)
 }
 
-/// Large enough that a life sees several segments.
+/// Large enough for one cycle to span several segments.
 fn large_entry(index: u64) -> Record<Counted> {
     let command = raft_support::Tell {
         number: index,

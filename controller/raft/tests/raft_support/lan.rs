@@ -35,7 +35,7 @@ const ASK: Duration = Duration::from_millis(10);
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     cut: Mutex<BTreeSet<NodeId>>,
-    /// Callers that are refused, and by whom.
+    /// The callers that are refused, and the members that refuse them.
     barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
     elections: AtomicU64,
     luck: Mutex<fastrand::Rng>,
@@ -45,9 +45,9 @@ struct Lan {
 /// The link to one member.
 #[derive(Default)]
 pub(crate) struct Link {
-    /// Its speed; 0: unlimited.
+    /// Its speed, or 0 for unlimited.
     pub(crate) bytes_per_second: AtomicU64,
-    /// Whether the member runs version 0.6, which knows no pieces.
+    /// Whether the member runs version 0.6, which does not support pieces.
     pub(crate) is_old: AtomicBool,
     /// The name and size of each call that has arrived.
     pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
@@ -91,7 +91,7 @@ impl Lan {
 }
 
 impl Port {
-    /// One way of a message; it is lost silently if the cable is cut.
+    /// Carries a message in one direction. It is silently lost if the cable is cut.
     async fn way(&self, to: NodeId) {
         self.lan.travel().await;
         if self.lan.is_cut(self.me, to) || !self.powered.load(Ordering::SeqCst) {
@@ -133,7 +133,7 @@ impl Peers for Port {
 pub(crate) enum Loss {
     /// Its process is killed, and its disk keeps what was synced: callers are refused.
     Killed,
-    /// Its cable is pulled at the switch: callers get no answer.
+    /// Its cable is unplugged at the switch, so callers get no response.
     Silent,
 }
 
@@ -148,7 +148,8 @@ pub(crate) struct Bramble {
 }
 
 impl Bramble {
-    /// `count` controllers, on disks of this pace (none: they take no time), with an established leader.
+    /// Starts `count` controllers with an established leader, on disks of this pace. Without a pace, disks take no
+    /// time.
     pub(crate) async fn of(count: u8, timings: Timings, pace: Option<Pace>, seed: u64) -> Self {
         let mut luck = fastrand::Rng::with_seed(seed);
         let ids: Vec<_> = (1..=count).map(|id| NodeId::from_number(id.into())).collect();
@@ -250,7 +251,7 @@ impl Bramble {
         self.lan.cut.lock().unwrap().insert(id);
     }
 
-    /// Has these two members, and no others, refuse each other's connections, as a firewall may.
+    /// Makes only these two members refuse each other's connections, as a firewall might.
     pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
         *self.lan.barred.lock().unwrap() = [(one, other), (other, one)].into();
     }

@@ -81,7 +81,7 @@ impl Machine for Numbers {
 /// Numbers are stored modulo this, so that the state stays as small as a bramble's.
 pub(crate) const KEPT: u64 = 100_000;
 
-/// The number of commands whose ballast stays in the state.
+/// The number that marks commands whose ballast stays in the state.
 pub(crate) const KEEP: u64 = u64::MAX;
 
 /// The types of a log that openraft's own suite can use, too.

@@ -35,11 +35,11 @@ struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     unplugged: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<BTreeMap<&'static str, u64>>,
-    /// The members that do not know [`NEW`].
+    /// The members that do not support [`NEW`].
     outdated: Mutex<BTreeSet<NodeId>>,
 }
 
-/// A command of a kind that only newer members know.
+/// A command that only newer members support.
 pub(crate) const NEW: u64 = 7777;
 
 /// The LAN as one member sees it.
@@ -73,7 +73,7 @@ impl Peers for Port {
     }
 }
 
-/// Three members, each with a disk of its own.
+/// Three members, each with its own disk.
 pub(crate) struct Bramble {
     lan: Arc<Lan>,
     pub(crate) disks: BTreeMap<NodeId, SimDisk>,
@@ -84,7 +84,7 @@ impl Bramble {
         Self::founded_by(&IDS).await
     }
 
-    /// Starts three controllers; `first` are the first members.
+    /// Starts three controllers, with `first` as the initial members.
     pub(crate) async fn founded_by(first: &[NodeId]) -> Self {
         let bramble = Self::on(IDS.map(|id| (id, SimDisk::new()))).await;
         bramble
@@ -107,7 +107,7 @@ impl Bramble {
         bramble
     }
 
-    /// Whether `member` lacks the update that knows [`NEW`].
+    /// Sets whether `member` lacks the update that supports [`NEW`].
     pub(crate) fn set_outdated(&self, member: NodeId, is_outdated: bool) {
         let mut outdated = self.lan.outdated.lock().unwrap();
         match is_outdated {
@@ -126,8 +126,7 @@ impl Bramble {
         .await;
     }
 
-    /// Has `leader` begin to make `voters` the voters, and interrupts it half-way: before the last of the two entries
-    /// that it takes.
+    /// Makes `leader` start changing the voters to `voters`, and interrupts it before the second of the two entries.
     pub(crate) async fn begin_to_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
         let others = || IDS.into_iter().filter(|id| *id != leader);
         // No member confirms the first entry, so that the second one has to wait.
@@ -177,7 +176,7 @@ impl Bramble {
                 if members.voters_before.is_none() {
                     return members;
                 }
-                // A step that is refused at this moment is tried again.
+                // A step that is temporarily refused is retried.
                 _ = self.at(leader).take(&step(&nodes, &members, None)).await;
             }
             assert!(Instant::now() < until, "it stays half done");
@@ -209,7 +208,7 @@ impl Bramble {
         self.disks.insert(id, next);
     }
 
-    /// Replaces the store of `id`, which is stopped, by that of a bramble of its own, in this era.
+    /// Recovers the store of the stopped member `id` as a single-controller bramble in this era.
     pub(crate) fn recover(&mut self, id: NodeId, era: u64) {
         let next = SimDisk::new();
         let last = Arc::new(self.disks[&id].clone());
@@ -233,7 +232,7 @@ impl Bramble {
         self.lan.calls.lock().unwrap().get(rpc).copied().unwrap_or(0)
     }
 
-    /// The leader, by its own account and that of `member`.
+    /// Returns the leader that both it and `member` agree on.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
         let until = Instant::now() + Duration::from_secs(10);
         while Instant::now() < until {

@@ -115,7 +115,7 @@ async fn a_member_that_lacks_an_update_stops_at_what_it_does_not_know_and_goes_o
     assert!(reason.ends_with("update this node"), "{reason}");
     assert_eq!(raft.watch().borrow().applied, 1, "it applied nothing differently");
 
-    // The same without the update.
+    // A restart without the update has the same result.
     bramble.stop(old).await;
     bramble.start(old).await;
     let raft = bramble.at(old);
@@ -259,7 +259,7 @@ async fn what_a_member_helped_to_decide_outlives_its_log() {
             );
         }
 
-        // Then it counts as before.
+        // After that, it is a full voter again.
         eventually("it has learned enough", || !bramble.at(loses).is_behind()).await;
         bramble.stop(leader).await;
         let until = Instant::now() + Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! A bramble that goes on from one controller's copy, and the others that return late.
+//! Tests recovery from one controller's copy, and the late return of the others.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_d
     bramble.at(survivor).propose(tell(20)).await.unwrap();
     let leads = *bramble.at(survivor).leadership().borrow();
 
-    // Two of three come back, and elect one of them: nobody has told them.
+    // Two of the three return and elect a leader, because they do not know about the recovery.
     bramble.start(leader).await;
     bramble.start(other).await;
     let late = bramble.leader_seen_by(other).await;
@@ -40,7 +40,7 @@ async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_d
         "{state:?}"
     );
 
-    // One that is to take part hears that its log is of no use, and begins anew.
+    // A member that is meant to rejoin learns that its log is useless, and starts again.
     bramble.at(survivor).add_learner(other).await.unwrap();
     eventually("it knows", || bramble.at(other).is_left_behind()).await;
     assert!(!bramble.at(survivor).is_left_behind());
@@ -57,7 +57,7 @@ async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_d
         bramble.applied(survivor, 22).await
     );
 
-    // They outlive it as any others.
+    // They survive its loss like any other members.
     bramble.stop(survivor).await;
     let until = Instant::now() + Duration::from_secs(20);
     while bramble.at(other).propose(tell(22)).await.is_err() {

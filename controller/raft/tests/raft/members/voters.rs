@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Tests membership changes.
 
 use std::{
     collections::BTreeSet,
@@ -80,7 +80,7 @@ async fn a_change_of_voters_that_a_restart_of_the_leader_cut_off_is_finished() {
         bramble.start(leader).await;
 
         assert_eq!(bramble.go_on().await.voters, voters);
-        // It works with a majority of the present voters, and with no other.
+        // It needs a majority of the current voters, and no other majority will do.
         let needed: Vec<_> = voters.iter().rev().take(voters.len() / 2 + 1).copied().collect();
         let others = IDS.into_iter().filter(|id| !needed.contains(id));
         others.for_each(|id| bramble.unplug(id));
