@@ -18,7 +18,7 @@ pub struct ControllerConfig {
     pub dir: PathBuf,
     /// The settings for founding the bramble; `None` if another node founded it.
     pub founding: Option<Founding>,
-    /// The admin's password: set whenever it is given and this controller leads.
+    /// The admin's password. If given, it is applied whenever this controller becomes the leader.
     pub admin_password: Option<String>,
     /// Client for long transfers from other nodes: images and logs.
     pub bulk: Client,
@@ -26,7 +26,7 @@ pub struct ControllerConfig {
     pub queue_dir: PathBuf,
     /// This node's gateway, which makes queued calls.
     pub gateway: Gateway,
-    /// A key that only this node can derive; it encrypts the key that secrets are sealed with.
+    /// A key that only this node can derive. It encrypts the key for secrets.
     pub vault_key: Zeroizing<[u8; 32]>,
     /// The built-in functions offered in the store.
     pub catalogue: Catalogue,

@@ -23,10 +23,10 @@ pub enum ControllerError {
     /// The admin's password cannot be hashed.
     #[error("failed to set the admin password")]
     Password(#[from] PasswordError),
-    /// The leader sent what only a newer version of this program understands.
+    /// The leader sent data that only a newer version can read.
     #[error("{0}")]
     Outdated(String),
-    /// For instance, its disk failed. Opening it again finds what is really there.
+    /// The controller stopped, for example because its disk failed. Reopening it reads what is actually stored.
     #[error("{0}")]
     Stopped(String),
 }

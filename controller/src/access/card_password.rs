@@ -38,14 +38,14 @@ pub(super) async fn receive(
             outdated
         )));
     }
-    // It comes last when a bramble is founded.
+    // The admin is created last when a bramble is founded.
     let Some(authority) = state.authority() else {
         return Err(ApiError::unavailable(message!(
             "access.still-founding",
             "the bramble is still being set up"
         )));
     };
-    // Equal passwords have equal hashes in one bramble, so that one that has counted is recognised.
+    // Equal passwords have equal hashes within a bramble, so that a password that has been used is recognised.
     let salt = Sha256::digest(&authority.certificate);
     drop(state);
     let from = request.from;

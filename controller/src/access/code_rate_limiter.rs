@@ -9,7 +9,7 @@ use std::{
 
 use tokio::time::Instant;
 
-/// How long an attempt counts.
+/// How long an attempt counts towards the limit.
 const COUNTS_FOR: Duration = Duration::from_secs(50);
 
 /// Attempts per address in that time: five at once, and then one every ten seconds on average.
@@ -20,7 +20,7 @@ const TRIES: usize = 5;
 const TRIES_OF_CLASS: usize = 50;
 
 /// Attempts from all addresses in that time, which is also how many are remembered. At ten a second, finding one of
-/// 2^40 codes takes some two thousand years.
+/// 2^40 codes takes about two thousand years.
 const TRIES_OF_ALL: usize = 500;
 
 /// The origin of a request.
@@ -60,7 +60,7 @@ impl Visitor {
 pub(crate) struct CodeRateLimiter(Arc<Mutex<Vec<(Instant, Visitor)>>>);
 
 impl CodeRateLimiter {
-    /// Whether `visitor` may try the code of the first visit at `now`.
+    /// Returns whether `visitor` may try the first-visit code at `now`.
     pub(crate) fn lets_try(&self, visitor: Visitor, now: Instant) -> bool {
         self.lets(visitor, now, TRIES, false)
     }

@@ -19,7 +19,7 @@ pub(crate) fn random_code() -> Result<String, VaultError> {
     Ok(code)
 }
 
-/// Normalises a code: without the characters that people add or leave out when they copy it.
+/// Normalises a code by removing the characters that people add or omit when they copy it.
 fn plain(code: &str) -> String {
     let kept = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
     kept.flat_map(char::to_lowercase).collect()

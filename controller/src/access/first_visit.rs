@@ -12,7 +12,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// The name of the user who may do everything.
+/// The name of the admin user.
 pub(crate) const ADMIN: &str = "admin";
 
 pub(super) fn routes() -> Vec<Route<Access>> {

@@ -25,7 +25,7 @@ use crate::{
 /// Longest name, in characters.
 const MAX_NAME: usize = 63;
 
-/// Longest time until a token's end, in days.
+/// The maximum lifetime of a token, in days.
 const MAX_DAYS: u32 = 3650;
 
 pub(super) fn routes() -> Vec<Route<Access>> {
@@ -97,7 +97,7 @@ async fn create(
         expires,
     };
     let _no_change = auth.changing.lock().await;
-    // Before that, the password may have been changed.
+    // The password may have changed while we waited for the lock.
     let still = auth.identify(&Method::GET, &headers).await;
     still.map_err(|error| error.for_request(&headers))?;
     bramble

@@ -97,7 +97,7 @@ async fn hash(auth: &Auth, headers: &HeaderMap, password: String) -> Result<Stri
     hash.map_err(|error| error.for_request(headers))
 }
 
-/// Changes an existing user, by what `change` does to them. The caller holds `auth.changing`.
+/// Applies `change` to an existing user. The caller must hold `auth.changing`.
 async fn save(
     bramble: &Bramble,
     by: &str,

@@ -25,16 +25,16 @@ use zeroize::Zeroizing;
 
 use crate::leader::{VaultError, cipher_key};
 
-/// Most bytes of the content in one piece: what is in memory at once, beside a line.
+/// The maximum content size of one piece, in bytes. Only one piece and one line are in memory at a time.
 const PIECE: usize = 64 << 10;
 
 /// The length of a piece's authentication tag.
 const TAG: usize = 16;
 
-/// Marks the length of the last piece.
+/// The flag in the length that marks the last piece.
 const LAST: u32 = 1 << 31;
 
-/// The key made of a passphrase.
+/// A key derived from a passphrase.
 #[derive(Clone)]
 pub(super) struct PassphraseKey {
     pub(super) salt: [u8; 16],
@@ -71,12 +71,12 @@ pub(super) struct Sealer {
     key: LessSafeKey,
     header: Vec<u8>,
     number: u64,
-    /// Content that is no whole piece yet.
+    /// Buffered content that does not fill a piece yet.
     rest: Zeroizing<Vec<u8>>,
 }
 
 impl Sealer {
-    /// Begins a file; returns its first bytes, too.
+    /// Starts a file, and also returns its first bytes.
     pub(super) fn begin(
         key: &PassphraseKey,
         name: String,
@@ -104,10 +104,10 @@ impl Sealer {
         Ok((sealer, head))
     }
 
-    /// Takes in more of the content; returns what that adds to the file.
+    /// Adds content, and returns the bytes to append to the file.
     pub(super) fn add(&mut self, content: &[u8]) -> Vec<u8> {
         self.rest.extend_from_slice(content);
-        // Something is left for the last piece.
+        // Always leave some content for the last piece.
         let whole = self.rest.len().saturating_sub(1) / PIECE * PIECE;
         let rest = Zeroizing::new(self.rest.split_off(whole));
         let whole = std::mem::replace(&mut self.rest, rest);
@@ -118,7 +118,7 @@ impl Sealer {
         sealed
     }
 
-    /// The end of the file.
+    /// Returns the final bytes of the file.
     pub(super) fn end(mut self) -> Vec<u8> {
         let (last, mut sealed) = (std::mem::take(&mut self.rest), Vec::new());
         self.seal(&last, true, &mut sealed);
@@ -200,7 +200,7 @@ impl From<io::Error> for BadBackup {
     }
 }
 
-/// The beginning of a file.
+/// The header of a file.
 #[derive(Debug)]
 pub(super) struct Head {
     line: Vec<u8>,
@@ -208,7 +208,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Reads it; what is left of `file` is the content.
+    /// Reads the header, and leaves `file` at the start of the content.
     pub(super) fn read(file: &mut impl BufRead) -> Result<Self, BadBackup> {
         let mut line = || -> Result<Vec<u8>, BadBackup> {
             let mut line = Vec::new();
@@ -232,13 +232,13 @@ impl Head {
         Ok(Self { line, header })
     }
 
-    /// The salt with which the passphrase is made a key.
+    /// Returns the salt for deriving the key from the passphrase.
     pub(super) fn salt(&self) -> Result<[u8; 16], BadBackup> {
         let salt = unhex(&self.header.salt).and_then(|salt| salt.try_into().ok());
         salt.ok_or(BadBackup::Damaged)
     }
 
-    /// The content of `file`, which is behind the head.
+    /// Opens the content of `file`, which follows the header.
     pub(super) fn open<R: Read>(self, key: &PassphraseKey, file: R) -> Result<Content<R>, BadBackup> {
         if key.proof(&self.header.id) != self.header.proof {
             return Err(BadBackup::Passphrase);
@@ -260,7 +260,7 @@ pub(super) struct Content<R> {
     file: R,
     key: LessSafeKey,
     header: Vec<u8>,
-    /// Of the next piece.
+    /// The number of the next piece.
     number: u64,
     piece: Zeroizing<Vec<u8>>,
     /// How much of the piece has been read.

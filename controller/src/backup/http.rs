@@ -31,7 +31,7 @@ use crate::{
     leader::{Bramble, Vault, VaultError},
 };
 
-/// Shortest passphrase, in characters: as for the join key, which can be guessed offline as well.
+/// The minimum passphrase length, in characters. It is the same as for the join key, which can also be guessed offline.
 const SHORTEST: usize = api::settings::SHORTEST_JOIN_KEY;
 
 pub(super) fn routes() -> Vec<Route<Backups>> {
@@ -59,7 +59,7 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
     ]
 }
 
-/// The key of a new passphrase.
+/// Derives the key for a new passphrase.
 async fn new_key(auth: &Auth, headers: &HeaderMap, passphrase: &str) -> Result<PassphraseKey, ApiError> {
     let letters = passphrase.trim().chars().count();
     if letters < SHORTEST {
@@ -111,7 +111,7 @@ async fn create(
     let key = new_key(&auth, &headers, &passphrase).await?;
     let (name, file) = backups.back_up(&key).await?;
     let note = BackupAction::note(message!("backup.created", "A backup was created."), None, false);
-    // Without a leader nothing can be noted, and a backup is wanted all the more.
+    // Without a leader the backup cannot be recorded, but that is when it is needed most.
     tokio::spawn(async move { _ = bramble.change(&user, note).await });
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),

@@ -31,7 +31,7 @@ use crate::{
 const WAITING: usize = 4;
 
 impl Backups {
-    /// A new backup, sealed with `key`: the name of its file without the ending, and its content.
+    /// Creates a backup encrypted with `key`. Returns its file name without the extension, and its content.
     pub(super) async fn back_up(&self, key: &PassphraseKey) -> Result<(String, Body), VaultError> {
         let state = self.bramble.state();
         let items = backup::items(&state);
@@ -64,7 +64,7 @@ impl Backups {
                 send(&give, sealer.add(&line(&Record::Call { call, request }))).await?;
             }
             send(&give, sealer.end()).await?;
-            // Nothing more comes.
+            // Marks the end of the backup.
             give.send(Bytes::new()).await.ok()
         };
         // Stops early if the receiver disconnects.
@@ -72,7 +72,7 @@ impl Backups {
         Ok((name, Body::from_stream(pieces(take))))
     }
 
-    /// An item as it is in the file.
+    /// Converts an item to its form in the file.
     fn record(&self, state: &State, item: Item) -> Result<Record, VaultError> {
         Ok(match item {
             Item::Secret { name, .. } => {
@@ -100,7 +100,7 @@ async fn fingerprint(items: &[Item]) -> String {
     let mut hasher = Sha256::new();
     for item in items {
         hasher.update(serde_json::to_vec(item).expect("our own types have string keys"));
-        // A large bramble takes a small Pi a second.
+        // For a large bramble, this takes a second on a small Pi.
         yield_now().await;
     }
     hex(&hasher.finalize()[..8])
@@ -120,7 +120,8 @@ async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
     }
 }
 
-/// The pieces up to an empty one. Without that, the answer breaks off, so that no half of a backup passes for a whole one.
+/// Streams the pieces until an empty one arrives. If none does, the response is aborted, so that a partial backup
+/// cannot be mistaken for a complete one.
 fn pieces(take: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::unfold(Some(take), |take| async move {
         let mut take: mpsc::Receiver<Bytes> = take?;

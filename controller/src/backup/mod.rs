@@ -70,11 +70,12 @@ impl Backups {
     }
 }
 
-/// One line of the content. Values are in the clear here, since the file is sealed as a whole, and the next bramble has another key.
+/// One line of the content. Values are in plain text, because the whole file is encrypted and the restoring bramble has
+/// a different key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Record {
-    /// The first one.
+    /// The first line.
     About(About),
     /// A part of the state that is neither a secret nor a key.
     Item(Item),
@@ -82,7 +83,7 @@ enum Record {
     Secret { name: SecretName, value: SecretBytes },
     /// The key for backups to USB sticks.
     Sticks { salt: String, key: SecretBytes },
-    /// The certificate for HTTPS that a user gave.
+    /// The HTTPS certificate that a user uploaded.
     Certificate(KeyedChain),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },
@@ -97,7 +98,7 @@ struct About {
     at: Timestamp,
     /// Revision of the state.
     revision: Revision,
-    /// Images that it only names.
+    /// The images that the backup refers to but does not contain.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     images: BTreeSet<String>,
 }

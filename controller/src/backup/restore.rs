@@ -35,7 +35,7 @@ use crate::{
     settings::https::{GIVEN_PURPOSE, seal_chain},
 };
 
-/// Longest file: the requests of a full queue, and a full state beside them.
+/// The maximum file size, which allows for a full queue and a full state.
 const MAX_BYTES: u64 = 512 << 20;
 
 /// Longest line: a function with all its source code and keys, or the request of a queued call.
@@ -44,10 +44,10 @@ const MAX_LINE: u64 = 16 << 20;
 /// The maximum size of the items in one command. A larger item is sent in a separate command.
 const PART: usize = 256 << 10;
 
-/// Pieces of the file that wait for the card.
+/// The number of pieces buffered while waiting for the card.
 const WAITING: usize = 4;
 
-/// Queued calls that are stored at the same time. Each may have a megabyte.
+/// The number of queued calls that are stored concurrently. Each can be up to a megabyte.
 const CALLS: usize = 16;
 
 /// The maximum number of unchanged items that the confirmation lists by name.
@@ -86,7 +86,7 @@ fn records<'a>(file: &'a File, key: &PassphraseKey) -> Result<Records<BufReader<
     Ok(Records(BufReader::new(head.open(key, file)?)))
 }
 
-/// A file that is whole, without the requests of its queued calls.
+/// A validated backup, without the requests of its queued calls.
 struct Backup {
     about: About,
     records: Vec<(usize, Record)>,
@@ -96,7 +96,7 @@ struct Backup {
 fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     let mut all = records(file, key)?;
     let about = match all.next().transpose()? {
-        // Revisions grow from there on.
+        // Revisions continue from this one.
         Some((_, Record::About(about))) if about.revision.0 < 1 << 53 => about,
         _ => return Err(BadBackup::Damaged),
     };
@@ -114,7 +114,7 @@ fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     Ok(backup)
 }
 
-/// Items by command, in their order.
+/// Splits the items into commands, preserving their order.
 fn parts(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
     let (mut parts, mut room) = (Vec::<Vec<Item>>::new(), 0);
     for (length, item) in items {
@@ -184,7 +184,7 @@ fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     }
 }
 
-/// A file that no name leads to: it is gone when it is closed, also by a power cut.
+/// Creates an unlinked file, which disappears when it is closed or the power fails.
 fn unlinked_file(folder: &Path) -> io::Result<File> {
     fs::create_dir_all(folder)?;
     let path = folder.join(format!("restore-{:016x}", fastrand::u64(..)));
@@ -200,7 +200,8 @@ fn unlinked_file(folder: &Path) -> io::Result<File> {
 }
 
 impl Backups {
-    /// Keeps a file on the card while it is restored. It may be longer than the memory that a small Pi can spare, and it is sealed.
+    /// Stores a backup on the card while it is restored. It may be larger than a small Pi's spare memory, and it is
+    /// encrypted.
     pub(super) async fn receive_backup(&self, length: Option<u64>, mut body: Body) -> Result<File, ApiError> {
         let (give, mut take) = mpsc::channel::<Bytes>(WAITING);
         let folder = self.dir.clone();
@@ -267,7 +268,7 @@ impl Backups {
             items.extend(self.item(&state, record)?.map(|item| (length, item)));
         }
         let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
-        // Calls alone are left over from an interrupted restore, which was already confirmed.
+        // If only calls are missing, they are left over from an interrupted restore that was already confirmed.
         let needs_confirmation = !changes.added.is_empty() && !backup::is_fresh(&state);
         let revision = backup.about.revision;
         let functions = backup::with_calls(&state, revision, items.iter().map(|(_, item)| item));
@@ -323,7 +324,7 @@ impl Backups {
             self.queue_calls_again(file, key, is_missing).await?;
         }
         if adds_functions {
-            // From here on, another try leaves them out.
+            // From this point, a retry skips them.
             let items = Vec::new();
             self.bramble
                 .change(user, BackupAction::Restore { revision, items })
@@ -342,7 +343,7 @@ impl Backups {
         })
     }
 
-    /// An item as the state has it; `None` for what is no part of the state.
+    /// Converts a record to a state item, or returns `None` if it is not part of the state.
     fn item(&self, state: &State, record: Record) -> Result<Option<Item>, VaultError> {
         Ok(Some(match record {
             Record::Item(item) => item,

@@ -232,7 +232,7 @@ async fn credentials_are_valid_for_their_user_until_they_expire_and_only_from_th
     assert_eq!(identify(Method::GET, &session).await, viewer);
     assert!(identify(Method::DELETE, &session).await.is_err());
 
-    // A user without a password signs in otherwise.
+    // A user without a password signs in another way.
     let pupil = User {
         password_hash: String::new(),
         role: Deployer,

@@ -24,16 +24,16 @@ use super::Functions;
 use crate::http::{Allow, Route, Tag, base_url, get, post};
 use repository::Repository;
 
-/// Made at the first request, and the same until the program ends.
+/// Built on the first request, and unchanged until the program exits.
 static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::of_templates);
 
-/// Longest request of a client that asks for objects, unpacked.
+/// The maximum size of a client's request for objects, after decompression.
 const MAX_REQUEST_BYTES: u64 = 64 << 10;
 
-/// Most bytes of objects in a line of the protocol.
+/// The maximum number of object bytes in one protocol line.
 const MAX_PIECE: usize = 65_515;
 
-/// The end of several lines.
+/// Ends a group of lines.
 const END: &str = "0000";
 
 pub(super) fn routes() -> Vec<Route<Functions>> {
@@ -121,7 +121,7 @@ fn line(text: &str) -> String {
     format!("{:04x}{text}\n", text.len() + 5)
 }
 
-/// The lines of a request, without what separates its parts.
+/// Returns the lines of a request, without the separators between its parts.
 fn lines(mut request: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = request.split_at_checked(4)?;
@@ -147,7 +147,7 @@ fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
     (lines + END).into_bytes()
 }
 
-/// The answer to a request for refs (in version 2) or for objects.
+/// Returns the response to a request for refs (in version 2) or for objects.
 fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     let Repository { commit, pack } = repository;
     let has = |words: &str| lines(request).any(|line| line.starts_with(words.as_bytes()));
@@ -174,7 +174,7 @@ fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     }
     let mut answer = line("packfile").into_bytes();
     for piece in pack.chunks(MAX_PIECE) {
-        // The first of the channels, beside those for progress and errors.
+        // The data channel. The other two carry progress and errors.
         answer.extend(format!("{:04x}\x01", piece.len() + 5).into_bytes());
         answer.extend(piece);
     }

@@ -31,8 +31,8 @@ pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, 
 /// The base URL for a request without a `Host` header.
 const DEFAULT_BASE_URL: &str = "http://bramble.local";
 
-/// The address at which the sender of a request with these headers reached this bramble. The node that took the request has
-/// checked them.
+/// Returns the URL at which the sender of these headers reached this bramble. The node that received the request has
+/// validated them.
 pub(crate) fn base_url(headers: &HeaderMap) -> String {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let Some(host) = text("host") else {

@@ -39,7 +39,7 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// The function of a path.
+/// Returns the function named in a path.
 fn function(bramble: &Bramble, namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
     let name = FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.message()))?;
     match bramble.state().function(&name) {
@@ -101,7 +101,7 @@ async fn remove(
     if !is_there {
         return Err(no_such_key(&name, &key).into());
     }
-    // Every controller knows this action, or nothing would be kept.
+    // Every controller supports this action, or no values could have been stored.
     let key = Some(key);
     bramble.change(&user, KvAction::DeleteKeys { name, key }).await?;
     Ok(StatusCode::NO_CONTENT)

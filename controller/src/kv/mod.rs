@@ -34,30 +34,30 @@ use crate::{
     leader::Bramble,
 };
 
-/// Path prefix on the node-to-node port at which the leader takes the requests of functions. The function's full name and
-/// the key follow: `/v1/kv/env.openfaas-fn/visits`.
+/// The path prefix for functions' requests to the leader on the node-to-node port. The function's full name and the key
+/// follow: `/v1/kv/env.openfaas-fn/visits`.
 pub const KV_PREFIX: &str = "/v1/kv/";
 
-/// The header of every answer to a function: a controller of an earlier version has none, and answers 404 to everything.
+/// The header that marks every response to a function. A controller with an earlier version omits it, and responds to
+/// everything with 404.
 pub const KV_ANSWER: &str = "x-bramble-kv";
 
-/// How many writes may wait; others wait to be let in.
+/// The capacity of the write queue. Further writes wait for a free slot.
 const WAITING: usize = 256;
 
 /// How many bytes of values are stored together.
 const BYTES_AT_ONCE: usize = 1 << 20;
 
-/// Time between two commands in the long run: each is at least one sync of every controller's card.
+/// The average time between commands. Each command costs at least one sync of every controller's card.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// For how long in advance commands may follow each other at once, so that a function that writes some keys one after the
-/// other does not wait.
+/// How far commands may run ahead of that rate, so that a function that writes a few keys in a row does not wait.
 const AHEAD: Duration = Duration::from_secs(5);
 
 /// How often a batch is planned before giving up on concurrent changes.
 const ATTEMPTS: usize = 3;
 
-/// Why a request of a function is refused.
+/// Why a function's request was refused.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum KvError {
@@ -89,10 +89,10 @@ impl ToMessage for KvError {
     }
 }
 
-/// The answer to a write: the sum, if something was added.
+/// The result of a write, which is the new total after an addition.
 type Answer = Result<Option<i64>, KvError>;
 
-/// A write that waits.
+/// A pending write.
 #[derive(Debug)]
 struct Arrival {
     write: Write,
@@ -104,7 +104,8 @@ struct Arrival {
 pub(crate) struct KeyValueStore {
     bramble: Bramble,
     sender: mpsc::Sender<Arrival>,
-    /// Until the controller runs. It ends with that, and so does the wait for an answer.
+    /// Held here until the controller runs. It is dropped when the controller stops, which also ends any wait for a
+    /// result.
     receiver: Arc<Mutex<Option<mpsc::Receiver<Arrival>>>>,
 }
 
@@ -140,12 +141,12 @@ impl KeyValueStore {
         }
     }
 
-    /// Makes a write of a function; returns once it is committed.
+    /// Performs a function's write, and returns once it is committed.
     async fn write_key(&self, write: Write) -> Answer {
         let (answer, outcome) = oneshot::channel();
         let sent = self.sender.send(Arrival { write, answer }).await;
         sent.map_err(|_| KvError::NotLeading)?;
-        // This controller stops, in the middle of anything.
+        // This controller is stopping, so the outcome is unknown.
         let stopped = |_| {
             Err(KvError::Unconfirmed(message!(
                 "kv.leader-stopped",
@@ -189,7 +190,7 @@ impl KeyValueStore {
 
 async fn gather(store: &KeyValueStore, mut receiver: mpsc::Receiver<Arrival>) {
     let mut allowances = Allowances::default();
-    // When the commands so far would have ended, with an interval after each.
+    // When the commands so far would have finished if each were followed by an interval.
     let mut busy_until = Instant::now();
     while let Some(first) = receiver.recv().await {
         let mut bytes = size(&first.write);

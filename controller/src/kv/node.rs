@@ -146,7 +146,7 @@ fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
     }
 }
 
-/// An option in the address; empty without it.
+/// Returns a query parameter, or an empty string if it is missing.
 fn option(uri: &Uri, name: &str) -> String {
     let query = uri.query().unwrap_or_default();
     let found = form_urlencoded::parse(query.as_bytes()).find(|(known, _)| known == name);

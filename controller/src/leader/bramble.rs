@@ -106,8 +106,8 @@ impl Bramble {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How long `node` has been silent: for a leader since its last report, for all others since its last answer, while they ask
-    /// around.
+    /// Returns how long `node` has been silent. A leader measures from the node's last report, and other controllers
+    /// from its last response to a probe.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let leads = self.is_leader();
         match leads {
@@ -116,10 +116,10 @@ impl Bramble {
         }
     }
 
-    /// The nodes that are up in `state`, and silent. A controller that follows another knows that only of the leader before.
+    /// Returns the nodes that are up in `state` but silent. A follower knows this only about the previous leader.
     pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
         let (leads, now) = (self.is_leader(), self.clock.now());
-        // A new leader gives every node a fresh timeout, but knows since when the one before it has been silent.
+        // A new leader gives every node a fresh timeout, but knows how long its predecessor has been silent.
         let before = self.standstill.followed();
         let before = before.filter(|(node, _)| leads && self.memory().reports.vitals(*node).is_none());
         let silence = |node| match before {

@@ -43,7 +43,8 @@ impl Bramble {
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let action = match action {
-            // Earlier versions apply the plain action within their own totals, and a controller on trial may go back to one.
+            // Earlier versions apply the plain action with their own total limits, and a controller on trial may roll
+            // back to one.
             Action::Leader(LeaderAction::Admitted { action, .. })
                 if !self.all_controllers_have(Release::V0_7) =>
             {
@@ -68,7 +69,8 @@ impl Bramble {
         let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
         let (bramble, copy) = (self.clone(), command.clone());
-        // In a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls behind.
+        // Run in a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls
+        // behind.
         let proposed = tokio::spawn(async move {
             let proposed = bramble.raft.propose(command).await;
             drop(reservation);
@@ -84,7 +86,8 @@ impl Bramble {
         Ok(result.map_err(|refusal| refusal.with_message_id(&self.state(), copy)))
     }
 
-    /// Whether all controllers run `version` or a later one, and no update is under way that could take one of them back.
+    /// Returns whether all controllers run `version` or later, and no update is in progress that could roll one of them
+    /// back.
     pub(crate) fn all_controllers_have(&self, version: Release) -> bool {
         let (state, members) = (self.state(), self.raft.members());
         let update = updates::view(&state, &self.memory().reports, &members, self.clock.now());
@@ -138,7 +141,7 @@ fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiErr
     ApiError::with_status(status, message)
 }
 
-/// Refuses what controllers of earlier versions could not read.
+/// Refuses actions that controllers with earlier versions cannot read.
 fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
     let outdated = controllers_without(state, action).join(", ");
     match outdated.is_empty() {

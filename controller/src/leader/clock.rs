@@ -26,7 +26,7 @@ impl Clock {
         Moment::new(self.start.elapsed())
     }
 
-    /// Time for the lights: with the minute of the day in the bramble's time zone.
+    /// Returns the time for the status lights, including the minute of the day in the bramble's time zone.
     pub(crate) fn lights(&self, state: &State) -> lights::Now {
         let local = self.local(state);
         lights::Now {
@@ -36,12 +36,12 @@ impl Clock {
         }
     }
 
-    /// Name of the bramble's time zone: the one that a user set, else this controller's.
+    /// Returns the name of the bramble's time zone. It defaults to this controller's unless a user has set one.
     pub(crate) fn zone(&self, state: &State) -> String {
         state.time_zone().map_or_else(|| self.own_zone(), str::to_owned)
     }
 
-    /// Name of this controller's time zone; UTC where it has none.
+    /// Returns the name of this controller's time zone, or UTC if it has none.
     pub(crate) fn own_zone(&self) -> String {
         TimeZone::system().iana_name().unwrap_or("UTC").to_owned()
     }

@@ -24,13 +24,13 @@ use crate::http::{ApiError, NodeRequest};
 /// Pause before other controllers are asked for the key again.
 const AGAIN: Duration = Duration::from_millis(250);
 
-/// Time limit for another controller's answer.
+/// Time limit for another controller's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// The size limit for a response that contains the key.
 const MAX_RESPONSE_BYTES: usize = 4096;
 
-/// Sends another controller the key that secrets are sealed with.
+/// Sends the key for secrets to another controller.
 pub(super) async fn hand_over(
     (bramble, vault): (Bramble, Vault),
     NodeRequest { from, .. }: NodeRequest,
@@ -45,7 +45,8 @@ pub(super) async fn hand_over(
     }
 }
 
-/// Runs until `stop`, and fetches the key if this controller lacks it: it gets no vote before.
+/// Fetches the key whenever this controller lacks it, until `stop` is cancelled. The controller cannot become a voter
+/// without it.
 pub(crate) async fn fetch_if_missing(
     bramble: &Bramble,
     vault: &Vault,
@@ -77,8 +78,8 @@ pub(crate) async fn fetch_if_missing(
     }
 }
 
-/// The controllers to ask for the key if `me` lacks it: the leader first, but also the others that have it, since a
-/// controller without the key may lead itself.
+/// Returns the controllers to ask for the key if `me` lacks it. The leader comes first, followed by the others that
+/// have it, because a controller without the key may itself be the leader.
 fn holders(keyring: &Keyring, me: NodeId, leader: Option<NodeId>) -> Vec<NodeId> {
     if keyring.serves(me) {
         return Vec::new();

@@ -18,8 +18,8 @@ use super::Bramble;
 /// Time between passes without a change: silent nodes are detected by a pass.
 const TICK: Duration = Duration::from_millis(250);
 
-/// Maximum number of plans without a pause in between. Each should bring the state closer to the desired one; a
-/// planner that never comes to rest must not fill the log.
+/// The maximum number of consecutive plans without a pause. Each should bring the state closer to the desired one, but
+/// a planner that never converges must not fill the log.
 const MAX_PLANS_AT_ONCE: u32 = 16;
 
 /// Runs until `stop`, then checkpoints the last counts.

@@ -16,7 +16,7 @@ use cluster::{
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// A leader that hands over leaves a shorter gap than this.
+/// A leadership transfer leaves a shorter gap than this.
 const HANDOVER: Duration = Duration::from_millis(500);
 
 /// A standstill as this controller sees it.
@@ -28,7 +28,8 @@ pub(crate) struct Noticed {
 }
 
 impl Noticed {
-    /// How old that is which this controller knows, at `now`. A leader is counted on for a while after its last sign.
+    /// Returns the age of this controller's data at `now`. A leader is assumed to be alive for a while after it was
+    /// last heard.
     pub(crate) fn age(&self, now: Moment) -> Duration {
         now.since(self.since) + UNHEARD
     }
@@ -41,18 +42,18 @@ pub(crate) struct StandstillMonitor(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     noticed: watch::Sender<Option<Noticed>>,
-    /// When the leader last sent something to this controller, or this one led.
+    /// When the leader last sent something to this controller, or this controller was itself the leader.
     leader_heard: Mutex<Moment>,
-    /// The last other node that led, and when it last sent something.
+    /// The last other node that was the leader, and when it last sent something.
     followed: Mutex<Option<(NodeId, Moment)>>,
     /// The leader before that one and when it was last heard, if it fell silent instead of handing over.
     lost: Mutex<Option<(NodeId, Moment)>>,
-    /// When each node answered last while this controller asked around.
+    /// When each node last responded to this controller's probes.
     answered: Mutex<BTreeMap<NodeId, Moment>>,
 }
 
 impl StandstillMonitor {
-    /// For a controller that begins at `now`.
+    /// Creates the monitor for a controller that starts at `now`.
     pub(crate) fn new(now: Moment) -> Self {
         Self(Arc::new(Inner {
             noticed: watch::Sender::default(),
@@ -73,14 +74,14 @@ impl StandstillMonitor {
         self.0.noticed.borrow().clone()
     }
 
-    /// Whether there is one.
+    /// Returns whether there is a standstill.
     pub(crate) fn is_on(&self) -> bool {
         self.0.noticed.borrow().is_some()
     }
 
-    /// Returns once there is one.
+    /// Waits until there is a standstill.
     pub(crate) async fn begun(&self) {
-        // Fails only when the controller ends.
+        // This fails only when the controller stops.
         _ = self.watch().wait_for(Option::is_some).await;
     }
 
@@ -89,7 +90,7 @@ impl StandstillMonitor {
         *self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = now;
     }
 
-    /// Notes that another node, which leads, sent something.
+    /// Records a message from another node that is the leader.
     pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
         self.heard_leader(now);
         let mut followed = self.0.followed.lock().unwrap_or_else(PoisonError::into_inner);
@@ -99,7 +100,8 @@ impl StandstillMonitor {
         }
     }
 
-    /// The leader that fell silent, from when people have to see that until its successor has decided on it.
+    /// Returns the leader that fell silent, from the moment users should see that until its successor has decided on
+    /// its status.
     pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
         let (node, heard) = (*self.0.lost.lock().unwrap_or_else(PoisonError::into_inner))?;
         (UNHEARD..UNHEARD + SILENCE)
@@ -107,7 +109,7 @@ impl StandstillMonitor {
             .then_some(node)
     }
 
-    /// The last other node that led, and when this controller last heard it do so.
+    /// Returns the last other node that was the leader, and when this controller last heard from it in that role.
     pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
         *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -133,7 +135,7 @@ impl StandstillMonitor {
         answered.insert(node, now);
     }
 
-    /// How long `node` has not answered; only of use while this controller asks around.
+    /// Returns how long `node` has not responded. This is only meaningful while this controller is probing.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let answered = self.0.answered.lock().unwrap_or_else(PoisonError::into_inner);
         now.since(answered.get(&node).copied().unwrap_or_default())

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Bramble;
 
-/// Takes an agent's report and answers when there is news for it.
+/// Processes an agent's report, and responds when there are new orders for it.
 pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncAnswer {
     let deadline = Instant::now() + MAX_WAIT;
     let mut state = bramble.raft.watch();

@@ -11,10 +11,10 @@ use transport::{BoxError, Client, Peer};
 use super::Bramble;
 use crate::http::ApiError;
 
-/// Longest answer of a node that is read.
+/// The size limit for a node's response.
 const MAX_BYTES: usize = 1 << 20;
 
-/// A request that sends `data`, of `length` bytes if that is known, while it arrives.
+/// Builds a request that streams `data` as it arrives. `length` is its size in bytes, if known.
 pub(crate) fn upload(
     path: &'static str,
     length: Option<u64>,

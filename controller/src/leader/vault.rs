@@ -18,19 +18,19 @@ use zeroize::Zeroizing;
 
 use crate::http::ApiError;
 
-/// Purpose bound to the sealed key of the bramble, so that nothing else can be put in its place.
+/// The purpose bound to the bramble's encrypted key, so that no other value can be substituted for it.
 const KEY_PURPOSE: &str = "the key of this bramble";
 
-/// Purpose bound to the sealed key of the bramble's authority.
+/// The purpose bound to the encrypted key of the bramble's certificate authority.
 const AUTHORITY_PURPOSE: &str = "the authority of this bramble";
 
-/// Why sealing or opening failed.
+/// Why encryption or decryption failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum VaultError {
     /// The state holds no key for this controller.
     NoKey,
-    /// It was sealed with another key or for another name, or is corrupt.
+    /// The value is corrupt, or was encrypted with another key or for another name.
     Sealed,
     /// The system provides no random numbers.
     Random,
@@ -55,12 +55,12 @@ impl ToMessage for VaultError {
     }
 }
 
-/// Seals and opens secrets. Clones share the opened key.
+/// Encrypts and decrypts secrets. Clones share the decrypted key.
 #[derive(Clone)]
 pub(crate) struct Vault {
     node: NodeId,
     own: Arc<LessSafeKey>,
-    /// The bramble's key and its id, once it was needed.
+    /// The bramble's key and its id, cached on first use.
     opened: Arc<Mutex<Option<Opened>>>,
 }
 
@@ -140,7 +140,7 @@ impl Vault {
         Authority::from_pem(&kept.certificate, key).map_err(|_| VaultError::Sealed)
     }
 
-    /// Seals the value of the secret `name`.
+    /// Encrypts the value of the secret `name`.
     pub(crate) fn seal(&self, state: &State, name: &SecretName, value: &[u8]) -> Result<Sealed, VaultError> {
         seal(&*self.key(state)?, value, &name.to_string())
     }
@@ -157,7 +157,7 @@ impl Vault {
         open(&*self.key(state)?, &secret.value, &name.to_string()).map(Some)
     }
 
-    /// Seals what belongs to the whole bramble, for one `purpose`.
+    /// Encrypts a bramble-wide value for one `purpose`.
     pub(crate) fn seal_for(&self, state: &State, purpose: &str, value: &[u8]) -> Result<Sealed, VaultError> {
         seal(&*self.key(state)?, value, purpose)
     }
@@ -189,17 +189,17 @@ impl Vault {
     }
 }
 
-/// The key of these bytes.
+/// Converts these bytes to a key.
 pub(crate) fn cipher_key(bytes: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, bytes).expect("32 bytes are a key"))
 }
 
-/// Returns the nonce, followed by the sealed value with its tag. A random nonce of 96 bits is safe for billions of
-/// values, more than any bramble ever seals.
+/// Returns the nonce, followed by the encrypted value and its tag. A random 96-bit nonce is safe for billions of
+/// values, more than any bramble will encrypt.
 fn seal(key: &LessSafeKey, value: &[u8], purpose: &str) -> Result<Sealed, VaultError> {
     let mut nonce = [0; NONCE_LEN];
     getrandom::fill(&mut nonce).map_err(|_| VaultError::Random)?;
-    // Includes room for the tag: a vector that grows leaves a copy behind.
+    // Reserve room for the tag, because a vector that grows leaves a copy behind.
     let mut sealed = Vec::with_capacity(value.len() + CHACHA20_POLY1305.tag_len());
     sealed.extend_from_slice(value);
     let purpose = Aad::from(purpose.as_bytes());

@@ -35,7 +35,7 @@ pub(super) fn draw() -> String {
     format!("{}-{}", word(FIRST, first), word(SECOND, second))
 }
 
-/// A code without what people add, leave out or change when they copy it: `Silver Otter` is `silver-otter`.
+/// Normalises a code by undoing typical copying differences, so `Silver Otter` becomes `silver-otter`.
 pub(super) fn plain(code: &str) -> String {
     let letters = code.chars().filter(char::is_ascii_alphabetic);
     letters.map(|letter| letter.to_ascii_lowercase()).collect()

@@ -18,7 +18,7 @@ pub(super) enum Share {
     Keep,
 }
 
-/// The copies of the function of `spec` and `source` for the pupils of the lesson `code`, with their names.
+/// Returns a copy of the function in `spec` and `source` for each pupil in the lesson `code`, with the pupil's name.
 pub(super) fn copies(
     state: &State,
     code: &str,

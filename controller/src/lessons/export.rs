@@ -96,7 +96,7 @@ fn template(runtime: Runtime) -> &'static str {
     its.map(|template| template.name).unwrap_or_default()
 }
 
-/// Text that stands for itself in a stack file, where `${…}` is replaced.
+/// Escapes text for a stack file, where `${…}` would be substituted.
 fn literal(text: &str) -> String {
     text.replace('\\', "\\\\").replace('$', "$$")
 }
@@ -116,7 +116,7 @@ mod tests {
 
     const CODE: &str = "silver-otter";
 
-    /// A lesson in which Zoë has written `dice`, deployed an image, and Ben has done nothing.
+    /// A lesson in which Zoë has written `dice` and deployed an image, and Ben has done nothing.
     fn lesson() -> State {
         let mut state = State::default();
         let lesson = Lesson {

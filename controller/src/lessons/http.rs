@@ -239,7 +239,7 @@ async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Res
         return Err(no_such_lesson().into());
     }
     let name = format!("attachment; filename=\"{code}.tar\"");
-    // Thirty pupils may have written some megabytes.
+    // Thirty pupils may have written several megabytes.
     let archive = tokio::task::spawn_blocking(move || export::archive(&state, &code, now)).await;
     let archive = archive.map_err(std::io::Error::other).flatten();
     let archive = archive.map_err(|error| {

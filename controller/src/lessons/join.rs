@@ -53,7 +53,7 @@ async fn join(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    // Browsers send it with every POST, programs do not.
+    // Browsers send this header with every POST, but programs do not.
     if headers.contains_key(header::ORIGIN) && !is_same_origin(&headers) {
         return Err(AuthError::CrossOrigin.for_request(&headers).into());
     }
@@ -95,7 +95,7 @@ async fn join(
     };
     let is_user = state.users().contains_key(&namespace);
     drop(state);
-    // A password that they are given at this moment ends the session, or keeps it from beginning.
+    // If the pupil is given a password at this moment, that either ends the session or prevents it from opening.
     let _no_change = match is_user {
         true => Some(auth.changing.lock().await),
         false => None,

@@ -13,13 +13,13 @@ use cluster::{State, lessons::Pupil};
 /// Longest first name, in characters.
 const MAX_NAME: usize = 30;
 
-/// Longest part of an address that is made of a name, so that a number still fits behind it.
+/// The maximum length of a name in an address, leaving room for a number after it.
 const MAX_ADDRESS: usize = 40;
 
 /// The number of colours.
 const COLOURS: u8 = 12;
 
-/// From one pupil's colour to the next one's: neighbours look alike.
+/// The step between consecutive pupils' colours, because adjacent colours look alike.
 const STEP: u8 = 5;
 
 /// Names that would be misleading in lists and addresses.
@@ -34,11 +34,11 @@ pub(super) enum Seat {
     Taken { namespace: String, pupil: Pupil },
 }
 
-/// The joins that are under way, by namespace. Clones share them.
+/// The joins that are in progress, by namespace. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Joins(Arc<Mutex<BTreeMap<String, Pupil>>>);
 
-/// A namespace that is kept for a pupil until their join is in the state.
+/// A namespace that is reserved for a pupil until their join is in the state.
 #[derive(Debug)]
 pub(super) struct Kept {
     joins: Joins,
@@ -50,7 +50,8 @@ impl Joins {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The seat of the pupil `name` in the lesson `code`; a new one is kept until the second value is dropped.
+    /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the second value is
+    /// dropped.
     pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Kept>) {
         let mut under_way = self.under_way();
         let seat = seat(state, &under_way, code, name);
@@ -77,7 +78,7 @@ impl Drop for Kept {
 fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &str) -> Seat {
     let joining = under_way.iter().filter(|(_, pupil)| pupil.lesson == code);
     let joining = joining.map(|(namespace, pupil)| (namespace.as_str(), pupil));
-    // For a moment one may be in both.
+    // A pupil may briefly be in both.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
     let is_it = |pupil: &Pupil| pupil.name.to_lowercase() == name.to_lowercase();
     if let Some((namespace, pupil)) = pupils.iter().find(|(_, pupil)| is_it(pupil)) {
@@ -115,7 +116,7 @@ pub(super) fn read_name(typed: &str) -> Result<String, Message> {
     let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
     let words: Vec<&str> = seen.split_whitespace().collect();
     let name = words.join(" ");
-    // These only change or join others.
+    // These characters only modify or join others.
     if name
         .chars()
         .all(|letter| matches!(letter, '\u{200d}' | '\u{fe0e}' | '\u{fe0f}'))
@@ -139,14 +140,14 @@ fn is_invisible(letter: char) -> bool {
             | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}')
 }
 
-/// A name as a part of addresses: `Zoë B.` is `zoe-b`. One without any letter that addresses have is `pupil`.
+/// Converts a name for use in addresses, so `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes `pupil`.
 fn in_address(name: &str) -> String {
     let mut address = String::new();
     for letter in name.to_lowercase().chars() {
         match plain(letter) {
             Some(letters) => address.push_str(letters),
             None if letter.is_ascii_alphanumeric() => address.push(letter),
-            // Marks above and below the letter before.
+            // Combining diacritical marks.
             None if matches!(letter, '\u{300}'..='\u{36f}' | '\'' | '\u{2019}') => {}
             None if address.is_empty() || address.ends_with('-') => {}
             None => address.push('-'),
@@ -159,7 +160,7 @@ fn in_address(name: &str) -> String {
     }
 }
 
-/// A Latin letter without its marks.
+/// Returns a Latin letter without its diacritics.
 fn plain(letter: char) -> Option<&'static str> {
     Some(match letter {
         'à'..='å' | 'ā' | 'ă' | 'ą' => "a",
@@ -277,7 +278,7 @@ mod tests {
         assert!(
             matches!(other, Seat::Free { namespace, pupil } if namespace == "ada-2" && pupil.colour == STEP)
         );
-        // The first one did not get in.
+        // The first pupil's join failed.
         drop(kept);
         assert!(matches!(joins.seat(&state, CODE, "ada").0, Seat::Free { .. }));
     }

@@ -68,7 +68,7 @@ pub(crate) async fn run(
         }
         match complete_setup(bramble, vault, setup).await {
             Ok(()) => {}
-            // There is no majority at the moment, or another controller leads by now.
+            // There is no majority at the moment, or another controller has become the leader.
             Err(ControllerError::Found(_)) => {
                 sleep(AGAIN).await;
                 continue;
@@ -82,7 +82,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Creates whatever is missing. The order matters: sealing needs the key.
+/// Creates whatever is missing. The order matters: encryption needs the key.
 async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> Result<(), ControllerError> {
     if let Some(founding) = setup.founding
         && !bramble.state().is_founded()

@@ -62,7 +62,7 @@ pub(crate) async fn decide(
     }
 }
 
-/// The facts in a join request, with the address at which the node can be reached from here.
+/// Returns the node's details from a join request, with the address at which the node can be reached from here.
 fn facts_of(bramble: &Bramble, request: &JoinRequest) -> NodeFacts {
     let mut facts = request.facts.clone();
     facts.name = bramble.state().name_for(request.node, &facts.name);
@@ -101,7 +101,7 @@ fn grant(
     })
 }
 
-/// An address that is valid for other nodes: without the interface number, which has a meaning on this machine only.
+/// Returns an address that other nodes can use, without the interface number, which is only meaningful on this machine.
 fn without_scope_id(mut address: SocketAddr) -> SocketAddr {
     if let SocketAddr::V6(v6) = &mut address {
         v6.set_scope_id(0);

@@ -22,7 +22,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// How long a board identifies itself by default.
+/// How long a node blinks its light by default.
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {

@@ -87,7 +87,7 @@ async fn replace(
 pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> Result<(), ApiError> {
     let old = {
         let state = bramble.state();
-        // People are asked as soon as they see that the old one is silent.
+        // Users are prompted as soon as they see that the old node is silent.
         let seen = state.as_seen(&bramble.silent(&state), true);
         let node = seen.node(id).ok_or_else(|| {
             ApiError::not_found(message!("nodes.unknown", "node not found in this bramble"))
@@ -100,7 +100,7 @@ pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> R
             "there is nothing to replace: no unreachable node in this bramble has the same board"
         )));
     };
-    // It may have been silent for a moment only.
+    // It may have been silent only briefly.
     let phase = NodePhase::Down;
     let marked = Action::Node(NodeAction::MarkNode { id: old, phase });
     bramble.propose_and_log(marked).await;

@@ -71,12 +71,12 @@ async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Pr
     let (next, learns) = {
         let (state, now) = (bramble.state(), bramble.clock.now());
         lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
-        // Keeping up with the log is no progress for a learner that only lacks the key.
+        // For a learner that only lacks the key, keeping up with the log does not count as progress.
         for id in progress.look(&lagging, now).difference(&members.caught_up) {
             patience.note_progress(*id, now);
         }
-        // A voter may lead next, and needs the key of all secrets for it. The only node that has it may be unplugged
-        // at any time.
+        // A voter may become the next leader, so it needs the key for secrets. The only node that has the key may be
+        // unplugged at any time.
         members.caught_up.retain(|id| state.keyring().serves(*id));
         let mut memory = bramble.memory();
         memory.note_voters(&members);

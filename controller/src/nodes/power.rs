@@ -23,10 +23,11 @@ use crate::{
     leader::Bramble,
 };
 
-/// How long an order for all nodes waits for those that a new leader has not heard yet: by then they have reported, or are down.
+/// How long an order for all nodes waits for nodes that a new leader has not heard from. After that, they have either
+/// reported or are down.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Time between two looks meanwhile.
+/// The interval between checks while waiting.
 const LOOK: Duration = Duration::from_millis(250);
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {

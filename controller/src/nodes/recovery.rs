@@ -33,20 +33,20 @@ use crate::{
     leader::Bramble,
 };
 
-/// The path at which a node that is on is asked to recover the bramble.
+/// The path for asking a running node to recover the bramble.
 pub const RECOVER_PATH: &str = "/api/v1/recover";
 
 /// How long to wait for nodes to report their epoch. A running node responds within milliseconds; one that is off delays the
 /// first election by this long.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Time until other nodes are asked.
+/// The pause before more nodes are asked.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// Most nodes that are asked at once.
+/// The maximum number of nodes that are asked at once.
 const ASKED: usize = 8;
 
-/// Longest answer that is read.
+/// The size limit for a response.
 const MAX_ANSWER_BYTES: usize = 1024;
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {
@@ -100,7 +100,7 @@ impl Recoverer {
         }
     }
 
-    /// Refuses a recovery with the reason why it is not the right thing here. Returns the latest epoch that any node knows.
+    /// Refuses a recovery, with the reason, if it is not appropriate. Returns the latest epoch that any node knows.
     async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
         let state = self.bramble.state();
         if !state.is_founded() || self.bramble.raft.is_behind() {
@@ -125,7 +125,7 @@ impl Recoverer {
         }
         let known = self.known_epoch(&others).await;
         let survey = self.bramble.raft.survey().await;
-        // Those that missed a recovery do not lead, however many they are.
+        // Controllers that missed a recovery cannot lead, however many there are.
         if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.able) {
             let names: Vec<String> = survey.able.iter().map(|id| state.node_name(*id)).collect();
             return Err(ApiError::conflict(message!(
@@ -151,7 +151,7 @@ impl Recoverer {
         let asked = asked.wait_for(Option::is_some).await;
         match asked.ok().and_then(|asked| asked.clone()) {
             Some(recovery) => recovery,
-            // The sender lives as long as this.
+            // The sender lives as long as `self`.
             None => std::future::pending().await,
         }
     }
@@ -188,8 +188,8 @@ impl Recoverer {
         }
     }
 
-    /// Nodes that may know of a recovery: all others, or, while a majority follows this controller, those that do not report to
-    /// it. Not all at once in a large bramble.
+    /// Returns the nodes that may know of a recovery. These are all other nodes or, while a majority follows this
+    /// controller, those that do not report to it. In a large bramble, only some are returned at a time.
     fn nodes_to_ask(&self) -> Vec<Peer> {
         let is_followed = self.bramble.is_followed();
         let mut nodes = self
@@ -206,7 +206,7 @@ impl Recoverer {
         theirs.unwrap_or(0).max(self.gateway.routes().revision.epoch)
     }
 
-    /// The latest epoch that any of these nodes answers with at `path`; `None` if none does in time.
+    /// Returns the latest epoch that any of these nodes reports at `path`, or `None` if none responds in time.
     async fn latest_epoch(&self, nodes: &[Peer], path: &str) -> Option<u64> {
         let asked = nodes
             .iter()

@@ -22,10 +22,11 @@ use crate::leader::{Bramble, Noticed};
 /// The interval between checks.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Silence of the leader after which the other nodes are asked: before a standstill is noticed, and after most elections.
+/// How long the leader must be silent before the other nodes are probed. This is longer than most elections, but
+/// shorter than it takes to detect a standstill.
 const ASK_AFTER: Duration = Duration::from_secs(2);
 
-/// Time between the last answer and the next question. With the time that an answer may take, less than [`UNHEARD`].
+/// The pause between a response and the next probe. Together with the probe's time limit, it is less than [`UNHEARD`].
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Returns whether this controller knows of a working leader.

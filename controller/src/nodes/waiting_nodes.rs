@@ -17,7 +17,7 @@ use transport::join::JoinRequest;
 
 use crate::http::ApiError;
 
-/// How long a node that was refused for now is listed after its last join request.
+/// How long a temporarily refused node stays listed after its last join request.
 const SHOWN: Duration = Duration::from_secs(60);
 
 /// Maximum number of nodes on the list; the connections of waiting nodes are limited separately.
@@ -32,7 +32,7 @@ struct Waiting {
     since: Instant,
     join_requested: Instant,
     removed: bool,
-    /// Until when it identifies itself.
+    /// When it stops blinking its light.
     identify_until: Option<Instant>,
 }
 
@@ -75,7 +75,7 @@ impl WaitingNodes {
         nodes.insert(request.node, waiting);
     }
 
-    /// Until when a waiting node identifies itself; `None` if it does not.
+    /// Returns when a waiting node stops blinking its light, or `None` if it is not blinking.
     pub(super) fn identify_until(&self, node: NodeId) -> Option<Instant> {
         let nodes = self.lock();
         let until = nodes.get(&node)?.identify_until;

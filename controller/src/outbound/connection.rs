@@ -30,7 +30,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// The certificates to trust.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Trust {
-    /// Those of the authorities that this system knows.
+    /// The system's certificate authorities.
     System,
     /// The certificates in this text (PEM), and those that they signed.
     Only(Vec<u8>),
@@ -80,7 +80,7 @@ pub(crate) fn in_words(error: &io::Error) -> Message {
         );
     }
     match refused_certificate(error) {
-        // Those that people make for themselves are often unusual in other ways, too.
+        // Home-made certificates are often unusual in other ways too.
         Some(CertificateError::UnknownIssuer | CertificateError::Other(_)) => {
             message!(
                 "outbound.certificate-untrusted",

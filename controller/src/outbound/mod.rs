@@ -18,7 +18,7 @@ use tokio::net::ToSocketAddrs;
 
 use crate::outbound::connection::{Trust, connect_at, in_words};
 
-/// Longest answer that is read: manifests and image configurations have some kilobytes.
+/// The size limit for a response. Manifests and image configurations are only a few kilobytes.
 const MAX_BYTES: usize = 4 << 20;
 
 /// The response.
@@ -140,7 +140,7 @@ async fn send(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(unreachable)?;
-    // Ends with the request.
+    // The task ends when the request does.
     tokio::spawn(connection);
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let mut request = Request::builder()
@@ -154,8 +154,8 @@ async fn send(
     sender.send_request(request).await.map_err(unreachable)
 }
 
-/// The pause that a response requests: its `Retry-After`, in seconds or as a time. A time is compared with the
-/// sender's own clock: a Pi may have none.
+/// Returns the pause requested by a response's `Retry-After`, given in seconds or as a date. A date is compared with
+/// the sender's own clock, because a Pi may not know the time.
 pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name)?.to_str().ok();
     let after = text(header::RETRY_AFTER)?;

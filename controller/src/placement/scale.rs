@@ -59,7 +59,7 @@ async fn scale(
     Ok((StatusCode::ACCEPTED, PlainText(words.unwrap_or_default())))
 }
 
-/// The message if a label keeps `function` at another number of replicas than requested.
+/// The message if a label keeps `function` at a different number of replicas than was requested.
 fn held(function: &Function, asked: u32) -> Option<Message> {
     let (spec, wanted) = (&function.spec, function.wanted);
     let (label, bound) = match asked.cmp(&wanted) {

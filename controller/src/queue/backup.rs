@@ -11,7 +11,7 @@ use super::{
     requests::{from_file, to_file},
 };
 
-/// A call, and where its request is.
+/// A call and the location of its request.
 pub(crate) type Place = (QueuedCall, String, usize);
 
 /// All queued calls, the oldest first.
@@ -24,7 +24,7 @@ pub(crate) fn places(state: &State) -> Vec<Place> {
 }
 
 impl Queue {
-    /// The request at this place, as one is stored; `None` if the call is done.
+    /// Returns the request at this location in its stored format, or `None` if the call is done.
     pub(crate) async fn stored_request(&self, file: &str, place: usize) -> Option<Vec<u8>> {
         let request = self.queued_request(file, place).await?;
         Some(to_file(once(&request)))

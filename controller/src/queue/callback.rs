@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::{CALLER, Queue, egress, requests::StoredRequest};
 use crate::outbound::{FetchError, open, open_at, origin};
 
-/// The header of a call with the address for its result.
+/// The request header with the URL for the call's result.
 pub(super) const URL: HeaderName = HeaderName::from_static("x-callback-url");
 
 const START_TIME: HeaderName = HeaderName::from_static("x-start-time");
@@ -19,7 +19,7 @@ const START_TIME: HeaderName = HeaderName::from_static("x-start-time");
 /// How long the receiver may take.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The limit of DNS. The host ends up in the state if the call is given up.
+/// The DNS limit. The host is stored in the state if the call fails permanently.
 const MAX_HOST_BYTES: usize = 255;
 
 /// Pauses between attempts.
@@ -62,10 +62,10 @@ pub(super) fn is_gateway(url: &Uri) -> bool {
     url.host().is_some_and(|host| GATEWAY.contains(&host))
 }
 
-/// Reads an address for results.
+/// Parses a callback URL.
 ///
 /// # Errors
-/// A sentence, if it is not one.
+/// A message if the URL is invalid.
 pub(super) fn read_url(text: &HeaderValue) -> Result<Uri, Message> {
     let url = text
         .to_str()
@@ -92,7 +92,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// That of a call with these headers.
+    /// Returns the context of a call with these headers.
     pub(super) fn of(call: &HeaderMap, call_id: &str) -> Self {
         let content_type = call.get(header::CONTENT_TYPE).cloned();
         Self {
@@ -103,7 +103,7 @@ impl Context {
     }
 }
 
-/// The headers of a result: those of the function's answer, and those that OpenFaaS adds.
+/// Returns a result's headers, which are those of the function's response and those that OpenFaaS adds.
 pub(super) fn headers(
     answer: HeaderMap,
     status: StatusCode,
@@ -220,7 +220,7 @@ impl Queue {
         })
     }
 
-    /// Queues a call of another function: whatever it does, the first one is not made again for it.
+    /// Queues a call to another function. The first call is not repeated, whatever the outcome of this one.
     async fn deliver_inside(&self, result: CallResult) -> Result<StatusCode, Message> {
         let CallResult {
             url,

@@ -26,7 +26,7 @@ use crate::{
     leader::{Bramble, delete_calls},
 };
 
-/// Most calls in one answer.
+/// The maximum number of calls in one response.
 const SHOWN: usize = 1000;
 
 /// The headers whose values every user may see. Any other header can carry a credential.
@@ -167,7 +167,7 @@ async fn show(
 
 /// A credential can be anywhere in a request, so only users who may change the function see all of it.
 fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
-    // These may be the caller's sign-in for the bramble itself.
+    // These may hold the caller's credentials for the bramble itself.
     let is_sign_in = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
     let headers = request.headers.iter().filter(|(name, _)| !is_sign_in(name));
     let headers = headers.map(

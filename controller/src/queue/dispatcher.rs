@@ -24,26 +24,28 @@ use super::{
 };
 use crate::outbound::retry_after;
 
-/// How long a function may take until its answer begins, if its own time limit is not longer: queued calls are for what takes long.
+/// How long a function may take to start its response, unless its own time limit is longer. Queued calls are meant for
+/// slow work.
 const LIMIT: Duration = Duration::from_secs(3600);
 
-/// Pause after the state could not be changed, or no majority of the controllers answers.
+/// The pause after a failed state change, or when no majority of the controllers responds.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Marks answers of the gateway.
+/// Marks responses that the gateway generated.
 const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 
-/// Something that has ended.
+/// A task that has finished.
 enum Ended {
-    /// A call; with its result, if that is wanted somewhere.
+    /// A call, with its result if there is a callback for it.
     Call(u64, Answer, Option<Box<CallResult>>),
     /// The delivery of a result.
     Callback(u64, Option<CallbackSlot>, Result<(), Message>),
-    /// The change of the state, and whether it was made.
+    /// A state change, and whether it succeeded.
     Settled(Settled, bool),
 }
 
-/// Makes calls while this controller leads. After `stop`, it starts no more, and returns once those under way are settled.
+/// Makes calls while this controller is the leader. After `stop`, it starts no more, and returns once those in progress
+/// are settled.
 pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     let mut state = queue.bramble.raft.watch();
     let mut leadership = queue.bramble.raft.leadership();
@@ -142,7 +144,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     }
 }
 
-/// Notes in the state how calls ended.
+/// Records the outcomes of calls in the state.
 async fn settle(queue: &Queue, settled: Settled) -> Ended {
     let action = settled.action(&queue.bramble.state());
     let is_made = queue.bramble.propose(action).await.is_ok();
@@ -196,7 +198,7 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
             let read = timeout(LIMIT, queue.read_result(&call.function, body)).await;
             let (answer, status, body) = match read {
                 Ok(Ok(body)) => (answer, parts.status, body),
-                // Another run would not make it shorter.
+                // A retry would not make it shorter.
                 Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
                     (function_status(status), status, Bytes::new())
@@ -237,7 +239,7 @@ fn function_status(status: StatusCode) -> Answer {
     }
 }
 
-/// An answer that broke off.
+/// Returns the outcome for an interrupted response.
 const fn broken(answer: Answer) -> Answer {
     Answer {
         status: 502,

@@ -27,16 +27,16 @@ use super::{
 };
 use crate::http::NodeRequest;
 
-/// Longest file: what is gathered, the last request, and their headers.
+/// The maximum file size, which allows for a full batch, one more request, and their headers.
 const MAX_BYTES: usize = 16 << 20;
 
 /// How long another controller may take to store or send a file.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// How many files are kept decoded: calls of one file mostly run one after the other.
+/// The number of decoded files to cache. Calls from the same file usually run consecutively.
 const DECODED: usize = 4;
 
-/// Files that were read last, with their requests.
+/// The most recently read files, with their requests.
 type Decoded = VecDeque<(String, Arc<Vec<StoredRequest>>)>;
 
 /// The folder of the files.
@@ -44,7 +44,7 @@ type Decoded = VecDeque<(String, Arc<Vec<StoredRequest>>)>;
 pub(super) struct Files {
     dir: PathBuf,
     decoded: Arc<Mutex<Decoded>>,
-    /// Whether any was written since the last look.
+    /// Whether a file was written since the last check.
     written: Arc<AtomicBool>,
 }
 
@@ -57,7 +57,7 @@ impl Files {
         }
     }
 
-    /// Stores a file; it is on the card when this returns.
+    /// Stores a file, which is durable when this returns.
     pub(super) async fn write(&self, name: String, bytes: Bytes) -> io::Result<()> {
         let path = self.path(&name)?;
         let dir = self.dir.clone();
@@ -69,7 +69,7 @@ impl Files {
         spawn_blocking(write).await.map_err(io::Error::other)?
     }
 
-    /// Whether any was written since the last call, or the start.
+    /// Returns whether a file was written since the last call, or since startup.
     pub(super) fn were_written(&self) -> bool {
         self.written.swap(false, Relaxed)
     }
@@ -80,7 +80,7 @@ impl Files {
         read.map_err(io::Error::other)?.map(Bytes::from)
     }
 
-    /// Deletes files; missing ones are no error.
+    /// Deletes files, ignoring any that do not exist.
     pub(super) async fn remove(&self, names: Vec<String>) {
         let paths: Vec<_> = names.iter().filter_map(|name| self.path(name).ok()).collect();
         _ = spawn_blocking(move || paths.iter().for_each(|path| _ = fs::remove_file(path))).await;
@@ -105,7 +105,7 @@ impl Files {
     }
 }
 
-/// Names are random numbers, in hexadecimal; a write that was interrupted leaves one with a dot in front.
+/// Names are random hexadecimal numbers. An interrupted write leaves a name with a leading dot.
 fn is_name(name: &str) -> bool {
     let name = name.strip_prefix('.').unwrap_or(name);
     name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -134,7 +134,8 @@ impl Queue {
         requests.get(place).cloned()
     }
 
-    /// The requests in this controller's copy of a file. A damaged copy is removed: the keeper gets another one.
+    /// The requests in this controller's copy of a file. A damaged copy is removed, so that the keeper fetches a new
+    /// one.
     async fn own_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(

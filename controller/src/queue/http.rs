@@ -48,10 +48,10 @@ pub(super) fn routes() -> Vec<Route<Queue>> {
     ]
 }
 
-/// The function, and the path of its invocation, for the part of a path behind `/async-function/`.
+/// Returns the function and its invocation path, given the part of a path after `/async-function/`.
 ///
 /// # Errors
-/// A sentence, if no function can have this name.
+/// A message if the function name is invalid.
 pub(super) fn target(rest: &str) -> Result<(FunctionName, String), Message> {
     let path = format!("/function/{rest}");
     let name = name_in(&path);

@@ -90,15 +90,15 @@ impl ToMessage for QueueError {
 struct Arrival {
     call: QueuedCall,
     request: StoredRequest,
-    /// Since when the call is due, if its function runs by a schedule.
+    /// When the call became due, if it is a scheduled run.
     fired: Option<Timestamp>,
     accepted: oneshot::Sender<Result<(), QueueError>>,
-    /// Calls from a backup are exempt from the shares: a backup must open without loss.
+    /// Calls from a backup are exempt from the shares, because a backup must be restored in full.
     is_restored: bool,
     _room: Permit,
 }
 
-/// Takes calls in. Clones share it.
+/// Accepts calls into the queue. Clones share everything.
 #[derive(Clone, Debug)]
 pub(super) struct Intake {
     /// Bounded by `room`.
@@ -168,7 +168,7 @@ impl Queue {
             is_restored,
             _room: room.ok_or(QueueError::Busy)?,
         };
-        // The other ends are lost when this controller stops.
+        // The other ends of the channels are dropped when this controller stops.
         intake.sender.send(arrival).map_err(|_| QueueError::NotStored)?;
         outcome.await.unwrap_or(Err(QueueError::NotStored))
     }
@@ -198,7 +198,7 @@ impl Queue {
         batches.into_values().collect()
     }
 
-    /// Stores a batch, and answers its callers.
+    /// Stores a batch, and responds to its callers.
     async fn accept(&self, arrivals: Vec<Arrival>) {
         let outcome = self.store(&arrivals).await;
         for arrival in arrivals {

@@ -10,13 +10,14 @@ use tokio::time::{Instant, sleep};
 
 use super::Queue;
 
-/// Time between two looks: a file may come a moment after the state, and go a moment after its calls.
+/// The interval between checks. A file may arrive shortly after the state lists it, and be deleted shortly after its
+/// calls are done.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// How long a file may be there before its calls are in the state.
+/// How long a file may exist before its calls are in the state.
 const EARLY: Duration = Duration::from_secs(60);
 
-/// Keeps the files complete and few.
+/// Fetches missing files and deletes obsolete ones.
 pub(super) async fn run(queue: &Queue) {
     let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
     let mut was_empty = true;
@@ -32,7 +33,7 @@ pub(super) async fn run(queue: &Queue) {
             state.queue().files().map(str::to_owned).collect()
         };
         let files = &queue.files;
-        // The card is not looked at while nothing is or was queued.
+        // Avoid accessing the card if nothing is or was queued.
         if files.were_written() || !was_empty || !needed.is_empty() {
             let there = files.list().await;
             was_empty = there.is_empty();

@@ -52,7 +52,7 @@ pub use egress::{CALLER, UNKNOWN_CALLER};
 /// Path prefix of requests between controllers for the files; the file's name follows.
 const FILES_PREFIX: &str = "/v1/queue/";
 
-/// How long calls and messages that are under way may delay a planned stop.
+/// How long calls and messages in progress may delay a planned stop.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
 /// The call queue of one controller. Clones share everything.

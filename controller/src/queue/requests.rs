@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, de::Error as _};
 /// The request of a queued call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StoredRequest {
-    /// `/function/{name}` with everything behind it.
+    /// `/function/{name}` and everything after it.
     pub(crate) path: String,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -62,8 +62,8 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
     file.push(b'\n');
     requests.for_each(|request| file.extend_from_slice(&request.body));
     let sum = crc32fast::hash(&file).to_le_bytes();
-    // With the line break it is longer than what one flipped bit adds to the length of a body: else the file would pass for one of
-    // an earlier version, without a checksum.
+    // With the line break, the checksum is longer than anything that one flipped bit can add to a body's length.
+    // Otherwise a damaged file could be mistaken for one from an earlier version, which has no checksum.
     file.push(b'\n');
     file.extend_from_slice(&sum);
     file
@@ -81,7 +81,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
         .iter()
         .fold(at, |end, entry| end.saturating_add(entry.bytes));
     let is_whole = match file.split_at_checked(end) {
-        // Of an earlier version.
+        // The file is from an earlier version.
         Some((_, [])) => true,
         Some((content, [b'\n', sum @ ..])) => crc32fast::hash(content).to_le_bytes() == *sum,
         _ => false,

@@ -76,7 +76,7 @@ async fn read(
         if length > MAX_BYTES {
             return Err(ResultError::TooLong);
         }
-        // One permit for the longest result: readers that each held a part could wait for each other for ever.
+        // Take one permit for the maximum size, because readers that each held a part could deadlock.
         while length > SMALL_BYTES && permit.is_none() {
             permit = memory.take(namespace, MAX_BYTES, share);
             if permit.is_none() {

@@ -33,10 +33,10 @@ use crate::{
 /// The header in which the node that received a request reports its HTTPS port.
 pub const HTTPS_PORT: HeaderName = HeaderName::from_static("x-bramble-https-port");
 
-/// Purpose bound to the sealed key of the authority.
+/// The purpose bound to the certificate authority's encrypted key.
 const AUTHORITY_PURPOSE: &str = "the authority for HTTPS";
 
-/// Purpose bound to the sealed key of a given certificate.
+/// The purpose bound to an uploaded certificate's encrypted key.
 pub(crate) const GIVEN_PURPOSE: &str = "the given certificate for HTTPS";
 
 pub(super) fn routes() -> Vec<Route<Settings>> {
@@ -64,7 +64,7 @@ pub(super) fn routes() -> Vec<Route<Settings>> {
     ]
 }
 
-/// The certificate with its key sealed for `purpose`.
+/// Returns the certificate with its key encrypted for `purpose`.
 pub(crate) fn seal_chain(
     vault: &Vault,
     state: &cluster::State,
@@ -77,7 +77,7 @@ pub(crate) fn seal_chain(
     })
 }
 
-/// The certificate with its key in the clear.
+/// Returns the certificate with its key decrypted.
 pub(crate) fn open_chain(
     vault: &Vault,
     state: &cluster::State,
@@ -184,7 +184,7 @@ async fn change(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let HttpsOnly { only } = read_json(&body)?;
-    // The node that took the request has checked this header.
+    // The node that received the request has validated this header.
     if only
         && headers
             .get("x-forwarded-proto")

@@ -47,7 +47,7 @@ async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// A name as one line; `None` where nothing is left of it.
+/// Normalises a name to one line, or returns `None` if nothing is left.
 fn tidy_name(typed: &str) -> Result<Option<String>, ApiError> {
     let words = typed.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let name = words

@@ -37,13 +37,13 @@ use crate::{
     outbound::{FetchError, open},
 };
 
-/// How often an address may lead to another one.
+/// The maximum number of redirects.
 const MAX_REDIRECTS: usize = 5;
 
-/// How long an address may take to begin with its answer.
+/// How long a server may take to start its response.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The answer to a request that began an update.
+/// The response to a request that started an update.
 type Started = Result<(StatusCode, Json<v1::StartedUpdate>), V1Error>;
 
 pub(super) fn routes() -> Vec<Route<Updates>> {
@@ -95,7 +95,7 @@ async fn show(
     let (state, members) = (bramble.state(), bramble.raft.members());
     let memory = bramble.memory();
     let mut updates = updates::view(&state, &memory.reports, &members, bramble.clock.now());
-    // There may be a token in it.
+    // The URL may contain a token.
     if allows(&state, &user, ChangeNodes, None).is_err() {
         updates.address = None;
     }
@@ -199,7 +199,7 @@ fn url(address: &str) -> Result<Uri, ApiError> {
     })
 }
 
-/// The answer of `address`, or of where it leads.
+/// Requests `address`, following redirects.
 async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
     for _ in 0..MAX_REDIRECTS {
         let uri = url(&address)?;

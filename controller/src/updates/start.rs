@@ -21,14 +21,14 @@ use crate::{
     leader::{Bramble, ask_node, upload},
 };
 
-/// More than what an update file's version takes at its beginning.
+/// Enough of the start of an update file to contain its version.
 const HEAD_BYTES: usize = 4096;
 
 /// The length of a tar header.
 const TAR_HEADER_BYTES: usize = 512;
 
-/// Begins to bring the version in an update file to all nodes. One that is no newer than what runs is refused as soon as
-/// the file has begun.
+/// Starts updating all nodes to the version in an update file. A version that is not newer than the running one is
+/// refused as soon as the start of the file arrives.
 pub(super) async fn start_update(
     bramble: &Bramble,
     bulk: &Client,
@@ -79,7 +79,7 @@ fn check_update(bramble: &Bramble, version: Version) -> Result<(), ApiError> {
 /// Returns the unverified version at the start of an update file.
 fn version_in(head: &[u8]) -> Option<Version> {
     let mut text = Vec::new();
-    // It ends within the archive, which is an error.
+    // The data ends in the middle of the archive, which causes an error.
     _ = GzDecoder::new(head)
         .take(TAR_HEADER_BYTES as u64 * 2)
         .read_to_end(&mut text);

@@ -15,7 +15,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// Default number of events in an answer.
+/// Default number of events in a response.
 const EVENTS_SHOWN: usize = 50;
 
 /// The query of `/api/v1/activity`.

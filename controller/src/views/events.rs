@@ -30,13 +30,13 @@ use crate::{
     leader::{Bramble, Clock},
 };
 
-/// Pages take a stream that is silent for longer than two of these for one whose Pi has lost its power.
+/// If a stream is silent for more than two of these intervals, the page assumes that its Pi has lost power.
 const PING_EVERY: Duration = Duration::from_millis(1500);
 
-/// Time between two looks whether another controller leads.
+/// The interval between checks for a new leader.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// A leader is heard several times in this time.
+/// A leader is heard several times within this period.
 const JUST_NOW: Duration = Duration::from_millis(500);
 
 pub(super) fn routes() -> Vec<Route<Views>> {
@@ -104,7 +104,7 @@ async fn show_to_guest(
     })
 }
 
-/// The stream of a user, until the session ends.
+/// Returns a user's stream, which lasts until the session ends.
 fn for_user(
     bramble: &Bramble,
     auth: &Auth,
@@ -153,7 +153,8 @@ fn follow(
     Ok(response)
 }
 
-/// Returns when another controller leads, which knows more: the page asks again, and is passed on to it.
+/// Returns once another controller is the leader and so has better data. The page then reconnects and is forwarded to
+/// it.
 async fn until_led_elsewhere(bramble: &Bramble) {
     loop {
         sleep(LOOK).await;
@@ -164,7 +165,7 @@ async fn until_led_elsewhere(bramble: &Bramble) {
     }
 }
 
-/// The next news for one open page; `None` when this controller stops.
+/// Returns the next update for one open page, or `None` when this controller stops.
 async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
     let Listener {
         kinds,
@@ -187,7 +188,7 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
             }
             (changed, place, _) = select_all(changes) => changed.ok().map(|()| place)?,
         };
-        // To the end of the line: a slow page gets every kind in turn.
+        // Move it to the back of the queue, so that a slow page gets every kind in turn.
         kinds.rotate_left(place + 1);
         let (kind, shown) = kinds.last_mut()?;
         // Nothing to send yet: it is being rendered.

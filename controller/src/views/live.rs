@@ -28,13 +28,13 @@ use crate::{
     nodes::WaitingNodes,
 };
 
-/// Shortest time between two renderings: people cannot follow more than two a second.
+/// The minimum time between renderings. People cannot follow more than two per second.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often in a pause it is looked for nodes that fell silent, which ends it.
+/// How many times during a pause to check for nodes that fell silent, which ends the pause early.
 const LOOKS: u32 = 5;
 
-/// Nodes are rendered at this interval even if the state did not change: their load and memory did.
+/// Nodes are rendered at this interval even if the state has not changed, because their load and memory use have.
 const VITALS_EVERY: Duration = Duration::from_secs(2);
 
 /// Number of events on pages.
@@ -43,7 +43,7 @@ const EVENTS_SHOWN: usize = 50;
 /// Maximum number of open pages: a class with two tabs each.
 const MAX_LISTENERS: usize = 128;
 
-/// How many of them may have come by the projector's read-only link: those never keep users out.
+/// How many of those may use the projector's read-only link, so that guests never lock users out.
 const MAX_GUESTS: usize = 64;
 
 /// An empty list, as JSON.
@@ -69,7 +69,7 @@ struct Inner {
     scene: watch::Sender<Shown>,
     waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
-    /// Apart from the tries of other codes: pages whose link was withdrawn must not keep a class from joining.
+    /// Separate from the limiter for other codes, so that pages with a revoked link cannot stop a class from joining.
     guest_tries: CodeRateLimiter,
     listeners: AtomicUsize,
     rendering: AtomicBool,
@@ -78,9 +78,9 @@ struct Inner {
 /// The kind of page that is listening.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Page {
-    /// One with the portal's menu.
+    /// A page with the portal's menu.
     Portal,
-    /// The projector of a user.
+    /// The projector, opened by a signed-in user.
     Projector,
     /// The projector, opened with its read-only link.
     Guest,
@@ -93,7 +93,7 @@ pub(crate) struct Listener {
     pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
     /// The standstill. Its value is always sent first, even if there is no standstill.
     pub(crate) standstill: watch::Receiver<Option<Noticed>>,
-    /// Cancelled when this controller ends.
+    /// Cancelled when this controller stops.
     pub(crate) closing: CancellationToken,
     _guest: Option<OwnedSemaphorePermit>,
     inner: Arc<Inner>,
@@ -171,7 +171,7 @@ impl Live {
         Some(listener)
     }
 
-    /// Limits tries of the code of the projector's read-only link.
+    /// Returns the rate limiter for the code of the projector's read-only link.
     pub(crate) fn guest_tries(&self) -> &CodeRateLimiter {
         &self.inner.guest_tries
     }
@@ -193,7 +193,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 shown.send_replace(Some(EMPTY_LIST.into()));
             }
             inner.rendering.store(false, Ordering::Release);
-            // A listener may have come between the check and the store.
+            // A listener may have arrived between the check and the store.
             let deserted =
                 inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled();
             if deserted || inner.rendering.swap(true, Ordering::AcqRel) {
@@ -205,7 +205,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
         let (seen, now) = {
             let latest = state.borrow_and_update().clone();
             let is_led = !inner.bramble.standstill.is_on();
-            // Sooner than it is decided: a board that fell silent looks so at once.
+            // Show a silent node as down immediately, before the leader has decided that it is.
             let silent = inner.bramble.silent(&latest);
             let seen = latest.as_seen(&silent, is_led);
             (seen, Some((latest.revision(), silent, is_led)))

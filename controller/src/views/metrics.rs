@@ -23,7 +23,7 @@ use crate::{
     queue::Queue,
 };
 
-/// The port on which every node answers Prometheus.
+/// The port on which every node serves Prometheus metrics.
 pub const PORT: u16 = 8082;
 
 pub(super) fn routes() -> Vec<Route<Views>> {
@@ -33,7 +33,7 @@ pub(super) fn routes() -> Vec<Route<Views>> {
     )]
 }
 
-/// Adds functions, nodes and queue, if this controller leads: so each is counted once.
+/// Writes the metrics of functions, nodes and the queue. Only the leader does so, to avoid counting anything twice.
 pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics) {
     if !bramble.is_followed() {
         return;
@@ -111,7 +111,7 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
     out.sample(name, &[], bramble.raft.leadership().borrow().term);
 }
 
-/// Adds what replicas use, by the names that Kubernetes gives these metrics, and what functions have used.
+/// Writes the replicas' resource usage under the Kubernetes metric names, and the functions' total usage.
 fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics) {
     let mut of_replicas = |name: &str, kind: &str, help: &str, value: &dyn Fn(ReplicaUsage) -> f64| {
         out.begin(name, kind, help);

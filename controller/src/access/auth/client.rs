@@ -2,10 +2,10 @@
 
 use http::{HeaderMap, header};
 
-/// Longest name of a program that is no known browser, in characters.
+/// The maximum length of the name of a program that is not a known browser, in characters.
 const MAX_NAME: usize = 40;
 
-/// Browsers by what they put into `User-Agent`. Most name others as well, so the order counts.
+/// Browsers and their `User-Agent` markers. Most also mention other browsers, so the order matters.
 const BROWSERS: [(&str, &str); 8] = [
     ("Edg", "Edge"),
     ("OPR/", "Opera"),
@@ -17,7 +17,7 @@ const BROWSERS: [(&str, &str); 8] = [
     ("Safari/", "Safari"),
 ];
 
-/// Systems, in the same way.
+/// Operating systems and their `User-Agent` markers.
 const SYSTEMS: [(&str, &str); 7] = [
     ("Android", "Android"),
     ("iPhone", "iPhone"),
@@ -28,7 +28,8 @@ const SYSTEMS: [(&str, &str); 7] = [
     ("Linux", "Linux"),
 ];
 
-/// The name of the program that sent these headers: `Firefox on Android`; empty if it names itself nowhere.
+/// Returns the name of the program that sent these headers, such as `Firefox on Android`. It is empty if the program
+/// does not identify itself.
 pub(super) fn name(headers: &HeaderMap) -> String {
     let agent = headers
         .get(header::USER_AGENT)

@@ -61,7 +61,7 @@ impl Credentials {
     }
 }
 
-/// The cookies of a request that are text. Functions set cookies too, with any bytes.
+/// Returns the request's cookies that are valid text. Functions also set cookies, which may contain any bytes.
 pub fn cookies(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let values = headers.get_all(header::COOKIE).iter();
     let all = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
@@ -83,8 +83,8 @@ pub(crate) fn is_same_origin(headers: &HeaderMap) -> bool {
     host.is_some() && origin == host
 }
 
-/// Whether the request comes from a browser: it must not be asked for Basic credentials, because it would remember
-/// them and send them along with every request of a function's page.
+/// Returns whether the request comes from a browser. A browser must not be asked for Basic credentials, because it
+/// would remember them and send them along with every request of a function's page.
 pub fn is_browser(headers: &HeaderMap) -> bool {
     let has = |name: &HeaderName, part: &str| {
         headers

@@ -39,7 +39,7 @@ pub use credentials::{cookies, is_browser};
 pub use remembered::PasswordError;
 pub use sessions::SessionToken;
 
-/// How soon a streaming response ends after its session did.
+/// How soon a streaming response ends after its session does.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Authenticates requests. Clones share everything.
@@ -48,8 +48,8 @@ pub struct Auth {
     bramble: Bramble,
     passwords: Arc<PasswordCheck>,
     sessions: Sessions,
-    /// Held while a user is changed, because each change writes the whole user and must not undo another one; and while a session or
-    /// a token begins, because a new password has to end those that began with the old one.
+    /// Held while a user is changed, because each change writes the whole user and must not undo another. It is also
+    /// held while a session or token is created, because a new password must revoke those created with the old one.
     pub(crate) changing: Arc<Mutex<()>>,
 }
 
@@ -63,9 +63,9 @@ pub enum AuthError {
     Token(#[from] Unusable),
     /// The session is valid, but the request was made by a page of another origin.
     CrossOrigin,
-    /// Too many passwords are being checked at this moment.
+    /// Too many password checks are in progress.
     Busy,
-    /// There is no leader at this moment.
+    /// There is currently no leader.
     NoLeader,
 }
 
@@ -90,7 +90,7 @@ impl ToMessage for AuthError {
     }
 }
 
-/// A new token, with which a program signs in.
+/// Generates a token for a program to sign in with.
 pub(crate) fn new_token() -> String {
     v1::token(&sessions::random())
 }
@@ -163,8 +163,8 @@ impl Auth {
         }
     }
 
-    /// Returns when a request with these headers would no longer be authenticated, or its user has another role: streaming
-    /// responses have to end then.
+    /// Returns once a request with these headers is no longer authenticated, or its user's role changes. Streaming
+    /// responses must then end.
     pub async fn until_signed_out(&self, headers: &HeaderMap) {
         let mut at_first = None;
         loop {
@@ -197,7 +197,7 @@ impl Auth {
         state.tokens().get(&SessionId::from_token(text)).cloned()
     }
 
-    /// The user of a token; with `user`, only if it is theirs.
+    /// Returns the token's user. If `user` is given, the token must belong to them.
     fn check_token(&self, text: &str, user: Option<&str>) -> Result<SignedIn, AuthError> {
         let token = self.token(text);
         let token = token.filter(|token| user.is_none_or(|user| user == token.user));
@@ -239,7 +239,7 @@ impl Auth {
         hash.await.map_err(|_| AuthError::Busy)
     }
 
-    /// The key that a passphrase makes with this salt; passphrases that look alike make the same.
+    /// Derives a key from a passphrase and this salt. Passphrases that look identical give the same key.
     pub(crate) async fn key(
         &self,
         passphrase: &str,
@@ -273,7 +273,7 @@ impl Auth {
     ) -> Result<SessionToken, AuthError> {
         let SignedIn { user } = self.check_password(user, password.clone()).await?;
         let _no_change = self.changing.lock().await;
-        // It may have been changed before that.
+        // The password may have changed in the meantime.
         let SignedIn { user } = self.check_password(user, password).await?;
         match self.open_session(&user, headers).await {
             Err(AuthError::NoLeader) => self.sessions.open_provisional(user).ok_or(AuthError::NoLeader),
@@ -290,13 +290,14 @@ impl Auth {
         let user = user.to_owned();
         let open = |id, client| Action::Access(AccessAction::OpenSession { id, user, client });
         let opened = self.open_session_by(headers, open).await;
-        // A refusal: the user has just been removed.
+        // A refusal means that the user has just been removed.
         opened
             .map_err(|_| AuthError::NoLeader)?
             .map_err(|_| AuthError::Invalid)
     }
 
-    /// Opens a session by the action that is made for its id, and for the name of the program that sent `headers`.
+    /// Opens a session with an action that is built from the session's id and the name of the program that sent
+    /// `headers`.
     pub(crate) async fn open_session_by(
         &self,
         headers: &HeaderMap,

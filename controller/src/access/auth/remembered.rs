@@ -14,14 +14,14 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of checks, running and waiting: each takes 19 MiB for some hundred milliseconds, one after the
-/// other.
+/// The maximum number of running and waiting checks. They run one at a time, and each takes 19 MiB for several hundred
+/// milliseconds.
 const MAX_CHECKS: usize = 8;
 
 /// Why a password could not be checked or hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {
-    /// Too many checks are under way.
+    /// Too many checks are in progress.
     #[error("too many passwords are being checked at once")]
     Busy,
     /// It cannot be hashed.
@@ -68,7 +68,7 @@ impl PasswordCheck {
         mac.finalize().into_bytes().into()
     }
 
-    /// Whether credentials with this MAC were right before.
+    /// Returns whether credentials with this MAC have already been verified.
     fn knows(&self, user: &str, mac: Option<&[u8; 32]>) -> bool {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         mac.zip(known.get(user))
@@ -99,8 +99,8 @@ impl PasswordCheck {
         Ok(hash.await.map_err(|_| password::HashError)??)
     }
 
-    /// Whether `password` is that of `user`, whose hash is `hash`; an unknown user has no hash, and the check takes
-    /// equally long.
+    /// Returns whether `password` matches the `hash` of `user`. An unknown user has no hash, but the check takes just
+    /// as long.
     ///
     /// # Errors
     /// [`PasswordError::Busy`] if too many checks are under way.
@@ -115,7 +115,7 @@ impl PasswordCheck {
             return Ok(true);
         }
         let turn = self.turn().await?;
-        // Another request with the same credentials may have had its turn.
+        // Another request with the same credentials may have been checked in the meantime.
         if self.knows(user, mac.as_ref()) {
             return Ok(true);
         }

@@ -17,7 +17,7 @@ use raft::ProposeError;
 use super::AuthError;
 use crate::{http::SESSION_COOKIE, leader::Bramble};
 
-/// Most sessions that begin here during a standstill: a class.
+/// The maximum number of sessions opened here during a standstill, which is enough for a class.
 const MAX_PROVISIONAL: usize = 64;
 
 /// 32 random bytes as text.
@@ -32,7 +32,7 @@ pub(super) fn random() -> String {
 pub struct SessionToken(String);
 
 impl SessionToken {
-    /// The header `Set-Cookie` that signs a browser in.
+    /// Returns the `Set-Cookie` header that signs a browser in.
     pub fn cookie(&self) -> String {
         format!("{SESSION_COOKIE}={}; Path=/; HttpOnly; SameSite=Strict", self.0)
     }
@@ -55,7 +55,8 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// Opens a session in the program `client` by the action that is made for its id, and closes some that have been unused for long.
+    /// Opens a session for the program `client` with an action that is built from the session's id, and closes some
+    /// long-idle sessions.
     pub(super) async fn open(
         &self,
         client: String,
@@ -67,7 +68,7 @@ impl Sessions {
             .memory()
             .sessions
             .make_room(&state, self.bramble.clock.now());
-        // Earlier versions of this program know no names of clients.
+        // Earlier versions do not support client names.
         let client = controllers_before(&state, Release::V0_6)
             .is_empty()
             .then_some(client);
@@ -105,7 +106,8 @@ impl Sessions {
     /// Returns the user of the session with this token. Only the leader can be sure that a session does not exist, but during a
     /// standstill this controller relies on its own copy.
     pub(super) fn user(&self, token: &str) -> Result<String, AuthError> {
-        // Cloned before the memory is locked: a task that waits to write the state would keep others from both.
+        // Clone the state before locking the memory. Otherwise a task waiting to write the state would block access to
+        // both.
         let state = self.bramble.state();
         let id = SessionId::from_token(token);
         let leads = self.bramble.is_leader();

@@ -4,7 +4,7 @@ use serde_json::Value;
 use super::*;
 use crate::backup::file::{Sealer, tests::key};
 
-/// A backup as version 0.5 writes them; another program made it after the description in `file`.
+/// A backup in the format of version 0.5, created by an independent program from the description in `file`.
 const SEALED: &[u8] = include_bytes!("../../../tests/golden/backup-1.bramble");
 
 /// Its content.

@@ -23,7 +23,7 @@ use tar::{Archive, Builder, EntryType, Header};
 
 use super::{dockerfile::Dockerfile, no_secrets};
 
-/// Length of a tar's blocks: the content of each file is filled up to whole ones.
+/// The tar block size. Each file's content is padded to whole blocks.
 const BLOCK: [u8; 512] = [0; 512];
 
 /// `skipPush` has no meaning here: no image is sent to a registry.
@@ -44,7 +44,7 @@ pub(super) struct BuildRequest {
     /// The image's name, as users write it.
     pub(super) image: String,
     pub(super) args: BTreeMap<String, String>,
-    /// The requested platforms; none means all of the bramble.
+    /// The requested platforms. If empty, all of the bramble's platforms are built.
     pub(super) platforms: BTreeSet<Platform>,
     pub(super) dockerfile: Dockerfile,
     /// The build context as a tar archive. Its pieces share the request's memory where possible, because they may be large.
@@ -193,7 +193,7 @@ fn content(archive: &Bytes, at: u64, size: u64) -> Option<Bytes> {
     (end <= archive.len()).then(|| archive.slice(at..end))
 }
 
-/// A path without superfluous parts. On Windows, `faas-cli` writes it with backslashes.
+/// Normalises a path. On Windows, `faas-cli` writes paths with backslashes.
 fn clean(path: &[u8]) -> Result<String, Message> {
     let path = String::from_utf8_lossy(path).replace('\\', "/");
     let parts: Vec<&str> = path
@@ -254,7 +254,7 @@ mod tests {
         let mut header = Header::new_ustar();
         header.set_mode(0o664);
         header.set_size(bytes.len() as u64);
-        // As it is: `set_path` would clean it.
+        // Write the path verbatim, because `set_path` would normalise it.
         header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
         header.set_cksum();
         archive.append(&header, bytes).unwrap();
@@ -272,7 +272,7 @@ mod tests {
         BuildRequest::read(&archive(files)).unwrap_err()
     }
 
-    /// Names and texts of the files in the context.
+    /// Returns the names and contents of the files in the context.
     fn context(request: &BuildRequest) -> Vec<(String, String)> {
         let bytes = request.context.concat();
         let mut archive = Archive::new(bytes.as_slice());

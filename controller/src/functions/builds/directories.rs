@@ -21,7 +21,7 @@ const MAX_USER_BYTES: usize = 65;
 /// The user of a stage's instructions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum User {
-    /// Only the builder knows: the base image or a variable sets it.
+    /// Only the builder knows the user, because the base image or a variable sets it.
     #[default]
     Unknown,
     Root,

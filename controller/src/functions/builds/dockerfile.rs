@@ -19,7 +19,7 @@ use super::{
     stages::{Stages, begins_stage},
 };
 
-/// Longest Dockerfile. Rewriting one takes many times its size in memory.
+/// The maximum size of a Dockerfile. Rewriting one takes many times its size in memory.
 const MAX_BYTES: usize = 256 << 10;
 
 /// The build arguments that BuildKit sets automatically.
@@ -41,7 +41,7 @@ pub(super) struct Dockerfile {
     pub(super) text: String,
     /// The images that it names, in the form that users write.
     pub(super) images: BTreeSet<String>,
-    /// Those of [`PLATFORM_ARGS`] that it uses.
+    /// The [`PLATFORM_ARGS`] that it uses.
     pub(super) platform_args: BTreeSet<&'static str>,
     /// Whether a `WORKDIR` may create a directory for root that BuildKit would create for another user.
     pub(super) may_lack_workdir_owner: bool,
@@ -77,7 +77,7 @@ impl Dockerfile {
         let stages = Stages::read(instructions.iter().map(|instruction| instruction.text.as_str()));
         let needed = stages.needed();
         let mut dockerfile = Self::default();
-        // Before the first stage are arguments for all of them.
+        // Arguments before the first stage apply to all stages.
         let mut stage = None;
         let mut first_stage = None;
         let mut in_from = String::new();
@@ -154,7 +154,7 @@ impl Dockerfile {
                 .text
                 .extend(stages.split_inclusive('\n').map(renumbered));
         }
-        // BuildKit knows them in every FROM; the classic builder only if they are declared before the first.
+        // BuildKit provides them in every FROM. The classic builder does so only if they are declared before the first.
         for name in PLATFORM_ARGS {
             if in_from.contains(&format!("${name}")) || in_from.contains(&format!("${{{name}")) {
                 let declared = format!("ARG {name}\n");
@@ -167,7 +167,7 @@ impl Dockerfile {
         Ok(dockerfile)
     }
 
-    /// Notes `image`, unless only the builder finds out which it is.
+    /// Records `image`, unless only the builder can resolve its name.
     fn name_image(&mut self, image: Option<&str>) {
         let image = image.filter(|image| *image != "scratch");
         let reference = image.and_then(|image| image.parse::<Reference>().ok());
@@ -209,7 +209,7 @@ fn renumbered(instruction: &str) -> String {
     }
 }
 
-/// An instruction in one line; empty for a line without any.
+/// An instruction joined into one line. It is empty for a line without an instruction.
 struct Instruction {
     text: String,
     /// The number of its first line.
@@ -257,13 +257,13 @@ fn at(line: usize, reason: &Message) -> Message {
     )
 }
 
-/// Whether a line belongs to no instruction: in between the lines of one, comments are left out.
+/// Returns whether a line is not part of any instruction. Comments between an instruction's lines are skipped.
 fn is_empty(line: &str) -> bool {
     let line = line.trim_start();
     line.is_empty() || line.starts_with('#')
 }
 
-/// The instruction that begins with `first`, in one line, and the number of the further lines that it had.
+/// Returns the instruction that starts with `first` as one line, and its number of continuation lines.
 fn whole<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, usize) {
     let (mut instruction, mut more) = (String::new(), 0);
     let mut line = first;
@@ -281,7 +281,8 @@ fn whole<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, 
     (instruction + line, more)
 }
 
-/// Keyword, flags and all else of an instruction; without the flags that the classic builder does not need.
+/// Splits an instruction into its keyword, flags and remainder. Flags that the classic builder does not need are
+/// dropped.
 fn parts(instruction: &str) -> Result<(&str, Vec<&str>, &str), Message> {
     let (keyword, mut rest) = first_word(instruction);
     let mut flags = Vec::new();
@@ -301,7 +302,7 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
-/// Whether the lines that follow are text for this instruction: `<<EOF`.
+/// Returns whether the word starts a here-document, such as `<<EOF`.
 fn begins_text(word: &str) -> bool {
     let name = word
         .trim_start_matches(|c: char| c.is_ascii_digit())
@@ -310,7 +311,7 @@ fn begins_text(word: &str) -> bool {
     name.is_some_and(|name| name.starts_with(|c: char| c.is_alphabetic() || "_\"'".contains(c)))
 }
 
-/// Whether the classic builder has to see `flag`; an error if only BuildKit can do what it asks for.
+/// Returns whether the classic builder needs `flag`. Fails if only BuildKit supports it.
 fn is_needed(keyword: &str, flag: &str) -> Result<bool, Message> {
     let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
     match (keyword, name) {
@@ -397,7 +398,7 @@ mod tests {
         assert_eq!(read.platform_args, ["TARGETARCH", "TARGETPLATFORM"].into());
     }
 
-    /// As in the template for Python: its tests run on request only, and may need what is not there.
+    /// As in the Python template, whose tests run only on request and may need files that do not exist.
     #[test]
     fn stages_that_the_image_does_not_need_are_not_built() {
         let text = "FROM python:3 AS build\nFROM build AS test\nRUN --network=none \\\n tox\nCOPY --from=x:1 a b\n\nFROM build\n";

@@ -35,16 +35,17 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The header in which a request without a user has its signature.
+/// The header with the signature of a request that has no user.
 const SIGNATURE: &str = "x-build-signature";
 
-/// Lines of the log that wait for the client.
+/// The number of log lines buffered for the client.
 const LINES: usize = 64;
 
-/// How much of a log is kept for a client that does not read it line by line: the end, where the reason of a failure is.
+/// How much of the log is kept for a client that does not stream it. The end is kept, because it contains the reason
+/// for a failure.
 const MAX_LOG_BYTES: usize = 1 << 20;
 
-/// A line of the answer, as OpenFaaS's SDKs read it.
+/// A line of the response, in the format that the OpenFaaS SDKs read.
 #[derive(Debug, Default, Serialize)]
 struct BuildResult {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -104,7 +105,7 @@ async fn build_image(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    // Before the body is read, and the nodes work.
+    // Check before the body is read and the nodes start work.
     let secret = match &who {
         Some(Extension(who)) => {
             may_change_images(&bramble, &who.user)?;
@@ -137,7 +138,7 @@ async fn build_image(
             built = build(&bramble, &bulk, user.as_deref(), archive, &log) => {
                 _ = end.send(BuildResult::from(built));
             }
-            // The client is gone, and with this the nodes stop.
+            // The client has disconnected. Returning stops the build on the nodes.
             () = log.closed() => {}
         }
     });
@@ -170,7 +171,7 @@ async fn build_image(
     }
     let log = end_of(&mut lines).await;
     let result = ended.await;
-    // Clients that read no lines look at the status first.
+    // Clients that do not stream the log check the status first.
     let status = match result.error.is_empty() {
         true => StatusCode::OK,
         false => StatusCode::UNPROCESSABLE_ENTITY,
@@ -212,13 +213,13 @@ fn payload_secret(bramble: &Bramble, vault: &Vault) -> Result<Zeroizing<Vec<u8>>
         })
 }
 
-/// Whether the signature is that of `archive` with `secret`: `sha256=` and the HMAC in hexadecimal.
+/// Verifies the signature of `archive` with `secret`. It consists of `sha256=` and the HMAC in hexadecimal.
 fn is_signed(headers: &HeaderMap, secret: &[u8], archive: &[u8]) -> bool {
     let signature = headers
         .get(SIGNATURE)
         .and_then(|signature| signature.to_str().ok());
     let signature = signature.and_then(|signature| unhex(signature.strip_prefix("sha256=")?));
-    // As clients do with their file.
+    // Clients treat their secret file the same way.
     let secret = secret.trim_ascii();
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of any length");
     mac.update(archive);

@@ -62,7 +62,7 @@ use upload::UploadRoom;
 const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
                             set USER to a name or number without variables, or create the directory with RUN mkdir and chown.";
 
-/// Longest line of a node: a line of the log with each byte escaped, or the facts of an image.
+/// The maximum length of a line from a node, which is a fully escaped log line or an image's metadata.
 const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
 
 /// Limits how many builds run, and how much memory their uploads use. Clones share the limits.
@@ -194,7 +194,7 @@ fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     let built_in = dockerfile.images.iter().filter(|image| built_in(image).is_some());
     BuildOrder {
         name: request.image.clone(),
-        // Those of the user take precedence.
+        // The user's arguments take precedence.
         args: own.chain(request.args.clone()).collect(),
         built_in: built_in.cloned().collect(),
     }

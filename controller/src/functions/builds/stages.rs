@@ -11,7 +11,7 @@ pub(super) struct Stages(Vec<Stage>);
 struct Stage {
     /// Its name in lower case, if it has one.
     name: Option<String>,
-    /// The images and stages that it begins with or copies from.
+    /// The images and stages that it starts from or copies from.
     sources: Vec<String>,
 }
 
@@ -22,7 +22,7 @@ pub(super) fn begins_stage(instruction: &str) -> bool {
 }
 
 impl Stages {
-    /// Finds them in `instructions`, each of which is in one line.
+    /// Finds the stages in `instructions`, each of which is a single line.
     pub(super) fn read<'a>(instructions: impl Iterator<Item = &'a str>) -> Self {
         let mut stages: Vec<Stage> = Vec::new();
         for instruction in instructions {
@@ -63,7 +63,7 @@ impl Stages {
         name == Some(&source.to_lowercase()) || source == number.to_string()
     }
 
-    /// The numbers of the last stage and of all that it is made from.
+    /// Returns the numbers of the last stage and of all stages that it depends on.
     pub(super) fn needed(&self) -> BTreeSet<usize> {
         let mut needed: BTreeSet<_> = self.0.len().checked_sub(1).into_iter().collect();
         // A stage refers to earlier ones only.

@@ -24,7 +24,7 @@ use crate::{
 /// How long a request waits for earlier builds: longer than one build may run.
 const PATIENCE: Duration = Duration::from_secs(3 * 3600);
 
-/// Most builds that are running or waiting, for one user and in total.
+/// The maximum number of running and waiting builds, per user and in total.
 const PER_USER: usize = 16;
 const TOTAL: usize = 64;
 
@@ -32,7 +32,7 @@ const TOTAL: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct BuildTurns {
     places: Permits,
-    /// Each user's own line. Only the build at its head waits in the common line.
+    /// Each user's own queue. Only the build at its head waits in the shared queue.
     users: Arc<Mutex<BTreeMap<String, Weak<Line<()>>>>>,
     common: Arc<Line<()>>,
 }

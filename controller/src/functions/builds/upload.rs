@@ -14,10 +14,11 @@ use crate::{
     http::ApiError,
 };
 
-/// Longest request.
+/// The maximum size of a request.
 const MAX_BYTES: usize = 64 << 20;
 
-/// Memory for one user's requests, from their arrival until the nodes have them: the longest one, and some ordinary ones beside it.
+/// The memory for one user's requests, from their arrival until the nodes have them. It fits the largest request and a
+/// few ordinary ones.
 const USER_BYTES: usize = MAX_BYTES + (32 << 20);
 
 /// The memory for all users' requests. It leaves room for ordinary requests even if one user takes their full share.
@@ -36,7 +37,7 @@ impl Default for UploadRoom {
     }
 }
 
-/// A request, with the room that it takes until the last piece of it is dropped.
+/// A request, and the memory that it reserves until its last piece is dropped.
 struct Upload {
     bytes: BytesMut,
     _room: Permit,
@@ -103,7 +104,7 @@ impl UploadRoom {
             )
         };
         timeout(UPLOAD_LIMIT, all).await.map_err(|_| slow())??;
-        // One whose length was not known took room for the longest.
+        // A request of unknown length reserved memory for the maximum size.
         room.shrink_to(bytes.len());
         Ok(Bytes::from_owner(Upload { bytes, _room: room }))
     }

@@ -18,9 +18,9 @@ use crate::leader::Vault;
 /// Name of the secret with the credentials for all functions of its namespace.
 pub(crate) const SECRET: &str = "registry";
 
-/// Opens secrets.
+/// Decrypts secrets.
 pub(crate) trait OpenSecret: std::fmt::Debug + Send + Sync {
-    /// The value of a secret; `None` if none of this namespace and name exists.
+    /// Returns the value of a secret, or `None` if it does not exist.
     fn open(&self, state: &State, namespace: &str, name: &str) -> Option<Zeroizing<Vec<u8>>>;
 }
 

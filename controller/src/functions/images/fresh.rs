@@ -23,7 +23,7 @@ use crate::leader::Bramble;
 /// report is used.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Makes sure that the leader knows which image a node calls `image` now.
+/// Ensures that the leader knows which image the name `image` currently refers to on each node.
 pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str) {
     if built_in(image).is_some() {
         return;
@@ -31,7 +31,7 @@ pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str
     let asked: FuturesUnordered<_> = {
         let state = bramble.state();
         let nodes = state.nodes().iter();
-        // Processes run built-in images only.
+        // The process engine runs only built-in images.
         let able =
             nodes.filter(|(_, node)| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process);
         let peers = able.map(|(id, node)| Peer {
@@ -53,7 +53,7 @@ async fn images_on(bulk: &Client, peer: Peer) -> (NodeId, Option<Holdings>) {
     let ask = async {
         let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
         let answer = bulk.request(peer, request).await.ok()?;
-        // Nodes of earlier versions know no such question.
+        // Nodes with earlier versions do not support this request.
         if answer.status() != StatusCode::OK {
             return None;
         }

@@ -44,7 +44,7 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Refuses users who change things only in some namespaces: all functions share the images.
+/// Refuses users who are restricted to certain namespaces, because all functions share the images.
 pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), ApiError> {
     permissions::allows(&bramble.state(), user, ChangeFunctions, None)?;
     Ok(())

@@ -15,7 +15,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// Longest message that is read.
+/// The size limit for a message.
 const MAX_BYTES: usize = 1 << 20;
 
 pub(crate) fn node_routes(bramble: &Bramble, vault: &Vault) -> Vec<NodeRoute> {

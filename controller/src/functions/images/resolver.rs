@@ -34,13 +34,13 @@ const TICK: Duration = Duration::from_secs(1);
 /// them may have built.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Maximum number of concurrent requests to registries: more would only slow each other down on a school's line.
+/// The maximum number of concurrent registry requests. More would only slow each other down on a school's connection.
 const AT_ONCE: usize = 4;
 
 /// Pause after the first failed request, and the longest pause.
 const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
 
-/// Longest pause granted to a registry that requests one: Docker Hub counts by six hours.
+/// The longest pause that a registry may request. Docker Hub's rate limit uses a six-hour window.
 const LONGEST_REQUESTED_PAUSE: Duration = Duration::from_secs(6 * 3600);
 
 /// A function and its version.
@@ -51,7 +51,7 @@ type Wanted = (FunctionName, u64);
 struct Attempt {
     /// Number of attempts.
     times: u32,
-    /// Earliest time of the next attempt; `None` while one is under way.
+    /// Earliest time of the next attempt; `None` while one is in progress.
     next: Option<Instant>,
 }
 
@@ -73,7 +73,7 @@ impl Pauses {
         })
     }
 
-    /// Begins a pause if the registry answered at `now` that it wants one.
+    /// Starts a pause if the registry's response at `now` requested one.
     fn heed(&mut self, asked: Asked, error: &RegistryError, now: Instant) {
         let RegistryError::TooMany {
             registry,
@@ -116,7 +116,7 @@ pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationTok
             _ = tick.tick() => {}
             changed = state.changed() => if changed.is_err() { return },
             Some(answer) = resolver.asking.join_next() => {
-                // Aborted if another controller leads by now.
+                // The task is aborted if another controller has become the leader.
                 if let Ok(answer) = answer {
                     resolver.take(answer).await;
                 }
@@ -139,7 +139,7 @@ struct Resolver<'a> {
     pauses: Pauses,
     asking: JoinSet<LookupResult>,
     leads_since: Option<Instant>,
-    /// State revision and count of image reports at the last check for news on pinned images.
+    /// State revision and count of image reports at the last check for new details of pinned images.
     learned_at: Option<(u64, u64)>,
 }
 
@@ -179,7 +179,7 @@ impl Resolver<'_> {
         actions
     }
 
-    /// Facts that nodes found out about images that are already pinned.
+    /// Returns new details that nodes have reported about images that are already pinned.
     fn news(&mut self, state: &State) -> Vec<Action> {
         let memory = self.bramble.memory();
         let at = (state.revision().0, memory.reports.holdings_heard());
@@ -385,7 +385,7 @@ mod tests {
         for other in [docker_hub(true), ("ghcr.io".to_owned(), false)] {
             assert_eq!(left(&mut pauses, other, later), None);
         }
-        // Other images that were asked for at the same time do not prolong it.
+        // Other images that were requested at the same time do not extend the pause.
         pauses.heed(docker_hub(false), &wants(60), later);
         assert_eq!(left(&mut pauses, docker_hub(false), now + 60 * second), None);
     }

@@ -129,7 +129,7 @@ async fn save(
 ) -> Result<StatusCode, ApiError> {
     let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
     if let Some(labels) = &mut deployment.labels {
-        // Sent back by clients that have read it in a status, perhaps of another function.
+        // Clients send this label back after reading it from a status, possibly that of another function.
         labels.remove(FUNCTION);
     }
     let namespace = namespace(bramble, &deployment.namespace, &query.namespace)?;

@@ -35,7 +35,7 @@ async fn info(State(bramble): State<Bramble>) -> Json<GatewayInfo> {
     })
 }
 
-/// The architecture of this node as OpenFaaS clients name it, which is Go's way.
+/// Returns this node's architecture by its Go name, which OpenFaaS clients use.
 fn go_architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",

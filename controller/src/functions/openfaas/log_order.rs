@@ -10,10 +10,10 @@ use api::Timestamp;
 /// How long a line waits for earlier ones that may still arrive.
 const PATIENCE: Duration = Duration::from_millis(250);
 
-/// Maximum size of the waiting lines, in bytes: beyond that, order is given up rather than memory.
+/// The maximum size of the waiting lines, in bytes. Beyond that, lines are sent out of order to limit memory use.
 const MAX_BYTES: usize = 4 << 20;
 
-/// Sort key of a line: when it was written, and for equal times the order of arrival.
+/// A line's sort key: its timestamp, then its order of arrival.
 type Place = (Timestamp, u64);
 
 /// Lines that wait for earlier ones.
@@ -27,7 +27,7 @@ pub(crate) struct Ordered {
 }
 
 impl Ordered {
-    /// Takes a line that was `written` at that time and arrived `now`.
+    /// Adds a line that was `written` at that time and arrived `now`.
     pub(crate) fn put(&mut self, line: String, written: Timestamp, now: Instant) {
         let place = (written, self.count);
         self.count += 1;

@@ -45,10 +45,10 @@ use crate::{
 /// Longest line of JSON: a log line of maximum length with every character escaped, and the other fields.
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
 
-/// How soon a following client gets lines of nodes that are new or have come back.
+/// How soon a client that follows the log receives lines from new or returning nodes.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// Most open log streams, for one user and in total. Each one keeps a stream open to every node.
+/// The maximum number of open log streams, for one user and in total. Each one keeps a stream open to every node.
 const STREAMS_PER_USER: usize = 64;
 pub(crate) const MAX_LOG_STREAMS: usize = 512;
 
@@ -60,7 +60,7 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Reads the query of `/system/logs`. If a parameter is repeated, the last one counts, as upstream.
+/// Reads the query of `/system/logs`. If a parameter is repeated, the last value is used, as in OpenFaaS.
 fn read(query: &str) -> Result<LogsRequest, ApiError> {
     let (mut name, mut namespace) = (String::new(), String::new());
     let (mut instance, mut tail, mut since, mut follow) = (None, None, None, false);
@@ -100,7 +100,7 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
                 since = Some(Timestamp::from_rfc3339(&value).ok_or_else(wrong)?);
             }
             "follow" => follow = is_true(&value),
-            // Our own parameter: no value of `tail` means none, since clients send 0 for all.
+            // This parameter is our own. `tail` cannot request no lines, because clients send 0 to mean all.
             "history" => history = is_true(&value),
             _ => {}
         }
@@ -122,7 +122,7 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
     })
 }
 
-/// Parses a boolean as Go does, in which official clients are written.
+/// Parses a boolean as Go does, because the official clients are written in Go.
 fn is_true(value: &str) -> bool {
     matches!(value, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
@@ -182,7 +182,7 @@ struct LogCollector {
     bulk: Client,
     wanted: LogsRequest,
     open: SelectAll<BoxStream<'static, NodeLines>>,
-    /// Nodes with an open stream; unless the client follows, also those whose stream has ended.
+    /// The nodes with an open stream. Unless the client follows the log, this includes those whose stream has ended.
     asked: BTreeSet<NodeId>,
     /// The time of the last line received from each node, by the node's own clock.
     heard: BTreeMap<NodeId, Timestamp>,
@@ -223,9 +223,8 @@ impl LogCollector {
         collector
     }
 
-    /// Opens a stream from every node that is up and has none: not only from those that have a replica now. A
-    /// followed function may move, and a failed replica may be gone from the state while its last lines are still
-    /// there.
+    /// Opens a stream from every running node that does not have one yet, even if it currently has no replica. A
+    /// followed function may move, and a failed replica may be gone from the state while its last lines still exist.
     fn ask(&mut self) {
         let state = self.bramble.state();
         let up = state
@@ -242,7 +241,7 @@ impl LogCollector {
                 let after = |last: &Timestamp| last.after(Duration::from_millis(1));
                 let heard = self.heard.get(id).map(after);
                 wanted.since = heard.or(wanted.since);
-                // A client that wants no earlier lines wants none from any node.
+                // If the client wants no earlier lines, that applies to every node.
                 wanted.tail = wanted.tail.filter(|tail| *tail == 0 && heard.is_none());
             }
             let peer = Peer {
@@ -288,7 +287,7 @@ impl LogCollector {
                     self.heard.insert(id, written);
                     self.waiting.put(line, written, Instant::now());
                 }
-                // It is asked again as soon as it is up.
+                // The stream is reopened as soon as the node is up.
                 NodeLines::End(id) if self.wanted.follow => _ = self.asked.remove(&id),
                 NodeLines::End(_) => {}
             }
@@ -296,7 +295,7 @@ impl LogCollector {
     }
 }
 
-/// The lines of one node; none if it does not answer.
+/// Returns one node's lines, or none if it does not respond.
 async fn lines_of(bulk: &Client, peer: Peer, question: Bytes) -> impl Stream<Item = String> + use<> {
     let request = Request::post(LOGS_PATH).body(transport::Body::from(question));
     let answer = match request {

@@ -205,7 +205,7 @@ fn is_broker(secret: &SecretName) -> bool {
     *secret == SecretName::new(DEFAULT_NAMESPACE, topics::BROKER)
 }
 
-/// The functions that use each secret, whether it is there or not.
+/// Returns the functions that use each secret, whether or not the secret exists.
 fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>> {
     let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (name, function) in state.functions() {

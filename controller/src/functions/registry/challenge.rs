@@ -78,7 +78,7 @@ pub(super) fn repository(path: &str) -> Option<&str> {
     path.strip_suffix("/manifests").or(path.strip_suffix("/blobs"))
 }
 
-/// The token in a realm's answer.
+/// Returns the token in a realm's response.
 pub(super) fn token(json: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct TokenResponse {

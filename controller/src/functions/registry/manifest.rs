@@ -63,7 +63,7 @@ struct RawPlatform {
 }
 
 impl RawPlatform {
-    /// `None` for entries that are no images but describe one (`unknown/unknown`).
+    /// Returns `None` for entries that describe an image rather than being one (`unknown/unknown`).
     fn read(&self) -> Option<Platform> {
         let known = |text: &str| !text.is_empty() && text != "unknown";
         (known(&self.os) && known(&self.architecture))

@@ -37,7 +37,7 @@ use manifest::{Entry, Manifest};
 
 use crate::outbound::{FetchError, HttpResponse, fetch, retry_after};
 
-/// Time limit for a whole look-up: a slow school line answers a few small requests in a fraction of it.
+/// Time limit for a whole look-up. Even a slow school connection handles a few small requests in a fraction of this.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Maximum number of redirects: registries redirect requests for blobs to a file store.
@@ -47,7 +47,7 @@ const MAX_REDIRECTS: usize = 4;
 const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
-/// The header with the digest of the manifest in the answer.
+/// The header with the digest of the manifest in the response.
 const DIGEST: &str = "docker-content-digest";
 
 /// The actual host of Docker Hub.
@@ -57,19 +57,19 @@ const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum RegistryError {
-    /// The registry does not answer.
+    /// The registry did not respond.
     Unreachable {
         /// The registry.
         registry: String,
         /// A short reason.
         reason: Message,
     },
-    /// It has no such image.
+    /// The registry has no such image.
     NotFound {
         /// The registry.
         registry: String,
     },
-    /// It denies access.
+    /// The registry denied access.
     Denied {
         /// The registry.
         registry: String,
@@ -83,7 +83,7 @@ pub(crate) enum RegistryError {
         /// The pause it requests, if any.
         pause: Option<Duration>,
     },
-    /// The answer is not that of a registry.
+    /// The response is not a valid registry response.
     Strange {
         /// The registry.
         registry: String,
@@ -142,7 +142,7 @@ struct Visit<'a> {
     authorizations: HashMap<Origin, String>,
 }
 
-/// Resolves `reference` at its registry; `known` is what registries answered before.
+/// Resolves `reference` at its registry. `known` holds the results of earlier look-ups.
 ///
 /// # Errors
 /// [`RegistryError`], with a message for users.

@@ -101,7 +101,7 @@ async fn changes(
     Query(Since { since }): Query<Since>,
 ) -> Result<String, V1Error> {
     let (state, name) = (bramble.state(), full_name(&namespace, &name)?);
-    // Long texts take a Pi a moment.
+    // Comparing long files takes a moment on a Pi.
     let changes = tokio::task::spawn_blocking(move || views::source_changes(&state, &name, version, since));
     let changes = changes.await.unwrap_or_default();
     Ok(changes.ok_or_else(|| match since {
@@ -149,7 +149,7 @@ async fn save(
             let function = state
                 .function(&full)
                 .ok_or_else(|| no_source(&namespace, &name))?;
-            // Without a change, the version stays.
+            // If nothing changed, the version stays the same.
             let saved = function.sources().rev().find(|saved| saved.version <= revision.0);
             let version = saved.map_or(revision.0, |saved| saved.version);
             Ok(Json(v1::SourceSaved { version }).into_response())

@@ -68,7 +68,8 @@ impl Objects {
         };
         let named = [format!("{name} {}\0", content.len()).as_bytes(), content].concat();
         let id = digest(&SHA1_FOR_LEGACY_USE_ONLY, &named).as_ref().to_vec();
-        // The length begins with four bits beside the kind; seven follow in each byte while the highest bit is set.
+        // The first byte holds the kind and four bits of the length. While the highest bit is set, another byte adds
+        // seven more.
         let (mut byte, mut rest) = (((kind as usize) << 4) | (content.len() & 15), content.len() >> 4);
         let mut packed = Vec::new();
         while rest > 0 {
@@ -85,7 +86,7 @@ impl Objects {
 
     /// Adds a folder with everything in it.
     fn tree(&mut self, files: &[(&str, &str)]) -> Id {
-        // By name, where those of folders end with a slash: this is git's order.
+        // Git sorts by name, with a trailing slash on folder names.
         let mut entries: BTreeMap<&str, Vec<(&str, &str)>> = BTreeMap::new();
         for (path, text) in files {
             let (name, rest) = path.split_at(path.find('/').map_or(path.len(), |slash| slash + 1));
@@ -127,7 +128,7 @@ mod tests {
         let files = [("b/c", "hi\n"), ("b.txt", "hi\n"), ("a", ""), ("b/d/e", &long)];
         let repository = Repository::new(&files);
         assert_eq!(repository.commit, "86faf36168d8caf0af3420c90c033eb53b6c5c8f");
-        // Three blobs, one of which is there twice, three trees and the commit.
+        // Three blobs, one of which occurs twice, three trees and the commit.
         assert_eq!(repository.pack[..12], *b"PACK\0\0\0\x02\0\0\0\x07");
     }
 }

@@ -17,8 +17,8 @@ use rustls::{
 };
 use x509_parser::{certificate::X509Certificate, parse_x509_certificate, x509::X509Version};
 
-/// Accepts known certificates, whatever names and dates they have: people make them by hand, and a Pi may not know the time. For a
-/// certificate that one of them has signed, the name and the dates are checked.
+/// Accepts known certificates regardless of their names and dates, because users create them by hand and a Pi may not
+/// know the time. For a certificate signed by one of them, the name and dates are checked.
 #[derive(Debug)]
 pub(super) struct Known {
     known: Vec<CertificateDer<'static>>,

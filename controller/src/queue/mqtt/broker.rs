@@ -14,7 +14,7 @@ use tokio::{
 use super::packets::{DISCONNECT, PING, Received, Version, Welcome, acknowledgement};
 use crate::outbound::connection::{self, Stream, Trust, connect};
 
-/// How long a broker may take to let a client in, or to accept a packet.
+/// How long a broker may take to accept a connection or a packet.
 const PATIENCE: Duration = Duration::from_secs(8);
 
 /// How long a broker may take to close a connection when it is asked to.
@@ -28,7 +28,7 @@ pub(super) fn no_response() -> Message {
     message!("queue.mqtt-no-response", "the broker has stopped responding")
 }
 
-/// Where a broker is, and how it is spoken to.
+/// A broker's address and connection settings.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Broker {
     host: String,
@@ -39,8 +39,8 @@ pub(super) struct Broker {
 }
 
 impl Broker {
-    /// Reads `mqtts://user:password@host:8883`; all but the host may be left out. An encrypted connection goes by the
-    /// `certificate`, if there is one.
+    /// Parses `mqtts://user:password@host:8883`. Everything except the host is optional. An encrypted connection is
+    /// verified against `certificate`, if there is one.
     pub(super) fn read(address: &str, certificate: Option<Vec<u8>>) -> Result<Self, Message> {
         let invalid = || {
             message!(
@@ -60,7 +60,7 @@ impl Broker {
         };
         let place: Uri = format!("mqtt://{place}").parse().map_err(|_| invalid())?;
         let host = place.host().filter(|host| !host.is_empty()).ok_or_else(invalid)?;
-        // `Uri` accepts a port that is no number, and then reports none.
+        // `Uri` accepts a non-numeric port, and then reports no port.
         if place.port().is_none() && place.authority().is_some_and(|authority| authority != host) {
             return Err(invalid());
         }
@@ -85,8 +85,8 @@ impl Broker {
         }
     }
 
-    /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not know that. With `is_clean`, a new session replaces
-    /// the one that the broker has.
+    /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not support 5. With `is_clean`, a new
+    /// session replaces the one that the broker has.
     pub(super) async fn connect(
         &self,
         client: &str,
@@ -95,7 +95,7 @@ impl Broker {
         if let Some(accepted) = self.open(Version::Five, client, is_clean).await? {
             return Ok(accepted);
         }
-        // In version 3.1.1, a clean session ends with its connection, so a second one starts the lasting session.
+        // In version 3.1.1, a clean session ends with its connection, so a second one starts the persistent session.
         if is_clean && let Some((connection, _)) = self.open(Version::Three, client, true).await? {
             connection.close().await;
         }
@@ -158,7 +158,7 @@ impl Broker {
                 Ok(Some((connection, welcome)))
             }
             Ok(Ok(Received::Refused(reason))) => Err(reason),
-            // Old brokers answer in their own version, or hang up.
+            // Old brokers respond in their own version, or disconnect.
             _ => Ok(None),
         }
     }
@@ -195,7 +195,7 @@ fn broke(error: io::Error) -> Message {
     )
 }
 
-/// A connection to a broker that has let this client in.
+/// A connection that the broker has accepted.
 pub(super) struct Connection {
     stream: Box<dyn Stream>,
     version: Version,
@@ -209,7 +209,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Waits for the next packet; nothing is lost if the wait is given up.
+    /// Waits for the next packet. Cancelling the wait loses no data.
     pub(super) async fn receive(&mut self) -> Result<Received, Message> {
         loop {
             let skipped = self.excess.min(self.unread.len());
@@ -230,7 +230,7 @@ impl Connection {
         }
     }
 
-    /// Asks for the messages of `filter`.
+    /// Subscribes to `filter`.
     pub(super) async fn subscribe(
         &mut self,
         filter: &str,
@@ -241,7 +241,7 @@ impl Connection {
         self.send(&request).await
     }
 
-    /// Asks for no more messages of `filter`.
+    /// Unsubscribes from `filter`.
     pub(super) async fn unsubscribe(&mut self, filter: String) -> Result<(), Message> {
         let request = self.version.unsubscribe(filter)?;
         self.send(&request).await
@@ -321,7 +321,7 @@ mod tests {
         }
     }
 
-    /// A broker that answers with `refusal` to who speaks MQTT 5, and hangs up.
+    /// A broker that responds to MQTT 5 clients with `refusal`, and then disconnects.
     async fn old_broker(refusal: &'static [u8]) -> Broker {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -51,7 +51,7 @@ impl<'a> Inbox<'a> {
         self.pending.is_empty()
     }
 
-    /// Whether further messages have to wait. The broker itself limits neither QoS 0 nor, in MQTT 3.1.1, any other.
+    /// Whether further messages have to wait. The broker does not limit QoS 0 messages, or any messages in MQTT 3.1.1.
     pub(super) fn is_full(&self) -> bool {
         self.pending.len() >= AT_ONCE.into()
     }
@@ -99,7 +99,7 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
         ));
     }
     loop {
-        // A schedule counts from the recorded time, so a message must not move it.
+        // A schedule is measured from the recorded time, so a message must not move it.
         let has_schedule =
             |function: &cluster::functions::Function| function.spec.written_schedule().is_some();
         let fired = match queue.bramble.state().function(&function).map(has_schedule) {

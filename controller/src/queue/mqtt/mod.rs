@@ -180,7 +180,7 @@ impl Client<'_> {
                     if broker(queue).ok().flatten().as_ref() != Some(used) {
                         break;
                     }
-                    // While the inbox is full, the broker's answers are not read.
+                    // While the inbox is full, the broker's responses are not read.
                     let is_reading = !inbox.is_full();
                     connection.keep_alive(is_reading).await?;
                     if is_reading && !with_session(queue, |session, _| session.tick(!inbox.is_empty())) {
@@ -214,7 +214,8 @@ impl Client<'_> {
         }))
     }
 
-    /// Replicates the session's record if it has changed. Messages continue without that: the next leader then trusts less of it.
+    /// Replicates the session's record if it has changed. Messages are still processed if this fails, and the next
+    /// leader then trusts less of the record.
     async fn save(&self) {
         let queue = self.queue;
         let changed = with_session(queue, |session, state| {
@@ -227,7 +228,7 @@ impl Client<'_> {
             queue.bramble.state(),
             Action::Queue(QueueAction::RecordMqtt { record }),
         );
-        // A controller on trial may go back to a version that cannot read the first record.
+        // A controller on trial may roll back to a version that cannot read the first record.
         let is_too_early = state.mqtt().is_none() && {
             let (members, now) = (queue.bramble.raft.members(), queue.bramble.clock.now());
             let update = updates::view(&state, &queue.bramble.memory().reports, &members, now);
@@ -251,7 +252,7 @@ fn client_id(state: &cluster::State) -> String {
     )
 }
 
-/// The broker that the secrets name, if they name one.
+/// Returns the broker configured in the secrets, if any.
 fn broker(queue: &Queue) -> Result<Option<Broker>, Message> {
     let state = queue.bramble.state();
     let secret = |name| {

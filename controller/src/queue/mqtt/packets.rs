@@ -10,13 +10,13 @@ use rumqttc::{
 use super::message::Message;
 use crate::queue::http::MAX_BODY_BYTES;
 
-/// How often the broker hears something of a client that lives.
+/// The keep-alive interval, within which a live client sends the broker something.
 const KEEP_ALIVE_SECONDS: u16 = 60;
 
-/// How long the broker keeps messages while no client is there. In version 3.1.1 it decides that itself.
+/// How long the broker keeps messages while no client is connected. In version 3.1.1, the broker decides this.
 const KEEPS_SECONDS: u32 = 24 * 3600;
 
-/// Messages that the broker sends before the first of them is acknowledged.
+/// The number of unacknowledged messages that the broker may send.
 pub(super) const AT_ONCE: u16 = 64;
 
 /// The largest packet that the broker may send, including the topic and properties. MQTT 3.1.1 cannot announce a limit, so the
@@ -32,7 +32,7 @@ const REQUEST: u16 = 1;
 /// Ends a connection and keeps the session. The same in both versions.
 pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
 
-/// Asks for a sign of life. The same in both versions, as is [`acknowledgement`].
+/// Requests a ping response. It is the same in both versions, as is [`acknowledgement`].
 pub(super) const PING: [u8; 2] = [0xC0, 0];
 
 /// The acknowledgement of a message.
@@ -53,17 +53,17 @@ pub(super) enum Version {
 /// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Received {
-    /// The client may stay.
+    /// The connection was accepted.
     Welcome(Welcome),
-    /// It may not, or no longer, for this reason.
+    /// The connection was refused or closed for this reason.
     Refused(api::Message),
     /// The broker does not speak this version.
     OtherVersion,
-    /// The answer to a request to subscribe or unsubscribe.
+    /// The response to a request to subscribe or unsubscribe.
     Answer { is_granted: bool },
     /// A message.
     Message(Message),
-    /// A sign of life.
+    /// Any other packet, which only shows that the broker is alive.
     Other,
 }
 
@@ -79,7 +79,8 @@ pub(super) struct Welcome {
 }
 
 impl Version {
-    /// Asks to be let in as `client`, with a user and a password. With `is_clean`, the broker discards the client's session.
+    /// Encodes a request to connect as `client`, with a user and a password. With `is_clean`, the broker discards the
+    /// client's session.
     pub(super) fn connect(
         self,
         client: &str,
@@ -121,7 +122,7 @@ impl Version {
         Ok(bytes)
     }
 
-    /// Asks for the messages of `filter`. Version 3.1.1 has no `id`, and always sends the `retained` messages.
+    /// Encodes a request to subscribe to `filter`. Version 3.1.1 has no `id`, and always sends the `retained` messages.
     pub(super) fn subscribe(
         self,
         filter: &str,
@@ -155,7 +156,7 @@ impl Version {
         Ok(bytes)
     }
 
-    /// Asks for no more messages of `filter`.
+    /// Encodes a request to unsubscribe from `filter`.
     pub(super) fn unsubscribe(self, filter: String) -> Result<BytesMut, api::Message> {
         let mut bytes = BytesMut::new();
         match self {

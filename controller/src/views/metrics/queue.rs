@@ -7,10 +7,10 @@ use cluster::State;
 
 use crate::queue::Queue;
 
-/// The name of the queue, which is OpenFaaS's usual one: there is no other.
+/// The default OpenFaaS queue name. There is only one queue.
 const QUEUE: (&str, &str) = ("queue_name", "faas-request");
 
-/// Adds the numbers of calls.
+/// Writes the call counts.
 pub(super) fn write(queue: &Queue, out: &mut Metrics, state: &State) {
     let mut pending: BTreeMap<&FunctionName, u64> = BTreeMap::new();
     for (_, call, _) in state.queue().calls().filter(|(_, call, _)| call.failed.is_none()) {

@@ -8,7 +8,7 @@ use cluster::{
 
 use crate::leader::Bramble;
 
-/// Adds the limits of functions, and what the leader decided.
+/// Writes the functions' limits and the leader's decisions.
 pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
     let name = "gateway_service_min";
     out.begin(

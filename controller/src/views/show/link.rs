@@ -84,9 +84,9 @@ pub(crate) fn check_show_code(
     }
 }
 
-/// Returns when `code` is not that of the link any more.
+/// Waits until `code` is no longer the link's code.
 pub(crate) async fn until_revoked(bramble: &Bramble, code: &str) {
-    // Fails only when the controller ends.
+    // This fails only when the controller stops.
     _ = bramble
         .raft
         .watch()

@@ -15,12 +15,12 @@ use crate::{
     views::Views,
 };
 
-/// The power plugs of all nodes, by their names. Requests have them as an extension, if there are any.
+/// The power plugs of all nodes, by node name. If available, they are attached to requests as an extension.
 pub trait Plugs: Debug + Send + Sync {
-    /// Whether `node` has a plug here, and that is in.
+    /// Returns whether `node` has a plug here and is plugged in.
     fn is_in(&self, node: &str) -> bool;
 
-    /// Pulls the plug of `node`, or puts it back in.
+    /// Unplugs `node` or plugs it back in.
     ///
     /// # Errors
     /// [`io::ErrorKind::NotFound`] if it has none here.

@@ -7,7 +7,7 @@ use api::{NodeId, ReplicaId, sync::Phase, v1};
 use cluster::{LeaderMemory, State};
 use serde::Serialize;
 
-/// Most replicas that are drawn on one Pi; more become a number.
+/// The maximum number of replicas drawn on one Pi. The rest are shown as a number.
 const MOST_REPLICAS: usize = 36;
 
 /// The bramble at one moment.
@@ -16,7 +16,7 @@ pub(crate) struct Scene<'a> {
     pis: Vec<Pi<'a>>,
     /// By `name.namespace`.
     functions: BTreeMap<String, Function<'a>>,
-    /// Changes when a lesson begins or ends: those who may see its code ask for it then.
+    /// Changes when a lesson starts or ends, which prompts pages that may see its code to request it.
     lessons: Vec<String>,
 }
 
@@ -29,7 +29,8 @@ struct Pi<'a> {
     replicas: Vec<Replica>,
     /// How many further replicas it has.
     more: usize,
-    /// How many calls all of them have taken: when that grows, it has answered. Unknown until it has reported to this leader.
+    /// The total number of calls that its replicas have handled. An increase means that it has responded. This is
+    /// unknown until it has reported to this leader.
     calls: Option<u64>,
 }
 
