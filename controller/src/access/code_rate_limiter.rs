@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn five_codes_may_be_tried_and_then_no_more_for_a_while() {
+    fn five_attempts_are_allowed_and_further_ones_must_wait() {
         let (code_rate_limiter, began) = (CodeRateLimiter::default(), Instant::now());
         let tries = |seconds: u64| {
             (0..20)
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_class_behind_one_address_may_mistype_its_code_and_who_guesses_gets_no_further() {
+    fn a_class_behind_one_address_can_mistype_its_code_but_guessing_is_limited() {
         let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
         let class = at("192.168.1.9");
         let enter = |right| code_rate_limiter.lets_enter(class, now, right);
@@ -114,13 +114,13 @@ mod tests {
         while enter(false) {}
         assert!(
             !enter(true),
-            "else each answer would tell whether a code is right"
+            "otherwise each response would reveal whether a code is correct"
         );
         assert!(code_rate_limiter.lets_enter(class, now + COUNTS_FOR, true));
     }
 
     #[test]
-    fn who_guesses_keeps_nobody_else_out() {
+    fn guessing_from_one_address_does_not_lock_out_others() {
         let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
         while code_rate_limiter.lets_try(at("192.168.1.9"), now) {}
         assert!(code_rate_limiter.lets_try(at("192.168.1.10"), now));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn however_many_guess_they_have_some_tries_in_all_and_take_little_memory() {
+    fn total_attempts_and_memory_are_limited_across_all_addresses() {
         let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
         let tries = (0..10_000_u32).filter(|number| {
             let address = IpAddr::from((0x0a00_0000 + number).to_be_bytes());

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_end_needs_a_clock_and_a_number_of_days() {
+    fn an_expiry_needs_a_clock_and_a_number_of_days() {
         let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
         assert_eq!(end(now, 30).unwrap().to_rfc3339(), "2026-12-31T12:00:00Z");
         let status = |now, days| end(now, days).unwrap_err().into_parts().0;

@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_that_can_be_typed_anywhere() {
+    fn user_names_are_limited_to_characters_that_work_everywhere() {
         for good in ["zoe", "zoe.miller", "ci-2", "zoe_m@school"] {
             assert!(check_name(good).is_ok(), "{good}");
         }
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_written_as_it_is_shown() {
+    fn roles_are_parsed_as_they_are_displayed() {
         for known in ROLES {
             assert_eq!(role(&known.to_string()).unwrap(), known);
         }

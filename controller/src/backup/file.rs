@@ -331,7 +331,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn content_of_any_length_comes_back_and_is_nowhere_in_the_clear() {
+    fn content_of_any_length_round_trips_and_never_appears_in_plain_text() {
         let key = key("otter paper violet engine");
         for length in [0, 1, PIECE - 1, PIECE, PIECE + 1, 5 * PIECE / 2, 4 * PIECE] {
             let content: Vec<u8> = (0..length).map(|at| b"hunter2 "[at % 8]).collect();
@@ -342,7 +342,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn another_passphrase_is_told_from_a_file_that_was_cut_off_or_altered() {
+    fn a_wrong_passphrase_is_distinguished_from_a_truncated_or_modified_file() {
         let right = key("otter paper violet engine");
         let file = sealed(&right, &[b'x'; 300]);
         let wrong = opened(&key("otter paper violet engines"), &file);
@@ -368,7 +368,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn pieces_cannot_change_places_or_be_left_out() {
+    fn pieces_cannot_be_reordered_or_omitted() {
         let key = key("otter paper violet engine");
         let file = sealed(&key, &vec![b'x'; 3 * PIECE]);
         let begin = file.len() - 3 * (4 + PIECE + TAG);

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_told_when_a_stick_can_be_taken_out_and_why_it_has_no_backup() {
+    fn events_report_when_a_stick_can_be_removed_and_why_a_backup_failed() {
         let mut report = StickReport {
             name: "class-4b-2026-11-21".to_owned(),
             saved: true,

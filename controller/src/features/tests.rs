@@ -321,7 +321,7 @@ async fn the_golden_file_lists_every_route_with_its_permission() {
 }
 
 #[tokio::test]
-async fn without_a_leader_people_read_sign_in_and_recover_and_change_nothing_else() {
+async fn without_a_leader_users_can_only_read_sign_in_and_recover() {
     let folder = tempfile::tempdir().unwrap();
     let paths = LeaderlessPaths::of(&open(folder.path()).await.routes());
     for (method, path, needs) in [

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_by_version_2_gets_the_refs_and_all_objects() {
+    fn a_version_2_clone_gets_the_refs_and_all_objects() {
         let offer = advertisement("c0ffee", true);
         assert_eq!(offer, b"000eversion 2\n000cls-refs\n0012fetch=shallow\n0000");
         // As git 2.47 writes them.
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_by_the_first_version_is_told_twice_that_nothing_is_cut_off() {
+    fn a_version_1_clone_is_told_twice_that_the_history_is_complete() {
         let offer = String::from_utf8(advertisement("c0ffee", false)).unwrap();
         assert!(
             offer.starts_with("001e# service=git-upload-pack\n0000"),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_request_has_no_lines_behind_the_damage() {
+    fn parsing_stops_at_a_damaged_line() {
         for (request, expected) in [
             ("", 0),
             ("00", 0),

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_is_one_that_the_store_knows() {
+    fn only_supported_conditions_are_accepted() {
         let read = |headers: &[(&'static str, &'static str)]| {
             let headers = headers.iter().map(|(name, value)| {
                 let name = http::HeaderName::from_static(name);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_to_wait_is_told_how_long() {
+    fn a_client_that_must_wait_is_told_how_long() {
         let wait = std::time::Duration::from_millis(1500);
         let response = KvError::Refused(Refused::TooOften(wait)).into_response();
         assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_card_that_keeps_a_change_from_being_made_is_named() {
+    fn a_card_that_prevents_a_change_is_named() {
         let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
         let (status, words) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);

@@ -113,18 +113,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_has_the_key_is_asked_for_it_even_by_a_leader_that_lacks_it() {
+    fn the_key_is_requested_from_any_holder_even_by_a_leader_that_lacks_it() {
         let id = NodeId::from_number;
         let mut keyring = Keyring::default();
         assert_eq!(
             holders(&keyring, id(3), Some(id(3))),
             [],
-            "a leader makes the first one"
+            "the leader creates the first key"
         );
         for holder in [1, 2] {
             keyring.keys.insert(id(holder), Sealed::default());
         }
-        assert_eq!(holders(&keyring, id(1), Some(id(2))), [], "it has it");
+        assert_eq!(
+            holders(&keyring, id(1), Some(id(2))),
+            [],
+            "it already has the key"
+        );
         assert_eq!(holders(&keyring, id(3), Some(id(2))), [id(2), id(1)]);
         assert_eq!(holders(&keyring, id(3), Some(id(3))), [id(1), id(2)]);
         assert_eq!(holders(&keyring, id(3), None), [id(1), id(2)]);

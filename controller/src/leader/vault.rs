@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_is_opened_again_also_after_a_restart() {
+    fn encrypted_values_can_be_decrypted_even_after_a_restart() {
         let (vault, mut state) = with_key();
         assert_eq!(vault.missing(&state).unwrap(), None, "one key is enough");
         let name = SecretName::new("openfaas-fn", "api-key");
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn another_controller_is_handed_the_key_and_opens_what_was_sealed_before() {
+    fn another_controller_receives_the_key_and_decrypts_earlier_values() {
         let (vault, mut state) = with_key();
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2").unwrap();
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn another_node_another_name_or_a_changed_byte_opens_nothing() {
+    fn decryption_fails_for_another_node_another_name_or_a_changed_byte() {
         let (vault, mut state) = with_key();
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2").unwrap();

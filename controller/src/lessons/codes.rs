@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_has_two_short_words_of_many() {
+    fn a_code_is_two_short_words_from_long_lists() {
         for list in [FIRST, SECOND] {
             let words: BTreeSet<&str> = list.split_whitespace().collect();
             assert_eq!(words.len(), usize::from(WORDS));
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_known_however_it_is_typed() {
+    fn a_code_is_recognised_however_it_is_typed() {
         for typed in [
             "silver-otter",
             " Silver Otter ",

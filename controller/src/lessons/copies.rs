@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_gets_a_copy_but_who_has_written_something_keeps_it() {
+    fn every_pupil_gets_a_copy_unless_it_would_overwrite_their_work() {
         let mut state = State::default();
         let lesson = Lesson {
             title: "7b".to_owned(),

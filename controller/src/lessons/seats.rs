@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn each_pupil_has_an_address_of_their_own() {
+    fn each_pupil_gets_a_unique_address() {
         let mut state = lesson();
         let names = ["Zoë", "Zoe", "Jürgen Groß", "🦊", "李", "O’Neill", "Admin"];
         assert_eq!(
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn twelve_pupils_have_twelve_colours_and_the_next_ones_begin_again() {
+    fn twelve_pupils_get_different_colours_and_then_the_colours_repeat() {
         let mut state = lesson();
         let numbers = 0..24;
         let colours: Vec<u8> = numbers
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn two_who_join_at_the_same_moment_are_told_apart() {
+    fn pupils_who_join_simultaneously_get_separate_seats() {
         let (state, joins) = (lesson(), Joins::default());
         let (first, kept) = joins.seat(&state, CODE, "Ada");
         assert!(matches!(first, Seat::Free { .. }));
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_what_can_be_read() {
+    fn names_keep_only_visible_characters() {
         for (typed, name) in [
             ("  Ada \n Lovelace ", "Ada Lovelace"),
             ("\u{202e}Ada\u{200b}", "Ada"),

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_who_wait_are_let_in_past_those_that_are_gone_and_never_one_that_was_removed() {
+    async fn admitting_all_skips_disconnected_and_removed_nodes() {
         let all: Vec<_> = [1, 2, 4, 5, 6].map(NodeId::from_number).into();
         let gone = [(1, StatusCode::NOT_FOUND), (5, StatusCode::NOT_FOUND)];
         assert_eq!(admitted(&gone).await, (all.clone(), Ok(())));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_stands_in_the_way_of_some_is_said_when_all_had_their_turn() {
+    async fn errors_are_reported_after_every_node_has_been_tried() {
         let refused = [
             (1, StatusCode::NOT_FOUND),
             (2, StatusCode::CONFLICT),

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn each_of_a_kind_is_told_once_in_ten_minutes() {
+    fn each_notice_is_recorded_once_in_ten_minutes() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let another = at(9, "the join key is another");
         assert_eq!(
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_taken_for_no_bramble_is_told_in_other_words() {
+    fn an_untrusted_bramble_gets_a_different_notice() {
         let pretends = RejectedPeer {
             wanted: Wanted::Trust,
             ..at(9, "it holds another join key")
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_from_everywhere_is_some_lines() {
+    fn a_flood_from_many_addresses_produces_only_a_few_notices() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let lines: Vec<_> = (0..=255)
             .filter_map(|number| limiter.notice(&at(number, "it tries to join too often"), now))

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_certificate_is_not_trusted() {
+    fn an_invalid_certificate_is_not_trusted() {
         let error = tls_config(&Trust::Only(b"hello".to_vec())).unwrap_err();
         assert!(error.to_string().contains("BEGIN CERTIFICATE"), "{error}");
     }

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_label_that_holds_a_function_is_named() {
+    fn the_label_that_limits_scaling_is_named() {
         let words = held(&function(4), 10).unwrap();
         assert!(
             words.starts_with(
@@ -112,6 +112,6 @@ mod tests {
         );
         assert!(held(&function(2), 1).unwrap().contains("com.openfaas.scale.min"));
         assert_eq!(held(&function(3), 3), None);
-        assert_eq!(held(&function(3), 4), None, "somebody else was quicker");
+        assert_eq!(held(&function(3), 4), None, "another change came first");
     }
 }

@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_leads_nowhere_is_refused_at_once() {
+    fn an_invalid_callback_url_is_refused_immediately() {
         let read = |url: &'static str| read_url(&HeaderValue::from_static(url));
         assert!(read("http://gateway:8080/function/next").is_ok());
         for wrong in ["", "/function/next", "ftp://host/x", "next", "http://"] {

@@ -220,7 +220,7 @@ mod tests {
     const NAME: &str = "000102030405060708090a0b0c0d0e0f";
 
     #[tokio::test]
-    async fn a_file_is_there_until_it_is_removed_and_no_name_leaves_the_folder() {
+    async fn a_file_exists_until_it_is_removed_and_names_cannot_escape_the_folder() {
         let folder = tempfile::tempdir().unwrap();
         let files = Files::new(folder.path().join("queue"));
         assert!(files.list().await.is_empty());

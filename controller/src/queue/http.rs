@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_path_behind_the_name_and_the_query_go_to_the_function() {
+    fn the_path_after_the_name_and_the_query_are_passed_to_the_function() {
         let (function, path) = target("env.garden/a/b?c=d").unwrap();
         assert_eq!(function.to_string(), "env.garden");
         assert_eq!(path, "/function/env.garden/a/b?c=d");

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_come_back_as_they_were_with_any_body() {
+    fn requests_round_trip_with_any_body() {
         let request = |path: &str, headers: &[(&'static str, &str)], body: &'static [u8]| StoredRequest {
             path: path.to_owned(),
             headers: headers
@@ -141,7 +141,7 @@ mod tests {
         let file = Bytes::from(to_file(requests.iter()));
         assert_eq!(from_file(&file).unwrap(), requests);
         let begins = br#"{"v":1,"body":[{"path":"/function/env?a=b","headers":[["x-a","1"],"#;
-        assert!(file.starts_with(begins), "the form of earlier versions");
+        assert!(file.starts_with(begins), "the format of earlier versions");
         let earlier = file.len() - 5;
         assert_eq!(from_file(&file.slice(..earlier)).unwrap(), requests);
         for cut in (0..file.len()).filter(|cut| *cut != earlier) {

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_zone_of_the_list_is_taken() {
+    fn only_known_time_zones_are_accepted() {
         assert_eq!(
             known_zone(" europe/berlin").ok().as_deref(),
             Some("Europe/Berlin")

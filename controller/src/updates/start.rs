@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_of_a_long_file_is_known_from_its_beginning() {
+    fn the_version_of_a_large_file_is_read_from_its_start() {
         let file = UpdateFile::new("0.6.0", &"a long program ".repeat(10_000)).pack();
         let version = version_in(&file[..HEAD_BYTES.min(file.len() / 2)]);
         assert_eq!(version.unwrap().to_string(), "0.6.0");

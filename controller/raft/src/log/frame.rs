@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_found_whole_and_then_the_end() {
+    fn an_intact_frame_is_followed_by_the_end_of_the_log() {
         let mut file = frame("hello");
         let next = file.len();
         file.extend([0; 100]);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_is_damage_with_a_frame_behind_it_and_a_cut_without() {
+    fn a_flipped_byte_is_damage_before_another_frame_and_a_torn_write_otherwise() {
         let (first, second) = (frame("first"), frame("second"));
         for at in 0..first.len() {
             let mut file = [first.clone(), second.clone(), vec![0; 64]].concat();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_cut_anywhere_is_torn_or_was_never_there() {
+    fn a_frame_truncated_anywhere_is_torn_or_absent() {
         let whole = frame("hello");
         for cut in 0..whole.len() {
             let expected = if cut == 0 { Found::LogEnd } else { Found::Torn };

@@ -110,7 +110,7 @@ impl Luck {
     }
 
     fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound as u64).expect("below a usize")
+        usize::try_from(self.next() % bound as u64).expect("the value fits in a usize")
     }
 }
 

@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_is_replaced_before_it_is_read_is_no_storage_error() {
+    fn replacing_a_snapshot_before_it_is_read_is_not_a_storage_error() {
         let disk = SimDisk::new();
         let snapshots = open(&disk);
         snapshots.save(&up_to(1), &State::default()).unwrap();

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn sending_the_same_bytes_again_is_no_progress() {
+    fn resending_the_same_bytes_does_not_count_as_progress() {
         let (transfers, peer) = (Transfers::default(), NodeId::from_number(1));
         for offset in [10, 20, 10, 20] {
             transfers.note(peer, 100, offset);

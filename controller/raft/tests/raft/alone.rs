@@ -16,7 +16,7 @@ use raft::{
 use crate::raft_support::{Counting, ME, Nobody, Numbers, Tell, alone, alone_on, size_of, tell};
 
 #[tokio::test]
-async fn a_lone_controller_leads_at_once_also_after_a_restart() {
+async fn a_single_controller_leads_immediately_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     for start in ["first start", "restart"] {
         let before = Instant::now();
@@ -30,7 +30,7 @@ async fn a_lone_controller_leads_at_once_also_after_a_restart() {
 }
 
 #[tokio::test]
-async fn what_was_proposed_is_in_the_state_at_once_and_after_a_restart() {
+async fn proposed_commands_are_applied_immediately_and_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let raft = alone(dir.path()).await;
     for number in 0..20 {
@@ -38,7 +38,7 @@ async fn what_was_proposed_is_in_the_state_at_once_and_after_a_restart() {
         assert_eq!(
             raft.watch().borrow().applied,
             number + 1,
-            "applied here when `propose` answers"
+            "it is applied locally when `propose` returns"
         );
     }
     assert_eq!(raft.propose(tell(3)).await.unwrap().times, 2);
@@ -51,7 +51,7 @@ async fn what_was_proposed_is_in_the_state_at_once_and_after_a_restart() {
 }
 
 #[tokio::test]
-async fn after_a_restart_the_state_is_there_without_any_new_command() {
+async fn the_state_is_restored_after_a_restart_without_a_new_command() {
     let dir = tempfile::tempdir().unwrap();
     let raft = alone(dir.path()).await;
     for number in 0..20 {
@@ -89,7 +89,7 @@ async fn without_members_there_is_no_leader_and_the_error_says_so() {
 }
 
 #[tokio::test]
-async fn a_directory_has_one_process() {
+async fn only_one_process_can_open_a_directory() {
     let dir = tempfile::tempdir().unwrap();
     let raft = alone(dir.path()).await;
     let config = RaftConfig {
@@ -115,7 +115,7 @@ async fn a_directory_has_one_process() {
 }
 
 #[tokio::test]
-async fn a_disk_that_refuses_stops_the_controller_and_nothing_false_is_acknowledged() {
+async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
     let disk = SimDisk::new();
     let raft = alone_on(disk.clone()).await;
     raft.propose(tell(1)).await.unwrap();
@@ -141,7 +141,7 @@ async fn a_disk_that_refuses_stops_the_controller_and_nothing_false_is_acknowled
 }
 
 #[tokio::test]
-async fn on_a_full_card_a_snapshot_waits_and_the_controller_goes_on() {
+async fn a_full_card_delays_the_snapshot_and_the_controller_keeps_running() {
     let disk = SimDisk::new();
     let raft = alone_on(disk.clone()).await;
     raft.propose(tell(1)).await.unwrap();
@@ -180,7 +180,7 @@ async fn an_idle_controller_writes_nothing() {
 }
 
 #[tokio::test]
-async fn restarting_again_and_again_writes_little() {
+async fn repeated_restarts_write_little() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Counting::new(dir.path());
     let raft = alone_on(disk.clone()).await;
@@ -202,7 +202,7 @@ async fn restarting_again_and_again_writes_little() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_outlives_power_cuts() {
+async fn acknowledged_commands_survive_power_cuts() {
     let mut disk = SimDisk::new();
     let mut acknowledged = 0;
     for seed in 0..30 {
@@ -315,7 +315,7 @@ async fn victim_of_the_next_test() {
 }
 
 #[test]
-fn killed_at_any_moment_it_comes_back_with_everything_it_acknowledged() {
+fn acknowledged_commands_survive_a_kill_at_any_moment() {
     let seed = fastrand::u64(..);
     println!("seed {seed}");
     let mut random = fastrand::Rng::with_seed(seed);

@@ -96,7 +96,7 @@ async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
     let leader = case.bramble.at(case.leader);
     let (position, leadership) = (leader.lagging()[&case.late], *leader.leadership().borrow());
     sleep(Duration::from_secs(5)).await;
-    assert_ne!(leader.lagging()[&case.late], position, "its progress shows");
+    assert_ne!(leader.lagging()[&case.late], position, "its progress is visible");
     assert!(
         !leader.members().caught_up.contains(&case.late),
         "few entries, but large"
@@ -137,7 +137,7 @@ async fn a_transfer_continues_after_an_interruption_and_starts_over_after_a_powe
 }
 
 #[tokio::test(start_paused = true)]
-async fn version_0_6_gets_snapshots_and_entries_in_the_calls_that_it_knows() {
+async fn version_0_6_receives_snapshots_and_entries_through_calls_that_it_supports() {
     let mut case = Case::far_behind().await;
     case.bramble.link(case.late).is_old.store(true, SeqCst);
     case.limit_link(100);

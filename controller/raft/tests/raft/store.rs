@@ -166,14 +166,14 @@ async fn entries_can_be_read_when_append_returns_and_are_acknowledged_only_when_
     assert_eq!(reader.try_get_log_entries(0..2).await.unwrap().len(), 2);
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(id(1)));
     let early = tokio::time::timeout(Duration::from_millis(50), &mut told).await;
-    assert!(early.is_err(), "nothing is safe yet");
+    assert!(early.is_err(), "nothing is durable yet");
 
     disk.set_open(true);
     told.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn a_card_that_does_not_answer_is_noticed_until_it_does() {
+async fn a_stalled_card_is_reported_until_it_responds() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Gated::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
@@ -191,7 +191,7 @@ async fn a_card_that_does_not_answer_is_noticed_until_it_does() {
 }
 
 #[tokio::test]
-async fn what_comes_during_a_sync_shares_the_next_one() {
+async fn writes_that_arrive_during_a_sync_share_the_next_one() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Gated::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
@@ -220,7 +220,7 @@ async fn what_comes_during_a_sync_shares_the_next_one() {
 }
 
 #[tokio::test]
-async fn a_vote_that_is_there_already_is_not_written_again() {
+async fn a_stored_vote_is_not_written_again() {
     let disk = SimDisk::new();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -244,7 +244,7 @@ fn slow_disk() -> SimDisk {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_vote_waits_for_the_card_and_that_it_won_does_not() {
+async fn saving_a_vote_waits_for_the_card_but_marking_it_as_won_does_not() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     let asked = Instant::now();
@@ -263,7 +263,7 @@ async fn a_vote_waits_for_the_card_and_that_it_won_does_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_a_vote_that_won_a_power_cut_leaves_the_promise() {
+async fn a_winning_vote_survives_a_power_cut_as_a_plain_vote() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -273,7 +273,7 @@ async fn of_a_vote_that_won_a_power_cut_leaves_the_promise() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn that_a_vote_won_is_written_with_the_next_entry() {
+async fn an_election_win_is_written_with_the_next_entry() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -287,7 +287,7 @@ async fn that_a_vote_won_is_written_with_the_next_entry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn void_entries_are_gone_for_good_before_anything_else_happens() {
+async fn truncation_is_durable_before_anything_else_happens() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.blocking_append((0..10).map(entry)).await.unwrap();
@@ -297,7 +297,7 @@ async fn void_entries_are_gone_for_good_before_anything_else_happens() {
 }
 
 #[tokio::test]
-async fn a_commit_mark_costs_no_write_and_is_there_after_the_next_batch() {
+async fn a_commit_mark_costs_no_write_and_is_stored_with_the_next_batch() {
     let disk = SimDisk::new();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.blocking_append([entry(0), entry(1)]).await.unwrap();
@@ -311,7 +311,7 @@ async fn a_commit_mark_costs_no_write_and_is_there_after_the_next_batch() {
 }
 
 #[tokio::test]
-async fn a_failed_sync_is_told_and_stays() {
+async fn a_failed_sync_is_reported_and_permanent() {
     let disk = SimDisk::new();
     let (mut log, _) = open(disk.clone()).unwrap();
     disk.fail_after(0);
@@ -324,7 +324,7 @@ async fn a_failed_sync_is_told_and_stays() {
 }
 
 #[tokio::test]
-async fn the_news_of_a_failed_disk_does_not_wait_for_the_next_entry() {
+async fn a_disk_failure_is_reported_without_waiting_for_the_next_entry() {
     let disk = SimDisk::new();
     let (tell, mut news) = tokio::sync::mpsc::unbounded_channel();
     let tell = move |said| tell.send(said).unwrap();
@@ -348,7 +348,7 @@ async fn snapshot(machine: &mut Machine, from: u64, to: u64) {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_there_after_a_power_cut_and_older_ones_are_gone() {
+async fn a_snapshot_survives_a_power_cut_and_older_ones_are_removed() {
     let disk = SimDisk::new();
     let (_, mut machine) = open(disk.clone()).unwrap();
     snapshot(&mut machine, 0, 10).await;
@@ -443,7 +443,7 @@ async fn an_older_snapshot_never_replaces_a_newer_one() {
 }
 
 #[tokio::test]
-async fn the_state_is_copied_only_while_somebody_holds_it() {
+async fn the_state_is_copied_only_while_a_reader_holds_it() {
     let (_, mut machine) = open(SimDisk::new()).unwrap();
     let mut watch = machine.watch();
     let place = Arc::as_ptr(&watch.borrow_and_update());
@@ -454,7 +454,7 @@ async fn the_state_is_copied_only_while_somebody_holds_it() {
     assert_eq!(
         Arc::as_ptr(&watch.borrow_and_update()),
         place,
-        "nobody held it: changed in place"
+        "no reader held it, so it changed in place"
     );
 
     let held = watch.borrow().clone();

@@ -27,7 +27,7 @@ const QUICK: Duration = Duration::from_millis(5);
 const WHILE: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::test(start_paused = true)]
-async fn slow_cards_make_nobody_stand_for_election() {
+async fn slow_cards_do_not_trigger_an_election() {
     let bramble = Bramble::of(3, Timings::default(), Some(SLOW), 1).await;
     let leader = bramble.settled().await;
     let (before, calls) = (bramble.leaderships(), bramble.elections());
@@ -38,7 +38,7 @@ async fn slow_cards_make_nobody_stand_for_election() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cards_that_take_five_seconds_hold_up_commands_and_no_heartbeats() {
+async fn cards_that_take_five_seconds_delay_commands_but_not_heartbeats() {
     for seed in 0..10 {
         let bramble = Bramble::of(3, Timings::default(), Some(SLOW), seed).await;
         let leader = bramble.settled().await;
@@ -87,7 +87,7 @@ async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn on_slow_cards_it_takes_a_few_syncs_longer() {
+async fn failover_takes_a_few_syncs_longer_on_slow_cards() {
     let mut bramble = Bramble::of(3, Timings::default(), Some(SLOW), 7).await;
     let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 30).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
@@ -155,7 +155,7 @@ async fn a_candidate_does_not_lead_before_its_own_vote_is_durable_and_may_lose_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_alone_is_refused_deposes_nobody() {
+async fn a_single_refused_follower_cannot_depose_the_leader() {
     for follower in 0..2 {
         let (bramble, leader, followers) = with_followers_cards([QUICK; 2], 7).await;
         let (before, calls) = (bramble.leaderships(), bramble.elections());
@@ -174,7 +174,7 @@ async fn a_follower_that_alone_is_refused_deposes_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_silent_for_a_few_heartbeats_makes_nobody_stand() {
+async fn a_few_missed_heartbeats_do_not_trigger_an_election() {
     let (bramble, leader, _) = with_followers_cards([QUICK; 2], 7).await;
     let calls = bramble.elections();
     for _ in 0..10 {
@@ -187,14 +187,14 @@ async fn a_leader_that_is_silent_for_a_few_heartbeats_makes_nobody_stand() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn by_the_real_clock_too() {
+async fn failover_also_works_with_the_real_clock() {
     let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
     let [median, worst] = median_and_worst(&mut bramble, Loss::Killed, 5).await;
     assert!(worst <= Duration::from_secs(5), "{worst:?}, median {median:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_is_handed_over_before_anybody_could_have_missed_the_old_leader() {
+async fn a_leadership_transfer_is_faster_than_an_election_timeout() {
     let bramble = Bramble::of(3, Timings::default(), None, 7).await;
     let leader = bramble.settled().await;
     let heir = *bramble.ids().iter().find(|id| **id != leader).unwrap();
@@ -210,7 +210,7 @@ async fn leadership_is_handed_over_before_anybody_could_have_missed_the_old_lead
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_asks_for_a_change_when_the_leader_has_just_died_waits_for_the_next_one() {
+async fn a_proposal_made_just_after_the_leader_dies_waits_for_the_next_leader() {
     let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
     for change in 0..5 {
         let leader = bramble.settled().await;
@@ -223,7 +223,7 @@ async fn who_asks_for_a_change_when_the_leader_has_just_died_waits_for_the_next_
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_asked_a_leader_that_fell_silent_hears_soon_that_the_outcome_is_not_known() {
+async fn a_proposal_to_a_silent_leader_soon_fails_with_an_unknown_outcome() {
     let bramble = Bramble::of(3, Timings::default(), None, 7).await;
     let leader = bramble.settled().await;
     let other = bramble.ids().iter().find(|id| **id != leader).unwrap();

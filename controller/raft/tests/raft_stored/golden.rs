@@ -233,7 +233,7 @@ fn proposing() {
 }
 
 #[test]
-fn what_a_released_version_wrote_is_read_as_it_was_and_an_unknown_field_changes_nothing() {
+fn data_from_a_release_is_read_unchanged_and_unknown_fields_have_no_effect() {
     for (name, message) in released::messages(include_str!("../released/4e2c220.json")) {
         let read = match name.strip_prefix("raft-").unwrap() {
             "append-request" => released::read_back::<AppendRequest<Numbers>>,
@@ -248,7 +248,7 @@ fn what_a_released_version_wrote_is_read_as_it_was_and_an_unknown_field_changes_
             name if name.starts_with("append-answer") => released::read_back::<AppendAnswer<Numbers>>,
             name if name.starts_with("propose-answer") => released::read_back::<ProposeAnswer<Numbers>>,
             name if name.starts_with("transfer-answer") => released::read_back::<TransferAnswer<Numbers>>,
-            _ => panic!("of what type is {name}?"),
+            _ => panic!("unknown type for {name}"),
         };
         assert_eq!(read(&message).unwrap(), message, "{name}");
         let mut newer = message.clone();

@@ -60,7 +60,7 @@ fn five_batches() -> (SimDisk, Vec<usize>) {
 }
 
 #[test]
-fn what_was_written_is_there_after_a_restart() {
+fn written_records_survive_a_restart() {
     let disk = SimDisk::new();
     let (mut wal, recovered) = open(&disk).unwrap();
     assert!(recovered.fresh);
@@ -77,7 +77,7 @@ fn what_was_written_is_there_after_a_restart() {
 }
 
 #[test]
-fn truncated_entries_stay_away_and_others_take_their_place() {
+fn truncated_entries_stay_removed_and_are_replaced() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();
@@ -91,7 +91,7 @@ fn truncated_entries_stay_away_and_others_take_their_place() {
 }
 
 #[test]
-fn a_purge_beyond_the_end_leaves_an_empty_log_that_goes_on_behind_it() {
+fn a_purge_beyond_the_end_leaves_an_empty_log_that_continues_from_there() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();
@@ -124,7 +124,7 @@ fn a_batch_is_one_sync_and_one_small_write() {
 }
 
 #[test]
-fn opening_a_whole_log_writes_nothing() {
+fn opening_an_intact_log_writes_nothing() {
     let (disk, _) = five_batches();
     let before = disk.counts();
     drop(open(&disk).unwrap());
@@ -155,7 +155,7 @@ fn purging_removes_whole_segments_and_keeps_the_log_small() {
 }
 
 #[test]
-fn a_last_batch_cut_at_any_byte_is_gone_and_all_before_it_is_there() {
+fn a_last_batch_truncated_at_any_byte_is_dropped_and_earlier_ones_survive() {
     let (_, ends) = five_batches();
     for length in ends[4]..ends[5] {
         let (disk, _) = five_batches();
@@ -177,7 +177,7 @@ fn a_last_batch_cut_at_any_byte_is_gone_and_all_before_it_is_there() {
 }
 
 #[test]
-fn a_last_batch_with_any_byte_flipped_is_gone_and_all_before_it_is_there() {
+fn a_last_batch_with_any_byte_flipped_is_dropped_and_earlier_ones_survive() {
     let (_, ends) = five_batches();
     for at in ends[4]..ends[5] {
         let (disk, _) = five_batches();
@@ -190,7 +190,7 @@ fn a_last_batch_with_any_byte_flipped_is_gone_and_all_before_it_is_there() {
 }
 
 #[test]
-fn a_flipped_byte_before_the_last_batch_is_an_error_with_file_place_and_cure() {
+fn a_flipped_byte_before_the_last_batch_is_an_error_with_file_offset_and_remedy() {
     let (_, ends) = five_batches();
     for at in 0..ends[4] {
         let (disk, _) = five_batches();
@@ -206,7 +206,7 @@ fn a_flipped_byte_before_the_last_batch_is_an_error_with_file_place_and_cure() {
 }
 
 #[test]
-fn garbage_behind_the_last_batch_is_cut_off() {
+fn garbage_after_the_last_batch_is_discarded() {
     let (disk, ends) = five_batches();
     disk.damage(FIRST, |file| file[ends[5] + 700] = 1);
     let (_, recovered) = open(&disk).unwrap();
@@ -271,7 +271,7 @@ fn a_segment_that_is_gone_is_an_error_unless_all_of_it_was_purged() {
 }
 
 #[test]
-fn a_version_from_the_future_is_named_and_nothing_is_lost() {
+fn a_newer_format_version_is_reported_and_nothing_is_lost() {
     let (disk, ends) = five_batches();
     // Changes the version's digit, and the checksum to match.
     disk.damage(FIRST, |file| {
@@ -289,7 +289,7 @@ fn a_version_from_the_future_is_named_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_disk_that_refused_once_is_never_asked_again() {
+fn a_disk_is_not_written_again_after_an_error() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write(vec![entry(0)]).unwrap();
@@ -307,7 +307,7 @@ fn a_disk_that_refused_once_is_never_asked_again() {
 }
 
 #[test]
-fn a_power_cut_while_the_first_segment_or_a_cut_is_made_is_survived() {
+fn the_log_survives_a_power_cut_while_it_is_created_or_repaired() {
     for (syncs, seed) in (0..2).flat_map(|syncs| (0..20).map(move |seed| (syncs, seed))) {
         let disk = SimDisk::new();
         disk.fail_after(syncs);
@@ -327,7 +327,7 @@ fn a_power_cut_while_the_first_segment_or_a_cut_is_made_is_survived() {
 }
 
 #[test]
-fn a_full_card_has_room_for_votes_also_after_power_cuts() {
+fn a_full_card_has_room_for_votes_even_after_power_cuts() {
     // This must hold however full the segment was.
     for entries in (0..70).step_by(5) {
         let mut disk = SimDisk::new();
@@ -354,7 +354,7 @@ fn a_full_card_has_room_for_votes_also_after_power_cuts() {
 }
 
 #[test]
-fn a_full_card_begins_no_segment_before_it_has_room_again() {
+fn no_segment_is_started_until_a_full_card_has_room_again() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     let mut next = 0;
@@ -443,7 +443,7 @@ fn large_entry(index: u64) -> Record<Counted> {
 }
 
 #[test]
-fn whenever_the_power_goes_everything_acknowledged_is_there() {
+fn acknowledged_writes_survive_a_power_cut_at_any_moment() {
     let mut acknowledged = 0;
     for seed in 0..100 {
         acknowledged += live_and_die(seed, false).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
@@ -453,7 +453,7 @@ fn whenever_the_power_goes_everything_acknowledged_is_there() {
 }
 
 #[test]
-fn a_disk_that_only_pretends_to_sync_is_found_out() {
+fn a_disk_that_skips_syncs_is_detected() {
     let found = (0..20).filter(|seed| live_and_die(*seed, true).is_err()).count();
     assert!(found > 15, "{found} of 20");
 }

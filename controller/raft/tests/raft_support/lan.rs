@@ -333,7 +333,7 @@ impl Bramble {
             }
             assert!(
                 lost.elapsed() < Duration::from_secs(60),
-                "nobody leads: {:?}",
+                "no leader: {:?}",
                 self.leaderships()
             );
         };

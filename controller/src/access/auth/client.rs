@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_recognise_their_browser() {
+    fn browsers_get_recognisable_names() {
         let rows = [
             (
                 "Mozilla/5.0 (Android 14; Mobile; rv:140.0) Gecko/140.0 Firefox/140.0",

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_bearer_token_is_nobody() {
+    fn an_empty_bearer_token_is_treated_as_no_credentials() {
         assert_eq!(Credentials::read(&headers(&[("authorization", "Bearer ")])), None);
         assert_eq!(
             Credentials::read(&headers(&[("authorization", "bearer bramble_x")])),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_portals_own_pages_are_of_the_same_origin() {
+    fn only_the_portals_own_pages_count_as_same_origin() {
         let host = ("host", "bramble.local");
         assert!(is_same_origin(&headers(&[
             host,
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn browsers_are_told_from_programs() {
+    fn browsers_are_distinguished_from_programs() {
         assert!(is_browser(&headers(&[("accept", "text/html,*/*")])));
         assert!(is_browser(&headers(&[("user-agent", "Mozilla/5.0 (X11)")])));
         assert!(!is_browser(&headers(&[
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cookie_of_a_function_with_any_bytes_hides_no_session() {
+    fn a_functions_binary_cookie_does_not_hide_the_session() {
         let value = http::HeaderValue::from_bytes(b"name=J\xfcrgen; bramble_session=abc").unwrap();
         let headers = HeaderMap::from_iter([(header::COOKIE, value)]);
         assert!(cookies(&headers).eq(["bramble_session=abc"]));

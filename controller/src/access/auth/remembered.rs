@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_right_password_is_right_also_the_second_time() {
+    async fn the_correct_password_is_accepted_repeatedly() {
         let check = Arc::<PasswordCheck>::default();
         let hash = password::hash("correct horse").unwrap();
         for _ in 0..2 {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_changed_password_makes_the_old_one_wrong_at_once() {
+    async fn changing_a_password_invalidates_the_old_one_immediately() {
         let check = Arc::<PasswordCheck>::default();
         let (old, new) = (password::hash("old").unwrap(), password::hash("new").unwrap());
         assert_eq!(check.check("admin", "old".to_owned(), Some(old)).await, Ok(true));

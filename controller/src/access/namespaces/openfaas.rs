@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_is_named_in_the_path_or_in_the_body_and_never_twice_differently() {
+    fn the_name_can_be_in_the_path_or_the_body_but_they_must_not_conflict() {
         let name = |path: &str, body: &str| read(path, body.as_bytes()).map(|sent| sent.name);
         for (path, body) in [
             ("lab", ""),

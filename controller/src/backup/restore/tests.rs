@@ -42,7 +42,7 @@ fn a_backup_of_an_earlier_version_is_read_as_it_was_written() {
 }
 
 #[test]
-fn what_version_0_6_added_is_read_as_it_was_written() {
+fn records_added_in_version_0_6_are_read_unchanged() {
     let lines = include_str!("../../../tests/golden/backup-2.jsonl");
     let key = key("otter paper violet engine");
     let file = sealed(&key, lines);
@@ -55,7 +55,7 @@ fn what_version_0_6_added_is_read_as_it_was_written() {
 }
 
 #[test]
-fn what_only_a_later_version_knows_asks_for_an_update() {
+fn records_from_a_later_version_require_an_update() {
     let key = key("otter paper violet engine");
     let about = LINES.lines().next().unwrap();
     for line in [r#"{"v":1,"body":{"song":"la"}}"#, r#"{"v":2,"body":{}}"#] {
@@ -69,20 +69,20 @@ fn what_only_a_later_version_knows_asks_for_an_update() {
 }
 
 #[test]
-fn a_backup_is_refused_in_words_where_the_card_has_no_room_for_it() {
+fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
     let mb = |mb: u64| mb << 20;
     assert!(check_room(Some(mb(10)), mb(20)).is_ok());
     let refused = check_room(Some(mb(10)), mb(19)).unwrap_err().to_string();
     assert!(refused.contains("20 MB needed, 19 MB free"), "{refused}");
-    assert!(check_room(None, mb(1023)).is_err(), "it may be a long one");
+    assert!(check_room(None, mb(1023)).is_err(), "it may be a large file");
     assert!(
         check_room(Some(u64::MAX), mb(1024)).is_ok(),
-        "one that is too long is refused for that"
+        "an oversized file is refused because of its size"
     );
 }
 
 #[test]
-fn a_large_backup_takes_several_commands_in_its_order() {
+fn a_large_backup_is_split_into_ordered_commands() {
     let item = |seconds| Item::Setting(SavedSetting::Sleep(seconds));
     let sizes = [PART / 2, PART / 2, 1, 3 * PART, 1];
     let items = (0..).zip(sizes).map(|(number, length)| (length, item(number)));
@@ -99,7 +99,7 @@ fn a_large_backup_takes_several_commands_in_its_order() {
 }
 
 #[test]
-fn a_bramble_in_use_is_changed_only_after_its_people_know_what_happens() {
+fn restoring_to_a_bramble_in_use_explains_the_consequences_first() {
     let state = State::default();
     let lights = Item::Setting(SavedSetting::Lights(LightSettings::default()));
     let mut changes = backup::changes(

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_official_client_sends_is_read() {
+    fn archives_from_the_official_client_are_read() {
         let long = format!("function/{}.js", "x".repeat(150));
         let mut archive = Builder::new(Vec::new());
         for (name, text) in [
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn archives_of_tar_and_of_windows_are_read() {
+    fn archives_from_tar_and_from_windows_are_read() {
         let request = archive(&[
             (
                 "./com.openfaas.docker.config",
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn platforms_that_somebody_chose_count() {
+    fn explicitly_chosen_platforms_are_used() {
         let chosen = |texts: &[&str]| {
             let texts: Vec<_> = texts.iter().map(|text| (*text).to_owned()).collect();
             wanted(&texts).map(|platforms| platforms.len())
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_built_is_told_with_the_reason() {
+    fn invalid_build_requests_are_refused_with_the_reason() {
         let config = ("com.openfaas.docker.config", CONFIG);
         let dockerfile = ("context/Dockerfile", "FROM x");
         assert!(refused(&[dockerfile]).contains("com.openfaas.docker.config"));

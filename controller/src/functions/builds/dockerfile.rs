@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dockerfile_for_every_builder_stays_as_it_is() {
+    fn a_portable_dockerfile_is_unchanged() {
         let text = "FROM bramble/sh\nCOPY --chown=app:app a\tb /x/\nHEALTHCHECK --interval=3s CMD [ -e /tmp/.lock ] || exit 1\n\
                     RUN [\"/bin/sh\", \"-c\", \"echo  $((1 << 3))\"]\nENV fprocess=\"tr a-z A-Z\"\nUSER app\n";
         let read = Dockerfile::read(text).unwrap();
@@ -411,13 +411,13 @@ mod tests {
     }
 
     #[test]
-    fn mounts_that_only_save_time_or_are_not_given_are_left_out() {
+    fn cache_mounts_and_optional_mounts_are_dropped() {
         let text = "FROM x\nRUN --mount=type=cache,target=/root/.npm \\\n    --mount=type=secret,id=npmrc \\\n    npm ci\n";
         assert_eq!(Dockerfile::read(text).unwrap().text, "FROM x\nRUN npm ci\n\n\n");
     }
 
     #[test]
-    fn the_platform_in_a_base_is_declared_before_it() {
+    fn a_platform_argument_in_from_is_declared_before_it() {
         let read = Dockerfile::read("# one\nFROM x/y:${TARGETARCH}\n").unwrap();
         assert_eq!(read.text, "\nARG TARGETARCH\nFROM x/y:${TARGETARCH}\n");
         assert_eq!(read.platform_args, ["TARGETARCH"].into());
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_buildkit_is_named_with_its_line_and_the_cure() {
+    fn buildkit_only_features_are_reported_with_their_line_and_a_fix() {
         for (instruction, cure) in [
             ("COPY --chmod=755 a /b", "RUN chmod"),
             ("RUN --mount=type=bind,target=/x make", "COPY"),
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn the_platform_is_told_as_buildkit_does() {
+    fn platform_arguments_match_those_of_buildkit() {
         let value = |name, platform: &str| platform_arg(name, &platform.parse().unwrap());
         assert_eq!(value("TARGETPLATFORM", "linux/arm/v7"), "linux/arm/v7");
         assert_eq!(value("BUILDOS", "linux/arm/v7"), "linux");

@@ -162,7 +162,7 @@ async fn build_image(
         });
         let results = log.chain(stream::once(ended));
         let text = results.map(|result| {
-            let mut line = serde_json::to_vec(&result).expect("plain texts");
+            let mut line = serde_json::to_vec(&result).expect("strings always serialise");
             line.push(b'\n');
             Ok::<_, Infallible>(Bytes::from(line))
         });
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_is_that_of_the_whole_request_with_the_same_secret() {
+    fn a_signature_must_cover_the_whole_request_and_use_the_same_secret() {
         // echo -n hello | openssl dgst -sha256 -hmac s3cret
         let signature = "sha256=e5a01537481fa0b2c697f787c7aff885412cf0760d08e08502259b39d2d6ae68";
         let headers = |signature: &str| {
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_a_log_without_end_the_last_lines_are_kept() {
+    async fn only_the_last_lines_of_a_very_long_log_are_kept() {
         let (log, mut lines) = mpsc::channel(1);
         let said = tokio::spawn(async move {
             for number in 0..300 {

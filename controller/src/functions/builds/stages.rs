@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_is_made_from_its_last_stage_and_what_that_refers_to() {
+    fn an_image_needs_its_last_stage_and_that_stages_dependencies() {
         let tested = "ARG V=3\nFROM w AS watchdog\nFROM --platform=x python:$V AS Build\nCOPY --from=watchdog /a /b\n\
                       FROM build AS test\nRUN tox\nFROM build AS ship\n";
         assert_eq!(needed(tested), [0, 1, 3]);

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn beside_a_long_request_there_is_room_for_ordinary_ones_and_another_long_one_is_refused_at_once() {
+    async fn a_large_request_leaves_room_for_ordinary_ones_but_not_for_another_large_one() {
         let room = UploadRoom::default();
         let long = of_length(MAX_BYTES);
         let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_takes_room_for_what_it_brought_until_its_last_piece_is_dropped() {
+    async fn a_request_reserves_its_actual_size_until_its_last_piece_is_dropped() {
         let room = UploadRoom::default();
         let of_unknown_length = room.receive("ada", &HeaderMap::new(), Body::from("hello")).await;
         let piece = of_unknown_length.unwrap().slice(1..2);

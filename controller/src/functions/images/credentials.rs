@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_login_writes_is_read() {
+    fn the_output_of_docker_login_is_read() {
         let config = r#"{"auths":{"ghcr.io":{"auth":"YWRhOmxvdmU6bGFjZQ=="},
             "https://index.docker.io/v1/":{"username":"bob","password":"s"},
             "localhost:5000":{}},"credsStore":"x"}"#;
@@ -124,13 +124,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_the_mark_of_an_editor_is_read_as_well() {
+    fn a_file_with_a_byte_order_mark_is_read() {
         let config = "\u{feff}{\"auths\":{\"ghcr.io\":{\"auth\":\"YWRhOmxvdmU6bGFjZQ==\"}}}";
         assert!(found(config, "ghcr.io").is_some());
     }
 
     #[test]
-    fn a_file_in_which_no_password_stands_is_told_from_all_else() {
+    fn a_config_without_passwords_is_recognised() {
         for lacks in [
             r#"{"auths":{"https://index.docker.io/v1/":{}},"credsStore":"desktop"}"#,
             r#"{"credHelpers":{"ghcr.io":"osxkeychain"}}"#,
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_another_form_gives_no_credentials_and_never_a_panic() {
+    fn other_formats_yield_no_credentials_and_never_panic() {
         for config in [
             "",
             "[]",

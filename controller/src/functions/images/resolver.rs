@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_is_left_alone_for_as_long_as_it_wants() {
+    fn a_registrys_requested_pause_is_honoured() {
         let after = |before, seconds: Option<u64>| {
             let error = RegistryError::TooMany {
                 registry: "Docker Hub".to_owned(),
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_that_wants_a_pause_is_asked_for_no_other_image_either() {
+    fn a_registrys_pause_applies_to_all_its_images() {
         let (now, second) = (Instant::now(), Duration::from_secs(1));
         let docker_hub = |with_credentials| ("docker.io".to_owned(), with_credentials);
         let wants = |seconds| RegistryError::TooMany {
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_names_the_cure() {
+    fn a_problem_suggests_a_fix() {
         let reference: Reference = "ghcr.io/x/y:1".parse().unwrap();
         let error = RegistryError::Unreachable {
             registry: "ghcr.io".to_owned(),

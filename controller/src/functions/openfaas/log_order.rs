@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_out_as_they_were_written_and_those_of_one_moment_as_they_came() {
+    fn lines_are_sorted_by_timestamp_and_then_by_arrival() {
         let mut ordered = Ordered::default();
         let now = Instant::now();
         for (line, written) in [("c", 3), ("a", 1), ("d1", 4), ("d2", 4), ("b", 2)] {
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_waits_as_long_as_earlier_ones_may_take_and_not_longer() {
+    fn a_line_waits_a_limited_time_for_earlier_ones() {
         let mut ordered = Ordered::default();
         let began = Instant::now();
         let later = began + Duration::from_millis(100);
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded() {
+    fn the_buffer_is_bounded() {
         let mut ordered = Ordered::default();
         let mut written = 0;
         while !ordered.is_full() {

@@ -353,12 +353,16 @@ mod tests {
         let wanted = read("name=a&name=env&tail=3&instance=r7&follow=false").unwrap();
         assert_eq!((wanted.function.name(), wanted.tail), ("env", Some(3)));
         assert_eq!((wanted.instance, wanted.follow), (Some(ReplicaId(7)), false));
-        assert_eq!(read("name=env&tail=0").unwrap().tail, None, "clients mean all");
+        assert_eq!(
+            read("name=env&tail=0").unwrap().tail,
+            None,
+            "clients send 0 to mean all"
+        );
         assert_eq!(read("name=env&history=false").unwrap().tail, Some(0));
     }
 
     #[test]
-    fn what_cannot_be_understood_is_named_with_an_example() {
+    fn invalid_parameters_are_reported_with_an_example() {
         assert!(words("follow=1").contains("name is missing"));
         assert!(words("name=env&tail=many").contains("such as 20"));
         assert!(words("name=env&since=yesterday").contains("RFC 3339"));

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_registry_says_where_its_tokens_are() {
+    fn a_challenge_provides_the_token_url() {
         let header =
             r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b c""#;
         let Some(Challenge::Bearer { realm, query }) = Challenge::parse(header) else {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn other_forms_are_read_as_far_as_they_make_sense() {
+    fn unusual_challenges_are_parsed_where_possible() {
         assert_eq!(Challenge::parse("basic realm=\"x\""), Some(Challenge::Basic));
         assert_eq!(Challenge::parse("Basic"), Some(Challenge::Basic));
         assert_eq!(Challenge::parse("Negotiate"), None);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_have_two_names() {
+    fn both_token_field_names_are_accepted() {
         assert_eq!(token(br#"{"token":"t"}"#).as_deref(), Some("t"));
         assert_eq!(token(br#"{"token":"","access_token":"a"}"#).as_deref(), Some("a"));
         assert_eq!(token(b"{}"), None);

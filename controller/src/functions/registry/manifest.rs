@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_names_settings_and_size() {
+    fn a_manifest_provides_the_config_and_size() {
         let manifest = br#"{"schemaVersion":2,"mediaType":"application/vnd.docker.distribution.manifest.v2+json",
             "config":{"mediaType":"c","digest":"sha256:c","size":7},
             "layers":[{"mediaType":"l","digest":"sha256:l","size":100},{"mediaType":"l","digest":"sha256:m","size":20}]}"#;
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_tell_the_platform() {
+    fn the_config_provides_the_platform() {
         let config =
             br#"{"architecture":"arm","os":"linux","variant":"v6","rootfs":{"type":"layers","diff_ids":[]}}"#;
         assert_eq!(platform_of(config).unwrap().to_string(), "linux/arm/v6");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_manifest_is_refused_in_words_and_never_a_panic() {
+    fn an_invalid_manifest_is_refused_with_a_message_and_never_panics() {
         let old = Manifest::parse(br#"{"schemaVersion":1,"fsLayers":[]}"#).unwrap_err();
         assert!(old.contains("too old"), "{old}");
         let whole = br#"{"schemaVersion":2,"config":{"digest":"sha256:c"}}"#;

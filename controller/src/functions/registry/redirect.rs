@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_redirect_may_be_relative_but_never_gives_up_encryption() {
+    fn a_redirect_may_be_relative_but_never_drops_encryption() {
         let from = Url::parse("https://a.example/v2/x/blobs/1").unwrap();
         for (location, expected) in [
             ("/y", Some("https://a.example/y")),

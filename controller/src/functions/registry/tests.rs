@@ -173,7 +173,7 @@ async fn ask_knowing(
 }
 
 #[tokio::test]
-async fn a_list_tells_all_platforms_and_is_the_only_manifest_asked_for() {
+async fn a_list_provides_all_platforms_and_is_the_only_manifest_requested() {
     let registry = registry(Door::Open).await;
     let facts = ask(&registry, ":1", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.list));
@@ -185,7 +185,7 @@ async fn a_list_tells_all_platforms_and_is_the_only_manifest_asked_for() {
 }
 
 #[tokio::test]
-async fn what_is_known_already_is_asked_for_without_a_download() {
+async fn a_known_image_is_checked_without_a_download() {
     let registry = registry(Door::Token).await;
     let password = Some("lovelace");
     let known = [Arc::new(ask(&registry, ":1", password).await.unwrap())];
@@ -207,7 +207,7 @@ async fn what_is_known_already_is_asked_for_without_a_download() {
 }
 
 #[tokio::test]
-async fn a_registry_that_was_asked_too_often_says_how_long_to_wait() {
+async fn a_rate_limited_registry_reports_how_long_to_wait() {
     let registry = registry(Door::Open).await;
     let known = [Arc::new(ask(&registry, ":1", None).await.unwrap())];
     for known in [&known[..], &[]] {
@@ -220,7 +220,7 @@ async fn a_registry_that_was_asked_too_often_says_how_long_to_wait() {
 }
 
 #[tokio::test]
-async fn a_single_image_tells_its_platform_by_its_settings_behind_a_redirect() {
+async fn a_single_images_platform_is_read_from_its_config_after_a_redirect() {
     let registry = registry(Door::Open).await;
     let facts = ask(&registry, ":single", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.image));
@@ -230,7 +230,7 @@ async fn a_single_image_tells_its_platform_by_its_settings_behind_a_redirect() {
 }
 
 #[tokio::test]
-async fn credentials_are_shown_as_the_registry_wants_them() {
+async fn credentials_are_sent_in_the_form_that_the_registry_requires() {
     for door in [Door::Basic, Door::Token] {
         let registry = registry(door).await;
         assert!(ask(&registry, ":1", Some("lovelace")).await.is_ok());
@@ -242,7 +242,7 @@ async fn credentials_are_shown_as_the_registry_wants_them() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_told_in_words() {
+async fn a_missing_image_is_reported_with_a_message() {
     let registry = registry(Door::Open).await;
     let missing = ask(&registry, ":2", None).await.unwrap_err();
     assert!(
@@ -259,7 +259,7 @@ async fn what_is_not_there_is_told_in_words() {
 }
 
 #[tokio::test]
-async fn a_registry_that_is_not_there_is_told_in_words() {
+async fn an_unreachable_registry_is_reported_with_a_message() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);

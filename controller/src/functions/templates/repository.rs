@@ -80,7 +80,7 @@ impl Objects {
         let mut packed = ZlibEncoder::new(packed, Compression::default());
         let packed = packed.write_all(content).and_then(|()| packed.finish());
         self.0
-            .insert(id.clone(), packed.expect("memory takes every byte"));
+            .insert(id.clone(), packed.expect("writing to memory cannot fail"));
         id
     }
 
@@ -105,7 +105,7 @@ impl Objects {
     }
 
     fn pack(self) -> Vec<u8> {
-        let count = u32::try_from(self.0.len()).expect("there are some dozens");
+        let count = u32::try_from(self.0.len()).expect("there are only a few dozen objects");
         let mut pack = [*b"PACK", 2_u32.to_be_bytes(), count.to_be_bytes()].concat();
         pack.extend(self.0.into_values().flatten());
         let sum = digest(&SHA1_FOR_LEGACY_USE_ONLY, &pack);
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_those_that_git_computes() {
+    fn object_ids_match_those_of_git() {
         let long = "x".repeat(3000);
         let files = [("b/c", "hi\n"), ("b.txt", "hi\n"), ("a", ""), ("b/d/e", &long)];
         let repository = Repository::new(&files);

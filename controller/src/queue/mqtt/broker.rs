@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_that_does_not_know_mqtt_5_is_asked_in_its_own_version() {
+    async fn a_broker_without_mqtt_5_is_retried_with_the_older_version() {
         let refusals: [&'static [u8]; 3] = [&[0x20, 2, 0, 1], &[0x20, 3, 0, 0x84, 0], &[]];
         for refusal in refusals {
             let connection = old_broker(refusal).await.connect("bramble", false).await;
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wrong_password_is_told_at_once() {
+    async fn a_wrong_password_is_reported_immediately() {
         let connection = old_broker(&[0x20, 3, 0, 0x87, 0])
             .await
             .connect("bramble", false)

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_read_once_all_of_it_is_there() {
+    fn a_message_is_read_once_it_is_complete() {
         let plain = || Message {
             topic: "garden/3".to_owned(),
             payload: Bytes::from_static(b"12"),

@@ -18,7 +18,7 @@ use crate::raft_support::Numbers;
 pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
     let until = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < until, "never: {what}");
+        assert!(Instant::now() < until, "timed out waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
@@ -134,7 +134,7 @@ impl Bramble {
         let raft = self.at(leader);
         let begun = eventually("the change begins", || raft.members().voters_before.is_some());
         tokio::select! {
-            done = raft.set_voters(voters.clone()) => panic!("nobody was there to confirm it: {done:?}"),
+            done = raft.set_voters(voters.clone()) => panic!("no member could have confirmed it: {done:?}"),
             () = begun => {}
         }
         others().for_each(|id| self.plug(id));

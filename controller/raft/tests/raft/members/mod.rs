@@ -28,7 +28,7 @@ async fn three_elect_a_leader_and_agree_on_200_commands_from_all_of_them() {
         let seen = member.watch().borrow().clone();
         assert!(
             seen.told.contains_key(&number),
-            "`propose` answers when the asked member has applied it"
+            "`propose` returns once the member has applied the command"
         );
     }
     let states = [
@@ -40,7 +40,7 @@ async fn three_elect_a_leader_and_agree_on_200_commands_from_all_of_them() {
 }
 
 #[tokio::test]
-async fn leadership_is_handed_over_when_asked() {
+async fn leadership_is_transferred_on_request() {
     let bramble = Bramble::of_three().await;
     let (leader, [heir, _]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -49,7 +49,7 @@ async fn leadership_is_handed_over_when_asked() {
     bramble.at(leader).transfer_leadership(heir).await.unwrap();
     let mut leadership = bramble.at(heir).leadership();
     let took = tokio::time::timeout(Duration::from_secs(5), leadership.wait_for(|now| now.is_me)).await;
-    took.expect("the heir leads").unwrap();
+    took.expect("the successor is the leader").unwrap();
     println!("handed over in {:?}", before.elapsed());
     // Quicker than any member could have noticed the old leader's absence.
     assert!(
@@ -100,7 +100,7 @@ async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
 }
 
 #[tokio::test]
-async fn a_member_that_lacks_an_update_stops_at_what_it_does_not_know_and_goes_on_from_there() {
+async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_update() {
     let bramble = Bramble::of_three().await;
     let (leader, [old, _]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -131,7 +131,7 @@ async fn a_member_that_lacks_an_update_stops_at_what_it_does_not_know_and_goes_o
 }
 
 #[tokio::test]
-async fn a_lost_leader_is_replaced_and_finds_its_place_again() {
+async fn a_lost_leader_is_replaced_and_rejoins() {
     let bramble = Bramble::of_three().await;
     let (leader, [one, two]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -168,14 +168,11 @@ async fn a_member_that_was_cut_off_does_not_disturb_the_others_when_it_returns()
     let term = bramble.at(leader).leadership().borrow().term;
     bramble.unplug(away);
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert!(
-        bramble.calls(call::PRE_VOTE) > 0,
-        "it asked whether it would be voted for"
-    );
+    assert!(bramble.calls(call::PRE_VOTE) > 0, "it requested a pre-vote");
     let alone = *bramble.at(away).leadership().borrow();
     assert_eq!(
         alone.term, term,
-        "silence is no vote: it never stood for election"
+        "silence is not a vote, so it never stood for election"
     );
 
     bramble.plug(away);
@@ -194,7 +191,7 @@ async fn a_member_that_was_cut_off_does_not_disturb_the_others_when_it_returns()
 }
 
 #[tokio::test]
-async fn a_power_cut_for_all_loses_nothing() {
+async fn a_power_cut_on_all_members_loses_nothing() {
     let mut bramble = Bramble::of_three().await;
     let mut commands = 0;
     for seed in 0..5 {
@@ -215,7 +212,7 @@ async fn a_power_cut_for_all_loses_nothing() {
 }
 
 #[tokio::test]
-async fn with_three_full_cards_somebody_leads_after_a_power_cut_and_takes_what_frees_space() {
+async fn three_full_cards_elect_a_leader_after_a_power_cut_and_accept_commands_that_free_space() {
     let mut bramble = Bramble::of_three().await;
     bramble.at(IDS[0]).propose(tell(1)).await.unwrap();
     bramble.disks.values().for_each(|disk| disk.set_full(true));
@@ -234,7 +231,7 @@ async fn with_three_full_cards_somebody_leads_after_a_power_cut_and_takes_what_f
 }
 
 #[tokio::test]
-async fn what_a_member_helped_to_decide_outlives_its_log() {
+async fn committed_entries_survive_the_loss_of_a_members_log() {
     for state in [Store::Whole, Store::Damaged] {
         let mut bramble = Bramble::of_three().await;
         let (leader, [loses, behind]) = bramble.leader_and_followers().await;
@@ -290,7 +287,7 @@ async fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_le
 }
 
 #[tokio::test]
-async fn a_damaged_store_still_tells_whether_others_have_what_was_in_it() {
+async fn a_damaged_store_still_shows_whether_other_members_have_its_data() {
     let bramble = Bramble::of_three().await;
     let (leader, _) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -304,7 +301,7 @@ async fn a_damaged_store_still_tells_whether_others_have_what_was_in_it() {
 }
 
 #[tokio::test]
-async fn idle_members_write_nothing_but_talk() {
+async fn idle_members_send_heartbeats_but_write_nothing() {
     let bramble = Bramble::of_three().await;
     bramble.leader_seen_by(IDS[0]).await;
     bramble.at(IDS[0]).propose(tell(1)).await.unwrap();
@@ -316,11 +313,11 @@ async fn idle_members_write_nothing_but_talk() {
     let (before, calls) = (counts(&bramble), bramble.calls(call::APPEND));
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(counts(&bramble), before);
-    assert!(bramble.calls(call::APPEND) > calls + 20, "heartbeats go on");
+    assert!(bramble.calls(call::APPEND) > calls + 20, "heartbeats continue");
 }
 
 #[tokio::test]
-async fn nobody_speaks_for_another() {
+async fn a_member_cannot_act_on_behalf_of_another() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
     // A message of the leader, sent by another member.
@@ -356,7 +353,7 @@ async fn nobody_speaks_for_another() {
 }
 
 #[tokio::test]
-async fn calls_that_are_not_understood_are_refused_in_words() {
+async fn invalid_calls_are_refused_with_a_message() {
     let bramble = Bramble::of_three().await;
     let unknown = bramble
         .at(IDS[0])

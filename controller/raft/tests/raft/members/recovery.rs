@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_disturbs_it() {
+async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_members() {
     let mut bramble = Bramble::of_three().await;
     let (leader, [survivor, other]) = bramble.leader_and_followers().await;
     for number in 0..20 {
@@ -61,12 +61,12 @@ async fn a_survivor_goes_on_with_all_that_it_has_and_no_majority_of_the_others_d
     bramble.stop(survivor).await;
     let until = Instant::now() + Duration::from_secs(20);
     while bramble.at(other).propose(tell(22)).await.is_err() {
-        assert!(Instant::now() < until, "they elect nobody");
+        assert!(Instant::now() < until, "they elect no leader");
     }
 }
 
 #[tokio::test]
-async fn a_controller_learns_who_could_vote_and_who_has_more_than_it() {
+async fn a_survey_reports_which_members_can_vote_and_which_are_ahead() {
     let bramble = Bramble::of_three().await;
     let (leader, [behind, other]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();

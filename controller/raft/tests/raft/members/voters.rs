@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_founder_that_was_no_member_for_a_while_comes_back_as_one_of_several() {
+async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
     let mut bramble = Bramble::founded_by(&IDS[..1]).await;
     let [founder, heir, other] = IDS;
     bramble.leader_seen_by(founder).await;
@@ -36,11 +36,15 @@ async fn a_founder_that_was_no_member_for_a_while_comes_back_as_one_of_several()
     bramble.learn(heir, founder).await;
     bramble.at(founder).propose(tell(3)).await.unwrap();
     assert_eq!(bramble.applied(founder, 3).await.told.len(), 3);
-    assert_eq!(*leadership.borrow(), before, "nobody else has ever led");
+    assert_eq!(
+        *leadership.borrow(),
+        before,
+        "no other member has been the leader"
+    );
 }
 
 #[tokio::test]
-async fn one_becomes_three_and_then_outlives_the_first() {
+async fn one_member_grows_to_three_which_survive_the_loss_of_the_first() {
     let bramble = Bramble::founded_by(&IDS[..1]).await;
     let first = bramble.leader_seen_by(IDS[0]).await;
     for number in 0..100 {
@@ -64,7 +68,7 @@ async fn one_becomes_three_and_then_outlives_the_first() {
 }
 
 #[tokio::test]
-async fn a_change_of_voters_that_a_restart_of_the_leader_cut_off_is_finished() {
+async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
     // Growing, replacing, shrinking: the first voters, and the later ones besides the leader.
     for (first, then) in [(&IDS[..1], &IDS[..]), (&IDS[..2], &IDS[2..]), (&IDS[..], &[][..])] {
         let bramble = Bramble::founded_by(first).await;
@@ -102,7 +106,7 @@ async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one()
 }
 
 #[tokio::test]
-async fn a_voter_that_left_is_not_asked_any_more() {
+async fn a_removed_voter_no_longer_counts_towards_the_majority() {
     let bramble = Bramble::of_three().await;
     let (leader, [leaves, stays]) = bramble.leader_and_followers().await;
     bramble.stop(leaves).await;
@@ -125,7 +129,7 @@ async fn a_voter_that_left_is_not_asked_any_more() {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_to_leave_hands_over_first_and_leaves() {
+async fn a_departing_leader_transfers_leadership_before_it_leaves() {
     let bramble = Bramble::of_three().await;
     let (leader, [heir, other]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -141,7 +145,7 @@ async fn a_leader_that_is_to_leave_hands_over_first_and_leaves() {
 }
 
 #[tokio::test]
-async fn only_the_leader_changes_members_and_only_to_something_that_can_be() {
+async fn only_the_leader_changes_the_membership_and_invalid_changes_are_refused() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();

@@ -122,7 +122,7 @@ async fn the_password_follows_a_realms_redirect_only_on_the_same_server() {
 }
 
 #[tokio::test]
-async fn endless_redirects_are_given_up() {
+async fn a_redirect_loop_fails() {
     let registry = Server::start(|_, path, _| redirect(path)).await;
     let error = registry.look_up().await.unwrap_err();
     assert!(

@@ -79,7 +79,7 @@ async fn a_certificate_without_extensions_needs_a_known_signer_and_its_own_key()
 }
 
 #[test]
-fn name_and_dates_count_unless_the_certificate_itself_is_known() {
+fn name_and_dates_are_checked_unless_the_certificate_itself_is_known() {
     let files = Files::new();
     let now = UnixTime::now().as_secs();
     for (host, time) in [("elsewhere", now), ("broker", 0), ("broker", now + 2 * 86_400)] {
