@@ -10,7 +10,7 @@ use std::{
 use tokio::time::Instant;
 
 /// How long an attempt counts towards the limit.
-const COUNTS_FOR: Duration = Duration::from_secs(50);
+const WINDOW: Duration = Duration::from_secs(50);
 
 /// Attempts per address in that time: five at once, and then one every ten seconds on average.
 const TRIES: usize = 5;
@@ -72,7 +72,7 @@ impl CodeRateLimiter {
 
     fn lets(&self, visitor: Visitor, now: Instant, most: usize, right: bool) -> bool {
         let mut tries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        tries.retain(|(tried, _)| now.duration_since(*tried) < COUNTS_FOR);
+        tries.retain(|(tried, _)| now.duration_since(*tried) < WINDOW);
         let own = tries.iter().filter(|(_, tried)| *tried == visitor).count();
         let free = own < most && tries.len() < TRIES_OF_ALL;
         if free && !right {
@@ -116,7 +116,7 @@ mod tests {
             !enter(true),
             "otherwise each response would reveal whether a code is correct"
         );
-        assert!(code_rate_limiter.lets_enter(class, now + COUNTS_FOR, true));
+        assert!(code_rate_limiter.lets_enter(class, now + WINDOW, true));
     }
 
     #[test]
@@ -142,6 +142,6 @@ mod tests {
         });
         assert_eq!(tries.count(), TRIES_OF_ALL);
         assert_eq!(code_rate_limiter.0.lock().unwrap().len(), TRIES_OF_ALL);
-        assert!(code_rate_limiter.lets_try(at("192.168.1.9"), now + COUNTS_FOR));
+        assert!(code_rate_limiter.lets_try(at("192.168.1.9"), now + WINDOW));
     }
 }

@@ -283,8 +283,8 @@ mod tests {
         for known in ROLES {
             assert_eq!(role(&known.to_string()).unwrap(), known);
         }
-        let (status, words) = role("teacher").unwrap_err().into_parts();
+        let (status, message) = role("teacher").unwrap_err().into_parts();
         assert_eq!(status, StatusCode::BAD_REQUEST);
-        assert!(words.contains("`teacher`"), "{words}");
+        assert!(message.contains("`teacher`"), "{message}");
     }
 }

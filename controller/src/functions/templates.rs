@@ -83,8 +83,8 @@ async fn list(headers: HeaderMap) -> Response {
 
 async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
     if query.is_none_or(|query| !query.contains("service=git-upload-pack")) {
-        let words = "this repository is read-only: use `git clone`\n";
-        return (StatusCode::FORBIDDEN, words).into_response();
+        let message = "this repository is read-only: use `git clone`\n";
+        return (StatusCode::FORBIDDEN, message).into_response();
     }
     let refs = advertisement(&REPOSITORY.commit, speaks_version_2(&headers));
     answer("application/x-git-upload-pack-advertisement", refs)
@@ -150,7 +150,7 @@ fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
 /// Returns the response to a request for refs (in version 2) or for objects.
 fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     let Repository { commit, pack } = repository;
-    let has = |words: &str| lines(request).any(|line| line.starts_with(words.as_bytes()));
+    let has = |prefix: &str| lines(request).any(|line| line.starts_with(prefix.as_bytes()));
     // Until then, a client lists commits that it has.
     let is_done = has("done");
     let nothing_in_common = line("NAK");

@@ -168,18 +168,18 @@ mod tests {
     #[test]
     fn a_card_that_prevents_a_change_is_named() {
         let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
-        let (status, words) = explain(ProposeError::Full, false);
+        let (status, message) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);
-        assert!(words.starts_with("the card in window is full"), "{words}");
-        let (status, words) = explain(ProposeError::Unconfirmed, true);
+        assert!(message.starts_with("the card in window is full"), "{message}");
+        let (status, message) = explain(ProposeError::Unconfirmed, true);
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(
-            words.starts_with("the card in window is not responding"),
-            "{words}"
+            message.starts_with("the card in window is not responding"),
+            "{message}"
         );
-        let (_, words) = explain(ProposeError::Unconfirmed, false);
-        assert!(words.starts_with("too few controllers"), "{words}");
-        let id = serde_json::to_value(words.id()).unwrap();
+        let (_, message) = explain(ProposeError::Unconfirmed, false);
+        assert!(message.starts_with("too few controllers"), "{message}");
+        let id = serde_json::to_value(message.id()).unwrap();
         assert_eq!(id["args"]["error"]["id"], "leader.unconfirmed");
     }
 
@@ -198,8 +198,8 @@ mod tests {
         });
         assert!(check_controllers(&state, &admit).is_ok());
         state.apply(Command::by_bramble(Timestamp::default(), admit));
-        let (status, words) = check_controllers(&state, &remove).unwrap_err().into_parts();
+        let (status, message) = check_controllers(&state, &remove).unwrap_err().into_parts();
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(words.ends_with("are updated: pi-3b-plus-7f2a"), "{words}");
+        assert!(message.ends_with("are updated: pi-3b-plus-7f2a"), "{message}");
     }
 }

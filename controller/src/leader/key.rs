@@ -22,7 +22,7 @@ use super::{Bramble, Vault};
 use crate::http::{ApiError, NodeRequest};
 
 /// Pause before other controllers are asked for the key again.
-const AGAIN: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Time limit for another controller's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -72,7 +72,7 @@ pub(crate) async fn fetch_if_missing(
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = sleep(AGAIN), if lacks_it => {}
+            () = sleep(RETRY_DELAY), if lacks_it => {}
             Ok(()) = changes.changed(), if !lacks_it => {}
         }
     }

@@ -193,7 +193,7 @@ mod tests {
         ];
         let (asked, outcome) = admitted(&refused).await;
         assert_eq!(asked.len(), 5, "{asked:?}");
-        let words = "pi-2: not now; pi-5: not now".into();
-        assert_eq!(outcome, Err((StatusCode::CONFLICT, words)));
+        let message = "pi-2: not now; pi-5: not now".into();
+        assert_eq!(outcome, Err((StatusCode::CONFLICT, message)));
     }
 }

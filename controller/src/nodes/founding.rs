@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Pause before a proposal that no majority confirmed is repeated.
-const AGAIN: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// The initial settings of a new bramble.
 #[derive(Clone)]
@@ -70,7 +70,7 @@ pub(crate) async fn run(
             Ok(()) => {}
             // There is no majority at the moment, or another controller has become the leader.
             Err(ControllerError::Found(_)) => {
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
             Err(error) => return Err(error),

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Time between passes without a change.
-const LOOK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause while the membership is changing. It is short, because the bramble tolerates fewer failures until all intended
 /// voters can vote.
@@ -52,7 +52,7 @@ impl<'a> Autopilot<'a> {
 }
 
 impl LeaderTask for Autopilot<'_> {
-    const INTERVAL: Duration = LOOK;
+    const INTERVAL: Duration = CHECK_INTERVAL;
 
     async fn pass(&mut self) -> Option<Duration> {
         let is_changing = self.bramble.state().is_founded()
@@ -171,7 +171,7 @@ pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(
                     error
                 )));
             }
-            sleep(LOOK).await;
+            sleep(CHECK_INTERVAL).await;
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The interval between checks while waiting.
-const LOOK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {
     vec![
@@ -89,7 +89,9 @@ async fn order_power_action(
         }
         let ordered = order(&bramble.state(), &bramble.memory().reports, node, action);
         match ordered {
-            Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => sleep(LOOK).await,
+            Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => {
+                sleep(CHECK_INTERVAL).await
+            }
             ordered => break ordered.map_err(|problem| ApiError::conflict(problem.message()))?,
         }
     };

@@ -41,7 +41,7 @@ pub const RECOVER_PATH: &str = "/api/v1/recover";
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The pause before more nodes are asked.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The maximum number of nodes that are asked at once.
 const ASKED: usize = 8;
@@ -184,7 +184,7 @@ impl Recoverer {
                 }
                 _ => {}
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 

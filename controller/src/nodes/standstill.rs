@@ -20,7 +20,7 @@ use transport::{Client, Peer};
 use crate::leader::{Bramble, Noticed};
 
 /// The interval between checks.
-const LOOK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the leader must be silent before the other nodes are probed. This is longer than most elections, but
 /// shorter than it takes to detect a standstill.
@@ -68,7 +68,7 @@ fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<Noticed> {
 /// Checks for a standstill until `stop` is cancelled.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut watch = StandstillWatch::new(bramble.clock.now());
-    while stop.run_until_cancelled(sleep(LOOK)).await.is_some() {
+    while stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
         let noticed = check(bramble, &mut watch);
         bramble.memory().standstill = noticed.is_some();
         bramble.standstill.publish(noticed);

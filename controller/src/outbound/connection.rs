@@ -68,7 +68,7 @@ async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> 
 }
 
 /// Explains `error` to users without knowledge of networks.
-pub(crate) fn in_words(error: &io::Error) -> Message {
+pub(crate) fn describe_error(error: &io::Error) -> Message {
     if let Some(message) = error.get_ref().and_then(|error| error.downcast_ref::<Message>()) {
         return message.clone();
     }
@@ -122,11 +122,11 @@ fn tls_config(trust: &Trust) -> io::Result<Arc<ClientConfig>> {
         .map_err(io::Error::other)?;
     let config = match trust {
         Trust::System => {
-            let words = message!(
+            let message = message!(
                 "outbound.no-ca-certificates",
                 "this node has no CA certificates: install the package ca-certificates"
             );
-            let roots = system_roots().ok_or_else(|| io::Error::other(words))?;
+            let roots = system_roots().ok_or_else(|| io::Error::other(message))?;
             config.with_root_certificates(roots).with_no_client_auth()
         }
         Trust::Only(pem) => config
@@ -150,8 +150,8 @@ mod tests {
             time: second(60),
             not_before: second(1_700_000_000),
         };
-        let words = in_words(&io::Error::other(rustls::Error::InvalidCertificate(early)));
-        assert!(words.contains("1970-01-01T00:01:00Z"), "{words}");
+        let message = describe_error(&io::Error::other(rustls::Error::InvalidCertificate(early)));
+        assert!(message.contains("1970-01-01T00:01:00Z"), "{message}");
     }
 
     #[test]

@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use tokio::net::ToSocketAddrs;
 
-use crate::outbound::connection::{Trust, connect_at, in_words};
+use crate::outbound::connection::{Trust, connect_at, describe_error};
 
 /// The size limit for a response. Manifests and image configurations are only a few kilobytes.
 const MAX_BYTES: usize = 4 << 20;
@@ -135,7 +135,7 @@ async fn send(
 ) -> Result<Response<Incoming>, FetchError> {
     let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
     let stream = connect_at(addresses, host_and_port(uri).0, trust).await;
-    let stream = stream.map_err(|error| FetchError::Unreachable(in_words(&error)))?;
+    let stream = stream.map_err(|error| FetchError::Unreachable(describe_error(&error)))?;
     let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string().into());
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await

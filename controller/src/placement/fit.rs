@@ -43,12 +43,12 @@ async fn fit(
 ) -> Result<Json<Vec<Fit>>, V1Error> {
     let question: FitQuestion = read_json(&body)?;
     if question.functions.len() > MAX_FUNCTIONS {
-        let words = message!(
+        let message = message!(
             "placement.too-many-to-check",
             "too many functions: at most {limit} can be checked at once",
             limit = MAX_FUNCTIONS
         );
-        return Err(ApiError::bad_request(words).into());
+        return Err(ApiError::bad_request(message).into());
     }
     let state = bramble.state();
     let memory = bramble.memory();
@@ -63,12 +63,12 @@ async fn fit(
 async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>, V1Error> {
     let file = body.map_err(|error| {
         let kib = MAX_STACK_BYTES / 1024;
-        let words = message!(
+        let message = message!(
             "placement.stack-upload-failed",
             "the stack file is incomplete or larger than {kib} KiB",
             kib
         );
-        ApiError::with_status(error.status(), words)
+        ApiError::with_status(error.status(), message)
     })?;
     let listing = spawn_blocking(move || StackListing::of(&file)).await;
     Ok(Json(

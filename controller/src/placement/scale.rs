@@ -53,10 +53,10 @@ async fn scale(
     let action = PlacementAction::scale(name.clone(), replicas, "");
     bramble.change(&who.user, action).await?;
     let state = bramble.state();
-    let words = state
+    let message = state
         .function(&name)
         .and_then(|function| held(function, replicas));
-    Ok((StatusCode::ACCEPTED, PlainText(words.unwrap_or_default())))
+    Ok((StatusCode::ACCEPTED, PlainText(message.unwrap_or_default())))
 }
 
 /// The message if a label keeps `function` at a different number of replicas than was requested.
@@ -104,9 +104,9 @@ mod tests {
 
     #[test]
     fn the_label_that_limits_scaling_is_named() {
-        let words = held(&function(4), 10).unwrap();
+        let message = held(&function(4), 10).unwrap();
         assert!(
-            words.starts_with(
+            message.starts_with(
                 "env was scaled to 4 instead of 10 because its label com.openfaas.scale.max is 4."
             )
         );

@@ -29,7 +29,7 @@ use crate::outbound::retry_after;
 const LIMIT: Duration = Duration::from_secs(3600);
 
 /// The pause after a failed state change, or when no majority of the controllers responds.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Marks responses that the gateway generated.
 const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
@@ -82,7 +82,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
         }
         let wakes_at = dispatcher().wakes_at().filter(|_| leads);
         let pause = match term.is_some() && !leads {
-            true => Some(AGAIN),
+            true => Some(RETRY_DELAY),
             false => wakes_at.map(|at| at.since(queue.bramble.clock.now())),
         };
         let ended = tokio::select! {
@@ -149,7 +149,7 @@ async fn settle(queue: &Queue, settled: Settled) -> Ended {
     let action = settled.action(&queue.bramble.state());
     let is_made = queue.bramble.propose(action).await.is_ok();
     if !is_made {
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
     Ended::Settled(settled, is_made)
 }

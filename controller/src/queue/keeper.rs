@@ -12,7 +12,7 @@ use super::Queue;
 
 /// The interval between checks. A file may arrive shortly after the state lists it, and be deleted shortly after its
 /// calls are done.
-const LOOK: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a file may exist before its calls are in the state.
 const EARLY: Duration = Duration::from_secs(60);
@@ -25,7 +25,7 @@ pub(super) async fn run(queue: &Queue) {
         if queue.bramble.raft.leadership().borrow().leader.is_none() {
             // The state may lack the last calls until there is a leader.
             unneeded.clear();
-            sleep(LOOK).await;
+            sleep(CHECK_INTERVAL).await;
             continue;
         }
         let needed: BTreeSet<String> = {
@@ -54,6 +54,6 @@ pub(super) async fn run(queue: &Queue) {
             unneeded.retain(|name, _| !old.contains(name));
             files.remove(old).await;
         }
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }

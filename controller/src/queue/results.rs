@@ -22,7 +22,7 @@ const SMALL_BYTES: usize = 128 << 10;
 pub(super) const TOTAL_BYTES: usize = 48 * MAX_BYTES;
 
 /// Time between two attempts to get a permit.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Why there is no result.
 #[derive(Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ async fn read(
         while length > SMALL_BYTES && permit.is_none() {
             permit = memory.take(namespace, MAX_BYTES, share);
             if permit.is_none() {
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
             }
         }
         bytes.extend_from_slice(&data);

@@ -34,7 +34,7 @@ use crate::{
 const PING_EVERY: Duration = Duration::from_millis(1500);
 
 /// The interval between checks for a new leader.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A leader is heard several times within this period.
 const JUST_NOW: Duration = Duration::from_millis(500);
@@ -86,7 +86,7 @@ async fn show_to_guest(
 ) -> Result<Response, V1Error> {
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     check_show_code(&bramble, &live, from, &code).map_err(|status| {
-        let words = match status {
+        let message = match status {
             StatusCode::TOO_MANY_REQUESTS => message!(
                 "views.too-many-codes",
                 "too many incorrect codes were entered from your address: wait a minute"
@@ -96,7 +96,7 @@ async fn show_to_guest(
                 "this link is invalid or has been revoked: ask for a new one"
             ),
         };
-        ApiError::with_status(status, words)
+        ApiError::with_status(status, message)
     })?;
     let watched = bramble.clone();
     follow(&bramble, &live, Page::Guest, async move {
@@ -126,11 +126,11 @@ fn follow(
     allowed: impl Future<Output = ()> + Send + 'static,
 ) -> Result<Response, V1Error> {
     let listener = live.listen(page).ok_or_else(|| {
-        let words = message!(
+        let message = message!(
             "views.too-many-pages",
             "too many pages are open on this bramble: close some, or try again later"
         );
-        ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, words)
+        ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, message)
     })?;
     let clock = bramble.clock;
     let events = stream::unfold(listener, move |mut listener| async move {
@@ -157,7 +157,7 @@ fn follow(
 /// it.
 async fn until_led_elsewhere(bramble: &Bramble) {
     loop {
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
         let silence = bramble.standstill.leader_silence(bramble.clock.now());
         if !bramble.is_leader() && silence < JUST_NOW {
             return;
@@ -181,8 +181,8 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
                 changed.ok()?;
                 let noticed = standstill.borrow_and_update();
                 let said = noticed.as_ref().map(|noticed| {
-                    let (words, id) = noticed.standstill.message().into_parts();
-                    json!({"words": words, "words_i18n": id, "seconds": noticed.age(clock.now()).as_secs()})
+                    let (message, id) = noticed.standstill.message().into_parts();
+                    json!({"words": message, "words_i18n": id, "seconds": noticed.age(clock.now()).as_secs()})
                 });
                 return Some(Event::default().event("standstill").data(json!(said).to_string()));
             }

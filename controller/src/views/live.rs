@@ -32,7 +32,7 @@ use crate::{
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How many times during a pause to check for nodes that fell silent, which ends the pause early.
-const LOOKS: u32 = 5;
+const CHECKS_PER_PAUSE: u32 = 5;
 
 /// Nodes are rendered at this interval even if the state has not changed, because their load and memory use have.
 const VITALS_EVERY: Duration = Duration::from_secs(2);
@@ -240,8 +240,8 @@ async fn render_while_watched(inner: Arc<Inner>) {
         }
         // Release the state: an `Arc` held while a command is applied costs a copy of it.
         drop(seen);
-        for _ in 0..LOOKS {
-            sleep(PAUSE / LOOKS).await;
+        for _ in 0..CHECKS_PER_PAUSE {
+            sleep(PAUSE / CHECKS_PER_PAUSE).await;
             let latest = Arc::clone(&state.borrow());
             let silent = inner.bramble.silent(&latest);
             if rendered.as_ref().is_some_and(|(_, shown, _)| *shown != silent) {

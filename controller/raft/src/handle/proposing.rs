@@ -23,7 +23,7 @@ const FORWARD_PATIENCE: Duration = Duration::from_secs(11);
 
 /// How long to wait for a response from a leader that has been replaced. A leader that was cut off never responds, and
 /// a proposer should not wait [`FORWARD_PATIENCE`] for it.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The result of one attempt.
 pub(super) enum Attempt<M: Machine> {
@@ -107,7 +107,7 @@ impl<M: Machine> RaftHandle<M> {
         };
         let answer = match answer {
             // The leader has just died, so another one will be elected.
-            Err(error) if error.nothing_was_asked() => return Ok(Attempt::NotTaken { leader: None }),
+            Err(error) if error.was_not_delivered() => return Ok(Attempt::NotTaken { leader: None }),
             answer => answer.map_err(|source| ProposeError::Unreachable { leader, source })?,
         };
         match answer {
@@ -123,7 +123,7 @@ impl<M: Machine> RaftHandle<M> {
         let other = |now: &Leadership| now.leader.is_some_and(|now| now != leader);
         // An error means that this controller is being shut down, and will not hear of a new leader.
         _ = leadership.wait_for(other).await;
-        sleep(LAST_WORDS).await;
+        sleep(REPLACED_LEADER_GRACE).await;
     }
 
     /// Waits until entry `index` is applied here.

@@ -56,7 +56,7 @@ struct State {
     skip_syncs: bool,
     fail_from_sync: Option<u64>,
     full: bool,
-    pace: Option<(Pace, Luck)>,
+    pace: Option<(Pace, Rng)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -98,9 +98,9 @@ impl Renaming {
 
 /// A small deterministic random number generator (SplitMix64), so that a seed gives the same result everywhere.
 #[derive(Debug)]
-struct Luck(u64);
+struct Rng(u64);
 
-impl Luck {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -123,18 +123,18 @@ impl SimDisk {
     /// Cuts the power, and returns the disk as the next start finds it. Some unsynced data is lost, as chosen by
     /// `seed`. From now on, this disk and all its open files return errors.
     pub fn crash(&self, seed: u64) -> Self {
-        let mut luck = Luck(seed);
+        let mut rng = Rng(seed);
         let mut state = self.lock();
         state.power_off = true;
         let mut names = state.safe_names.clone();
-        let kept = luck.below(state.renamings.len() + 1);
+        let kept = rng.below(state.renamings.len() + 1);
         state.renamings[..kept]
             .iter()
             .for_each(|renaming| renaming.apply(&mut names));
         let files = state.files.iter().map(|file| {
             let mut content = file.safe.clone();
             for write in &file.changes {
-                keep_part(write, &mut content, &mut luck);
+                keep_part(write, &mut content, &mut rng);
             }
             SimFile {
                 now: content.clone(),
@@ -174,7 +174,7 @@ impl SimDisk {
     /// Makes the disk slow, by tokio's clock; `seed` chooses which batches stall. Call it before a log is opened on
     /// it; the pace can still be changed later.
     pub fn slow(&self, pace: Pace, seed: u64) {
-        self.lock().pace = Some((pace, Luck(seed)));
+        self.lock().pace = Some((pace, Rng(seed)));
     }
 
     /// Counts of operations on this disk so far.
@@ -221,14 +221,14 @@ impl SimDisk {
 }
 
 /// Applies a part of a write: each sector it touches is written completely, partly or not at all.
-fn keep_part(Write { offset, bytes }: &Write, content: &mut Vec<u8>, luck: &mut Luck) {
+fn keep_part(Write { offset, bytes }: &Write, content: &mut Vec<u8>, rng: &mut Rng) {
     let mut from = 0;
     while from < bytes.len() {
         let in_sector = SECTOR_BYTES - (offset + from) % SECTOR_BYTES;
         let to = (from + in_sector).min(bytes.len());
-        let kept = match luck.below(4) {
+        let kept = match rng.below(4) {
             0 => from,
-            1 => from + luck.below(to - from + 1),
+            1 => from + rng.below(to - from + 1),
             _ => to,
         };
         if kept > from {
@@ -347,9 +347,9 @@ impl Disk for SimDisk {
 
     fn simulated_delay(&self) -> Option<Duration> {
         let mut state = self.lock();
-        let (pace, luck) = state.pace.as_mut()?;
-        let stalls = pace.stall_one_in > 0 && luck.next().is_multiple_of(pace.stall_one_in.into());
-        let percent = 80 + u32::try_from(luck.below(41)).expect("at most 40");
+        let (pace, rng) = state.pace.as_mut()?;
+        let stalls = pace.stall_one_in > 0 && rng.next().is_multiple_of(pace.stall_one_in.into());
+        let percent = 80 + u32::try_from(rng.below(41)).expect("at most 40");
         Some(match stalls {
             true => pace.stall,
             false => pace.usual * percent / 100,

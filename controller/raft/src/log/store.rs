@@ -116,7 +116,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// See [`Wal::open`].
     pub fn open(
         disk: Arc<dyn Disk>,
-        tell: impl Fn(LogNews) + Send + Sync + 'static,
+        notify: impl Fn(LogNews) + Send + Sync + 'static,
     ) -> Result<(Self, Opened), StoreError> {
         let (wal, recovered) = Wal::open(Arc::clone(&disk))?;
         let opened = Opened {
@@ -134,7 +134,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             won: None,
             committed,
         };
-        let writer = Writer::new(wal, Arc::clone(&disk), Box::new(tell));
+        let writer = Writer::new(wal, Arc::clone(&disk), Box::new(notify));
         Ok((
             Self {
                 shared: Arc::new(Shared {
@@ -207,7 +207,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// Writes the records and waits until they are durable.
     async fn write_safely(&self, change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>) -> io::Result<()> {
         let (done, safe) = tokio::sync::oneshot::channel();
-        self.write(Done::Tell(done), change)?;
+        self.write(Done::Notify(done), change)?;
         safe.await.unwrap_or_else(|_| Err(StoreError::Stopped.into_io()))
     }
 }

@@ -44,7 +44,7 @@ pub(crate) enum Done<C: RaftTypeConfig> {
     /// openraft's callback for entries.
     Flushed(IOFlushed<C>),
     /// A waiting task.
-    Tell(oneshot::Sender<io::Result<()>>),
+    Notify(oneshot::Sender<io::Result<()>>),
 }
 
 impl<C: RaftTypeConfig> Done<C> {
@@ -53,7 +53,7 @@ impl<C: RaftTypeConfig> Done<C> {
             Self::Nobody => {}
             Self::Flushed(callback) => callback.io_completed(result),
             // An error means that the task is no longer waiting.
-            Self::Tell(waiting) => _ = waiting.send(result),
+            Self::Notify(waiting) => _ = waiting.send(result),
         }
     }
 }
@@ -66,9 +66,9 @@ enum Job<C: RaftTypeConfig> {
 /// The log's files, and the other work of their thread.
 struct LogFiles<C: RaftTypeConfig> {
     wal: Wal<C>,
-    tell: Box<dyn Fn(LogNews) + Send + Sync>,
+    notify: Box<dyn Fn(LogNews) + Send + Sync>,
     /// How often this growth was reported.
-    told_of_growth: u64,
+    growth_reported: u64,
 }
 
 impl<C: RaftTypeConfig> LogFiles<C> {
@@ -79,16 +79,16 @@ impl<C: RaftTypeConfig> LogFiles<C> {
             .write(records)
             .map_err(|error| error.into_io().to_string())
         {
-            (self.tell)(LogNews::Failed {
+            (self.notify)(LogNews::Failed {
                 reason: reason.clone(),
             });
             return Err(reason);
         }
         let grown = self.wal.bytes_since_purge() / GROWTH_BYTES;
-        if grown > self.told_of_growth {
-            (self.tell)(LogNews::Grown);
+        if grown > self.growth_reported {
+            (self.notify)(LogNews::Grown);
         }
-        self.told_of_growth = grown;
+        self.growth_reported = grown;
         Ok(())
     }
 }
@@ -160,11 +160,11 @@ impl<C: RaftTypeConfig> fmt::Debug for Writer<C> {
 }
 
 impl<C: RaftTypeConfig> Writer<C> {
-    pub(crate) fn new(wal: Wal<C>, disk: Arc<dyn Disk>, tell: Box<dyn Fn(LogNews) + Send + Sync>) -> Self {
+    pub(crate) fn new(wal: Wal<C>, disk: Arc<dyn Disk>, notify: Box<dyn Fn(LogNews) + Send + Sync>) -> Self {
         let log_files = LogFiles {
             wal,
-            tell,
-            told_of_growth: 0,
+            notify,
+            growth_reported: 0,
         };
         let since = Since::default();
         let backend = if disk.simulated_delay().is_some() || disk.stalls() {

@@ -164,7 +164,7 @@ impl AskError {
     }
 
     /// Whether the peer certainly did not receive the call, so that a retry cannot repeat it.
-    pub(crate) fn nothing_was_asked(&self) -> bool {
+    pub(crate) fn was_not_delivered(&self) -> bool {
         matches!(self, Self::Unreachable { source, .. } if
             matches!(source.kind(), io::ErrorKind::NotConnected | io::ErrorKind::ConnectionRefused))
     }

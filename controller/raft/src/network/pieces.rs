@@ -151,7 +151,7 @@ impl PieceSender {
             Err(error) => {
                 self.slow_down();
                 // A peer that restarts has lost its pieces.
-                if error.nothing_was_asked() {
+                if error.was_not_delivered() {
                     self.transfers.reset(peer.id());
                 }
                 Err(error)

@@ -376,7 +376,7 @@ fn no_segment_is_started_until_a_full_card_has_room_again() {
 
 /// Runs four cycles. Each writes and purges at random until the power fails during a write, and then checks what is
 /// left. Returns the number of acknowledged entries, or a description of what is missing.
-fn live_and_die(seed: u64, skip_syncs: bool) -> Result<u64, String> {
+fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     let mut random = fastrand::Rng::with_seed(seed);
     let mut disk = SimDisk::new();
     // Acknowledged so far: the entries from `first` up to `next`, and a vote in `term`.
@@ -446,7 +446,7 @@ fn large_entry(index: u64) -> Record<Counted> {
 fn acknowledged_writes_survive_a_power_cut_at_any_moment() {
     let mut acknowledged = 0;
     for seed in 0..100 {
-        acknowledged += live_and_die(seed, false).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        acknowledged += run_power_cuts(seed, false).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }
     assert!(acknowledged > 50_000);
     println!("{acknowledged} acknowledged entries, none lost");
@@ -454,6 +454,8 @@ fn acknowledged_writes_survive_a_power_cut_at_any_moment() {
 
 #[test]
 fn a_disk_that_skips_syncs_is_detected() {
-    let found = (0..20).filter(|seed| live_and_die(*seed, true).is_err()).count();
+    let found = (0..20)
+        .filter(|seed| run_power_cuts(*seed, true).is_err())
+        .count();
     assert!(found > 15, "{found} of 20");
 }

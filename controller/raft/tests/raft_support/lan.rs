@@ -38,7 +38,7 @@ struct Lan {
     /// The callers that are refused, and the members that refuse them.
     barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
     elections: AtomicU64,
-    luck: Mutex<fastrand::Rng>,
+    rng: Mutex<fastrand::Rng>,
     links: BTreeMap<NodeId, Link>,
 }
 
@@ -80,7 +80,7 @@ struct Port {
 
 impl Lan {
     async fn travel(&self) {
-        let share = self.luck.lock().unwrap().u32(10..=100);
+        let share = self.rng.lock().unwrap().u32(10..=100);
         sleep(LATENCY * share / 100).await;
     }
 
@@ -144,19 +144,19 @@ pub(crate) struct Bramble {
     timings: Timings,
     pub(crate) disks: BTreeMap<NodeId, SimDisk>,
     powered: BTreeMap<NodeId, Arc<AtomicBool>>,
-    luck: fastrand::Rng,
+    rng: fastrand::Rng,
 }
 
 impl Bramble {
     /// Starts `count` controllers with an established leader, on disks of this pace. Without a pace, disks take no
     /// time.
     pub(crate) async fn of(count: u8, timings: Timings, pace: Option<Pace>, seed: u64) -> Self {
-        let mut luck = fastrand::Rng::with_seed(seed);
+        let mut rng = fastrand::Rng::with_seed(seed);
         let ids: Vec<_> = (1..=count).map(|id| NodeId::from_number(id.into())).collect();
         let disk = |id: &NodeId| {
             let disk = SimDisk::new();
             if let Some(pace) = pace {
-                disk.slow(pace, luck.u64(..));
+                disk.slow(pace, rng.u64(..));
             }
             (*id, disk)
         };
@@ -166,7 +166,7 @@ impl Bramble {
             cut: Mutex::default(),
             barred: Mutex::default(),
             elections: AtomicU64::new(0),
-            luck: Mutex::new(luck.fork()),
+            rng: Mutex::new(rng.fork()),
             links: ids.iter().map(|id| (*id, Link::default())).collect(),
         };
         let mut bramble = Self {
@@ -175,7 +175,7 @@ impl Bramble {
             timings,
             disks,
             powered: BTreeMap::new(),
-            luck,
+            rng,
         };
         for id in bramble.ids.clone() {
             bramble.start(id).await;
@@ -242,7 +242,7 @@ impl Bramble {
     pub(crate) fn kill(&mut self, id: NodeId) {
         self.powered[&id].store(false, Ordering::SeqCst);
         let raft = self.lan.running.lock().unwrap().remove(&id).unwrap();
-        let disk = self.disks[&id].crash(self.luck.u64(..));
+        let disk = self.disks[&id].crash(self.rng.u64(..));
         self.disks.insert(id, disk);
         tokio::spawn(async move { raft.shutdown().await });
     }
@@ -305,7 +305,7 @@ impl Bramble {
                 sleep(ASK).await;
             }
         });
-        sleep(Duration::from_millis(self.luck.u64(300..1300))).await;
+        sleep(Duration::from_millis(self.rng.u64(300..1300))).await;
         match loss {
             Loss::Killed => self.kill(leader),
             Loss::Silent => self.cut(leader),
@@ -314,7 +314,7 @@ impl Bramble {
         let others: Vec<_> = self.ids.iter().copied().filter(|id| *id != leader).collect();
         let mut asked = JoinSet::new();
         let took = loop {
-            let one = others[self.luck.usize(..others.len())];
+            let one = others[self.rng.usize(..others.len())];
             let asks = self.at(one);
             asked.spawn(async move {
                 asks.propose(tell(lost.elapsed().as_millis().try_into().unwrap()))

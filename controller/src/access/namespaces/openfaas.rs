@@ -179,13 +179,13 @@ mod tests {
         ] {
             assert_eq!(name(path, body).unwrap(), "lab", "{path} {body}");
         }
-        for (path, body, words) in [
+        for (path, body, expected) in [
             ("", "", "name is missing"),
             ("lab", r#"{"name":"other"}"#, "does not match"),
             ("lab", "{", "unmarshal"),
         ] {
             let (_, refused) = name(path, body).unwrap_err().into_parts();
-            assert!(refused.contains(words), "{refused}");
+            assert!(refused.contains(expected), "{refused}");
         }
     }
 }

@@ -360,8 +360,8 @@ mod tests {
         assert!(named("Hello World").contains("lower case"));
         let whole = archive(&[config, dockerfile]);
         for cut in [1, 600, 1100] {
-            let words = BuildRequest::read(&whole.slice(..cut)).unwrap_err();
-            assert!(words.contains("tar archive"), "{cut}: {words}");
+            let message = BuildRequest::read(&whole.slice(..cut)).unwrap_err();
+            assert!(message.contains("tar archive"), "{cut}: {message}");
         }
         assert!(
             BuildRequest::read(&Bytes::from_static(b"hello"))

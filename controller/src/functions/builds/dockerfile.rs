@@ -232,7 +232,7 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, Message> {
             .iter()
             .any(|word| keyword.eq_ignore_ascii_case(word));
         let mut words = words.split_whitespace().filter(|_| takes_text);
-        if let Some(word) = words.find(|word| begins_text(word)) {
+        if let Some(word) = words.find(|word| starts_heredoc(word)) {
             let why = message!(
                 "builds.heredoc-unsupported",
                 "{keyword} {word} needs BuildKit: join the commands into one instruction with && and \\ at the end of each line, or copy a file",
@@ -303,7 +303,7 @@ fn first_word(text: &str) -> (&str, &str) {
 }
 
 /// Returns whether the word starts a here-document, such as `<<EOF`.
-fn begins_text(word: &str) -> bool {
+fn starts_heredoc(word: &str) -> bool {
     let name = word
         .trim_start_matches(|c: char| c.is_ascii_digit())
         .strip_prefix("<<");
@@ -426,7 +426,7 @@ mod tests {
 
     #[test]
     fn buildkit_only_features_are_reported_with_their_line_and_a_fix() {
-        for (instruction, cure) in [
+        for (instruction, fix) in [
             ("COPY --chmod=755 a /b", "RUN chmod"),
             ("RUN --mount=type=bind,target=/x make", "COPY"),
             ("RUN --mount=target=/x make", "COPY"),
@@ -435,10 +435,10 @@ mod tests {
             ("run <<EOF", "&&"),
             ("COPY <<-\"EOF\" /x", "copy a file"),
         ] {
-            let words = Dockerfile::read(&format!("FROM x\n\n{instruction}\n")).unwrap_err();
+            let error = Dockerfile::read(&format!("FROM x\n\n{instruction}\n")).unwrap_err();
             assert!(
-                words.starts_with("Dockerfile, line 3: ") && words.contains(cure),
-                "{words}"
+                error.starts_with("Dockerfile, line 3: ") && error.contains(fix),
+                "{error}"
             );
         }
     }

@@ -58,12 +58,12 @@ impl UploadRoom {
         mut body: Body,
     ) -> Result<Bytes, ApiError> {
         let too_long = || {
-            let words = message!(
+            let message = message!(
                 "builds.folder-too-large",
                 "the function's folder is larger than {size} MB: leave out anything that the build can download, such as node_modules",
                 size = MAX_BYTES >> 20
             );
-            ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, words)
+            ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, message)
         };
         let length = headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse::<usize>().ok());

@@ -71,7 +71,7 @@ async fn push(
     let node = {
         let state = bramble.state();
         let place = images::place_for(&state, &bramble.memory().reports, length);
-        place.map_err(|words| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, words))?
+        place.map_err(|message| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, message))?
     };
     info!(%node, ?length, "receiving an image archive");
     let loaded = load_images(&bramble, &bulk, node, length, body).await?;

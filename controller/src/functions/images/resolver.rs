@@ -74,7 +74,7 @@ impl Pauses {
     }
 
     /// Starts a pause if the registry's response at `now` requested one.
-    fn heed(&mut self, asked: Asked, error: &RegistryError, now: Instant) {
+    fn record_response(&mut self, asked: Asked, error: &RegistryError, now: Instant) {
         let RegistryError::TooMany {
             registry,
             pause: Some(pause),
@@ -238,7 +238,7 @@ impl Resolver<'_> {
             result,
         } = answer;
         if let Err(error) = &result {
-            self.pauses.heed(asked, error, Instant::now());
+            self.pauses.record_response(asked, error, Instant::now());
         }
         if let Some(attempt) = self.attempts.get_mut(&wanted) {
             attempt.next = Some(Instant::now() + pause(attempt.times - 1, result.as_ref().err()));
@@ -379,14 +379,14 @@ mod tests {
             _ => None,
         };
         let mut pauses = Pauses::default();
-        pauses.heed(docker_hub(false), &wants(60), now);
+        pauses.record_response(docker_hub(false), &wants(60), now);
         let later = now + 20 * second;
         assert_eq!(left(&mut pauses, docker_hub(false), later), Some(40 * second));
         for other in [docker_hub(true), ("ghcr.io".to_owned(), false)] {
             assert_eq!(left(&mut pauses, other, later), None);
         }
         // Other images that were requested at the same time do not extend the pause.
-        pauses.heed(docker_hub(false), &wants(60), later);
+        pauses.record_response(docker_hub(false), &wants(60), later);
         assert_eq!(left(&mut pauses, docker_hub(false), now + 60 * second), None);
     }
 

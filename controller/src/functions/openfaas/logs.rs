@@ -46,7 +46,7 @@ use crate::{
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
 
 /// How soon a client that follows the log receives lines from new or returning nodes.
-const LOOK: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum number of open log streams, for one user and in total. Each one keeps a stream open to every node.
 const STREAMS_PER_USER: usize = 64;
@@ -206,7 +206,7 @@ struct Written<'a> {
 
 impl LogCollector {
     fn new(bramble: Bramble, bulk: Client, wanted: LogsRequest) -> Self {
-        let mut look = interval(LOOK);
+        let mut look = interval(CHECK_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut collector = Self {
             bramble,
@@ -339,7 +339,7 @@ struct LogsQuery {
 mod tests {
     use super::*;
 
-    fn words(query: &str) -> String {
+    fn error_for(query: &str) -> String {
         read(query).unwrap_err().into_parts().1.into()
     }
 
@@ -363,9 +363,9 @@ mod tests {
 
     #[test]
     fn invalid_parameters_are_reported_with_an_example() {
-        assert!(words("follow=1").contains("name is missing"));
-        assert!(words("name=env&tail=many").contains("such as 20"));
-        assert!(words("name=env&since=yesterday").contains("RFC 3339"));
-        assert!(words("name=env&instance=seven").contains("r12"));
+        assert!(error_for("follow=1").contains("name is missing"));
+        assert!(error_for("name=env&tail=many").contains("such as 20"));
+        assert!(error_for("name=env&since=yesterday").contains("RFC 3339"));
+        assert!(error_for("name=env&instance=seven").contains("r12"));
     }
 }

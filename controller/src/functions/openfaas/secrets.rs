@@ -194,11 +194,11 @@ async fn remove(
         )));
     }
     let name = SecretName::new(namespace, &secret.name);
-    let words = missed(&bramble.state(), &name);
+    let message = missed(&bramble.state(), &name);
     bramble
         .change(&who.user, FunctionAction::RemoveSecret { name })
         .await?;
-    Ok((StatusCode::ACCEPTED, PlainText(words)))
+    Ok((StatusCode::ACCEPTED, PlainText(message)))
 }
 
 fn is_broker(secret: &SecretName) -> bool {

@@ -136,7 +136,7 @@ impl Broker {
                     "cannot connect to {host}, port {port}: {reason}",
                     host,
                     port,
-                    reason = in_words(&error)
+                    reason = describe_error(&error)
                 )
             })?,
             version,
@@ -165,8 +165,8 @@ impl Broker {
 }
 
 /// Explains why there is no connection.
-fn in_words(error: &io::Error) -> Message {
-    let reason = connection::in_words(error);
+fn describe_error(error: &io::Error) -> Message {
+    let reason = connection::describe_error(error);
     if connection::refused_certificate(error).is_some() {
         return message!(
             "queue.mqtt-untrusted",

@@ -105,7 +105,7 @@ impl Version {
                 };
                 let login = login.map(|(user, password)| v5::Login::new(user, password));
                 let packet = v5::Packet::Connect(connect, None, login);
-                packet.write(&mut bytes, None).map_err(in_words)?;
+                packet.write(&mut bytes, None).map_err(describe_error)?;
             }
             Self::Three => {
                 let connect = v4::Connect {
@@ -116,7 +116,7 @@ impl Version {
                     last_will: None,
                     login: login.map(|(user, password)| v4::Login::new(user, password)),
                 };
-                connect.write(&mut bytes).map_err(in_words)?;
+                connect.write(&mut bytes).map_err(describe_error)?;
             }
         }
         Ok(bytes)
@@ -145,12 +145,12 @@ impl Version {
                 });
                 let mut subscribe = v5::Subscribe::new(filter, properties);
                 subscribe.pkid = REQUEST;
-                subscribe.write(&mut bytes).map_err(in_words)?;
+                subscribe.write(&mut bytes).map_err(describe_error)?;
             }
             Self::Three => {
                 let mut subscribe = v4::Subscribe::new(filter, mqttbytes::QoS::AtLeastOnce);
                 subscribe.pkid = REQUEST;
-                subscribe.write(&mut bytes).map_err(in_words)?;
+                subscribe.write(&mut bytes).map_err(describe_error)?;
             }
         }
         Ok(bytes)
@@ -163,12 +163,12 @@ impl Version {
             Self::Five => {
                 let mut unsubscribe = v5::Unsubscribe::new(filter, None);
                 unsubscribe.pkid = REQUEST;
-                unsubscribe.write(&mut bytes).map_err(in_words)?;
+                unsubscribe.write(&mut bytes).map_err(describe_error)?;
             }
             Self::Three => {
                 let mut unsubscribe = v4::Unsubscribe::new(filter);
                 unsubscribe.pkid = REQUEST;
-                unsubscribe.write(&mut bytes).map_err(in_words)?;
+                unsubscribe.write(&mut bytes).map_err(describe_error)?;
             }
         }
         Ok(bytes)
@@ -178,19 +178,19 @@ impl Version {
     pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, api::Message> {
         if bytes.first().is_some_and(|first| first >> 4 == PUBLISH) {
             return Ok(Message::read(self, bytes)
-                .map_err(in_words)?
+                .map_err(describe_error)?
                 .map(Received::Message));
         }
         let missing = match self {
             Self::Five => match v5::Packet::read(bytes, u32::try_from(MAX_PACKET_BYTES).ok()) {
                 Ok(packet) => return Ok(Some(packet.into())),
                 Err(mqttbytes5::Error::InsufficientBytes(missing)) => missing,
-                Err(error) => return Err(in_words(error)),
+                Err(error) => return Err(describe_error(error)),
             },
             Self::Three => match v4::Packet::read(bytes, MAX_PACKET_BYTES) {
                 Ok(packet) => return Ok(Some(packet.into())),
                 Err(mqttbytes::Error::InsufficientBytes(missing)) => missing,
-                Err(error) => return Err(in_words(error)),
+                Err(error) => return Err(describe_error(error)),
             },
         };
         bytes.reserve(missing);
@@ -198,7 +198,7 @@ impl Version {
     }
 }
 
-fn in_words(error: impl std::fmt::Display) -> api::Message {
+fn describe_error(error: impl std::fmt::Display) -> api::Message {
     message!("queue.mqtt-protocol-error", "MQTT protocol error: {error}", error)
 }
 

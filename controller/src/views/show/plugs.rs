@@ -66,12 +66,12 @@ async fn set(
         .map(|one| &one.facts.name)
         .filter(|name| **name != node);
     if pulled && !others.any(|name| plugs.is_in(name)) {
-        let words = message!(
+        let message = message!(
             "views.last-controller",
             "{node} is the last controller that is on, and without it no Pi could be plugged back in: plug in another Pi first",
             node
         );
-        return Err(ApiError::conflict(words).into());
+        return Err(ApiError::conflict(message).into());
     }
     plugs.set(&node, pulled).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => ApiError::not_found(message!(

@@ -145,7 +145,7 @@ impl Bramble {
     }
 
     /// Runs the leader's loop until no change of the voters is unfinished.
-    pub(crate) async fn go_on(&self) -> Membership {
+    pub(crate) async fn finish_voter_change(&self) -> Membership {
         let nodes = IDS.map(|id| ControllerCandidate {
             id,
             memory: Memory::from_mib(1024),

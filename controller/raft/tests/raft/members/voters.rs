@@ -83,7 +83,7 @@ async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
         bramble.stop(leader).await;
         bramble.start(leader).await;
 
-        assert_eq!(bramble.go_on().await.voters, voters);
+        assert_eq!(bramble.finish_voter_change().await.voters, voters);
         // It needs a majority of the current voters, and no other majority will do.
         let needed: Vec<_> = voters.iter().rev().take(voters.len() / 2 + 1).copied().collect();
         let others = IDS.into_iter().filter(|id| !needed.contains(id));
@@ -102,7 +102,7 @@ async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one()
     bramble.at(leader).propose(tell(1)).await.unwrap();
     bramble.begin_to_change(leader, &others.into()).await;
     bramble.stop(leader).await;
-    assert_eq!(bramble.go_on().await.voters, others.into());
+    assert_eq!(bramble.finish_voter_change().await.voters, others.into());
 }
 
 #[tokio::test]
