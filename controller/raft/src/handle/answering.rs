@@ -47,7 +47,7 @@ impl<M: Machine> RaftHandle<M> {
     /// [`Peers::call`](crate::Peers::call).
     ///
     /// # Errors
-    /// [`CallError`]; the caller treats each as no answer.
+    /// [`CallError`]; the caller treats any of them as no response.
     pub async fn handle(&self, from: NodeId, rpc: &str, body: Bytes) -> Result<Bytes, CallError> {
         let (raft, elections) = (&self.inner.raft, &self.inner.elections);
         if self.is_behind() && matches!(rpc, call::VOTE | call::PRE_VOTE | call::TRANSFER) {

@@ -2,7 +2,7 @@
 //!
 //! The state has one owner, the `watch` channel that publishes it. It is changed there, in place: readers hold an
 //! `Arc` of it only while they read, and the state is copied first only if one does so at that moment
-//! (`Arc::make_mut`). A batch of commands is published once, and its proposers are answered after that.
+//! (`Arc::make_mut`). A batch of commands is published once, and its proposers are notified after that.
 
 use std::{fmt, io, sync::Arc};
 
@@ -84,7 +84,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
         }
     }
 
-    /// Applies entries that are already in memory, publishes the state, and answers the proposers.
+    /// Applies entries that are already in memory, publishes the state, and notifies the proposers.
     fn apply_batch(&mut self, batch: Vec<EntryResponder<Types<M, N>>>) {
         let Self {
             state,

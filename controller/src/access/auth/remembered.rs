@@ -86,7 +86,7 @@ impl PasswordCheck {
     /// Runs `make`, which hashes a password or derives a key, in the same queue as the checks.
     ///
     /// # Errors
-    /// [`PasswordError::Busy`] if too many checks are under way.
+    /// [`PasswordError::Busy`] if too many checks are in progress.
     pub(super) async fn hash<T: Send + 'static>(
         &self,
         make: impl FnOnce() -> Result<T, password::HashError> + Send + 'static,
@@ -103,7 +103,7 @@ impl PasswordCheck {
     /// as long.
     ///
     /// # Errors
-    /// [`PasswordError::Busy`] if too many checks are under way.
+    /// [`PasswordError::Busy`] if too many checks are in progress.
     pub(super) async fn check(
         self: &Arc<Self>,
         user: &str,
