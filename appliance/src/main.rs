@@ -6,45 +6,35 @@
 //! - `watch`: keeps this Pi's status text up to date: on the screen, and in a note.
 //! - `note`: brings the note onto the card, as `bramble-status.txt`.
 
+mod watch;
+
 use std::{
     collections::BTreeSet,
     fs,
     io::{self, Read, Write},
-    net::{IpAddr, SocketAddr, TcpStream},
     os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, symlink},
     path::Path,
     process::{Command, ExitCode},
-    thread,
-    time::{Duration, Instant},
 };
 
 use api::text::replace;
 use appliance::{
     apply::{self, Applied, Found},
     grow,
-    status::{Address, Portal, Status, Wifi},
 };
-use if_addrs::IfAddr;
 
 /// Mount point of the card's first partition.
 const CARD: &str = "/boot/firmware";
 /// This Pi's status text, for the card; `bramble-note.path` has the same path.
 const NOTE: &str = "/run/bramble/status.txt";
-/// The node's message for people; its unit has the same path.
-const SIGN: &str = "/run/bramble/sign";
 /// Directory of the system's time zones.
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
-/// Time between checks of addresses and node: how long people wait in front of a screen.
-const LOOK: Duration = Duration::from_secs(5);
-/// How long a state must last before it is written to the card: temporary ones, such as a change of leader, are not
-/// written.
-const LASTING: Duration = Duration::from_secs(30);
 
 fn main() -> ExitCode {
     let done = match std::env::args().nth(1).as_deref() {
         Some("apply") => apply_card(),
         Some("grow") => fill_card(),
-        Some("watch") => watch(),
+        Some("watch") => watch::watch(),
         Some("note") => note(),
         _ => {
             eprintln!("bramble-firstboot is run by the system; its commands are apply, grow, watch and note");
@@ -213,65 +203,6 @@ fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     }
 }
 
-fn watch() -> io::Result<()> {
-    let applied = applied();
-    let mut shown = None;
-    let mut since = Instant::now();
-    let mut noted = None;
-    let mut answered = false;
-    loop {
-        let answers = answers();
-        answered |= answers;
-        let status = Status {
-            board: fs::read_to_string("/proc/device-tree/model")
-                .map_or_else(|_| "a Pi".to_owned(), |text| text.trim_matches('\0').to_owned()),
-            hostname: fs::read_to_string("/proc/sys/kernel/hostname")
-                .unwrap_or_default()
-                .trim()
-                .to_owned(),
-            portal: applied.portal.clone(),
-            addresses: addresses(),
-            wifi: Wifi {
-                joins: applied.wifi.clone(),
-                makes: applied.access_point.clone(),
-                works: Path::new("/sys/class/net/wlan0").exists(),
-            },
-            containers: applied.containers,
-            answers: match (answers, answered) {
-                (true, _) => Portal::Answers,
-                (false, true) => Portal::Silent,
-                (false, false) => Portal::Starting,
-            },
-            sign: fs::read_to_string(SIGN).unwrap_or_default().trim().to_owned(),
-            complaints: applied.complaints.clone(),
-        };
-        if shown.as_ref() != Some(&status) {
-            show_on_screen(&status);
-            shown = Some(status.clone());
-            since = Instant::now();
-        }
-        let text = status.text();
-        if noted.as_ref() != Some(&text) && (noted.is_none() || since.elapsed() >= LASTING) {
-            if let Err(error) = write_whole(Path::new(NOTE), &text) {
-                eprintln!("cannot write {NOTE}: {error}");
-            }
-            noted = Some(text);
-        }
-        thread::sleep(LOOK);
-    }
-}
-
-fn show_on_screen(status: &Status) {
-    let screen = Path::new("/run/issue.d/bramble.issue");
-    let shown = make_parent(screen)
-        .and_then(|()| fs::write(screen, status.screen()))
-        // It reads the file only when it starts and when it is told to.
-        .and_then(|()| run("agetty", &["--reload"]));
-    if let Err(error) = shown {
-        eprintln!("cannot write to the screen: {error}");
-    }
-}
-
 fn note() -> io::Result<()> {
     let text = fs::read_to_string(NOTE)?;
     let file = Path::new(CARD).join("bramble-status.txt");
@@ -303,51 +234,6 @@ fn on_card(write: impl Fn() -> io::Result<()>, mount: impl Fn(&str) -> io::Resul
 fn write_whole(path: &Path, text: &str) -> io::Result<()> {
     make_parent(path)?;
     replace(path, 0o644, |file| file.write_all(text.as_bytes()))
-}
-
-fn addresses() -> Vec<Address> {
-    let mut found: Vec<Address> = if_addrs::get_if_addrs()
-        .unwrap_or_default()
-        .into_iter()
-        .filter(|interface| !interface.is_loopback() && is_real(&interface.name))
-        .map(|interface| Address {
-            ip: interface.ip(),
-            prefix: match &interface.addr {
-                IfAddr::V4(v4) => v4.prefixlen,
-                IfAddr::V6(v6) => v6.prefixlen,
-            },
-            is_wifi: interface.name == "wlan0",
-        })
-        .filter(|address| match address.ip {
-            IpAddr::V4(_) => true,
-            // Link-local ones need a zone, which browsers do not accept.
-            IpAddr::V6(ip) => !ip.is_unicast_link_local(),
-        })
-        .collect();
-    found.sort_by_key(|address| match address.ip {
-        IpAddr::V4(v4) => (v4.is_link_local(), address.ip),
-        IpAddr::V6(_) => (true, address.ip),
-    });
-    found.dedup();
-    found
-}
-
-/// Whether it is a cable or Wi-Fi, and not one of Docker's.
-fn is_real(name: &str) -> bool {
-    Path::new("/sys/class/net").join(name).join("device").exists()
-}
-
-fn answers() -> bool {
-    let ask = || -> io::Result<bool> {
-        let patience = Duration::from_secs(2);
-        let mut stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], 8080)), patience)?;
-        stream.set_read_timeout(Some(patience))?;
-        stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        let mut head = [0; 12];
-        stream.read_exact(&mut head)?;
-        Ok(head.starts_with(b"HTTP/1.1 200"))
-    };
-    ask().unwrap_or(false)
 }
 
 #[cfg(test)]
