@@ -116,8 +116,8 @@ impl<'a> Check<'a> {
         )
     }
 
-    /// Earlier versions give way to new code, so only current versions can exhaust the share. Returns the namespace's budget if
-    /// `apply` needs it: to drop earlier versions, or to go beyond its own total.
+    /// Earlier versions are dropped to make room for new code, so only current versions can exhaust the share. Returns
+    /// the namespace's budget if `apply` needs it: to drop earlier versions, or to go beyond its own total.
     fn source(&mut self, name: &FunctionName, new: &Source) -> Result<Option<u64>, Exhausted> {
         let namespace = name.namespace();
         // The source code of all other functions, and of those in this namespace with and without their earlier versions.

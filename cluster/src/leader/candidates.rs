@@ -19,8 +19,8 @@ use crate::{
     updates,
 };
 
-/// All nodes as candidates, from the state and the leader's memory; updates `patience`. One that is to go off gives up its
-/// controller, if there is another one for it.
+/// Returns all nodes as candidates, based on the state and the leader's memory, and updates `patience`. A node that is
+/// about to power off gives up its controller if another node can take over.
 pub fn candidates(
     state: &State,
     memory: &LeaderMemory,
@@ -54,8 +54,8 @@ pub fn candidates(
         .collect()
 }
 
-/// How long a node has been silent. One that starts is about to be heard, and not gone: after a power cut of all, or because it is its
-/// turn in an update.
+/// Returns how long a node has been silent. A node that is starting, after a bramble-wide power cut or during an
+/// update, is expected to report soon and is not treated as absent.
 fn absence(id: NodeId, state: &State, memory: &LeaderMemory, leader: NodeId, now: Moment) -> Duration {
     let silence = memory.liveness.silence(id, now);
     let is_updated = silence < RETURN && updates::order(state, id).is_some();
@@ -112,7 +112,7 @@ mod tests {
         updates::UpdateChange,
     };
 
-    /// All nodes as candidates; the first one leads.
+    /// Returns all nodes as candidates. The first one is the leader.
     fn all(world: &World, memory: &LeaderMemory, now: u64) -> Vec<ControllerCandidate> {
         let membership = Membership {
             voters: [pi(1)].into(),

@@ -19,17 +19,18 @@ use crate::{
     time::Moment,
 };
 
-/// How long a node may take to hand over its work: large images are slow on Wi-Fi. Then it goes off all the same.
+/// The time that a node has to hand over its work, which allows for large images on Wi-Fi. After that, it powers off
+/// regardless.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// The leader's record of nodes that hand over their work. A new leader gives them their whole time again.
+/// The leader's record of nodes that are handing over their work. A new leader restarts their timers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Departures {
     since: BTreeMap<NodeId, Moment>,
 }
 
 impl Departures {
-    /// Marks the nodes as down whose turn it is to go off, the leader last. `plan` is the next one.
+    /// Marks the nodes that are due to power off as down, with the leader last. `plan` is the next plan.
     pub(crate) fn decide(
         &mut self,
         state: &State,
@@ -73,7 +74,7 @@ impl Departures {
     }
 }
 
-/// The nodes with replicas that others are about to take over, or that finish their invocations.
+/// Returns the nodes with replicas that are about to move elsewhere or are finishing their calls.
 fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
     let planned = plan.actions.iter().filter_map(|action| match action {
         Action::Placement(PlacementAction::Assign { relies_on, .. }) => Some(relies_on.functions.keys()),
@@ -98,7 +99,7 @@ mod tests {
     use super::*;
     use crate::testing::{World, bramble, moment, pi};
 
-    /// The nodes whose turn it is after so many seconds, in which nothing was heard of any.
+    /// Returns the nodes that are due to power off after `seconds` without any reports.
     fn turn(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
         let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
         let due = departures.decide(&world.state, &world.plan(), &heard, pi(1), now);

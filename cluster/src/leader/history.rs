@@ -25,7 +25,7 @@ use crate::{
 /// Time between two samples.
 const EVERY: Duration = Duration::from_secs(10);
 
-/// Samples of an hour.
+/// The number of samples in an hour.
 const KEPT: usize = 360;
 
 /// The samples of one function or node, the newest last; `None` where nothing is known.
@@ -38,13 +38,13 @@ pub struct History {
     since: Option<Moment>,
     /// Whether another controller may have led since then.
     was_interrupted: bool,
-    /// With the invocations that had ended at the last sample.
+    /// Each function's samples, and its finished calls as of the last sample.
     functions: BTreeMap<FunctionName, (Ended, Series<FunctionSample>)>,
     nodes: BTreeMap<NodeId, Series<NodeSample>>,
 }
 
 impl History {
-    /// Takes samples, if they are due. `vitals` are those that a node reported last.
+    /// Takes samples if they are due. `vitals` returns a node's last reported vitals.
     pub(crate) fn look<'a>(
         &mut self,
         state: &State,
@@ -76,7 +76,7 @@ impl History {
         }
     }
 
-    /// Notes that this controller did not lead for a while.
+    /// Records that this controller was not the leader for a while.
     pub(crate) fn interrupt(&mut self) {
         self.was_interrupted = self.since.is_some();
     }
@@ -92,9 +92,10 @@ impl History {
     }
 }
 
-/// Adds the last of the samples that are due; those before it were missed. A series begins with a sample.
+/// Adds the latest of the `due` samples, and gaps for the earlier ones, which were missed. A series never starts with a
+/// gap.
 fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
-    // It would grow to more than it may ever hold.
+    // Automatic growth would allocate more than the series can ever hold.
     series.reserve_exact(KEPT - series.len());
     let missed = (1..due).take(KEPT).map(|_| None);
     for sample in missed.chain([sample]) {
@@ -159,7 +160,7 @@ mod tests {
         testing::{World, bramble, counters, moment, name, pi, report},
     };
 
-    /// Lets seconds pass; in each, Pi 1 reports ten more invocations, of which one failed.
+    /// Advances the time. Each second, Pi 1 reports ten more calls, one of which failed.
     fn pass(world: &World, memory: &mut LeaderMemory, seconds: std::ops::Range<u64>) {
         for second in seconds {
             let mut request = report(&world.state, 1);
@@ -211,7 +212,7 @@ mod tests {
     fn while_nobody_listened_there_is_a_gap_and_no_zero() {
         let (world, mut memory) = deployed();
         pass(&world, &mut memory, 0..11);
-        // Another node led meanwhile: for long, then for a moment.
+        // Another node was the leader twice: first for a long time, then briefly.
         memory.renew(&world.state, moment(45_000));
         pass(&world, &mut memory, 45..61);
         memory.renew(&world.state, moment(61_000));

@@ -13,22 +13,22 @@ use api::{
 
 use crate::{leader::memory::LeaderMemory, placement::Replica, state::State};
 
-/// Longest time that a board identifies itself on one request.
+/// The maximum time for which one request makes a board identify itself.
 pub const LONGEST_IDENTIFY: Duration = Duration::from_secs(3600);
 
-/// Fewer calls per second than this count as idle: the last one is some seconds ago.
+/// A lower rate, in calls per second, is treated as idle, because the last call was several seconds ago.
 const CALLS: f64 = 0.1;
 
 /// The leader's local time.
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
-    /// By the leader's clock.
+    /// The time on the leader's clock.
     pub wall: Timestamp,
     /// Minute of the day, local time.
     pub minute_of_day: u16,
 }
 
-/// Adds the signal of its light to `orders` for `node`, and remembers it.
+/// Adds the status light signal to the `orders` for `node`, and records it.
 pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, node: NodeId, now: Now) {
     orders.light = light(state, memory, node, now);
     memory.record_light(node, orders.light.clone());
@@ -108,7 +108,7 @@ fn light_signal(
     }
 }
 
-/// Whether a user asked `node` to identify itself. Limited even if the clock was set in between.
+/// Whether a user asked `node` to identify itself. The time limit holds even if the clock has been set since.
 fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
     let until = state.identify_until(node);
     until.is_some_and(|until| wall < until && until.since(wall) <= LONGEST_IDENTIFY)

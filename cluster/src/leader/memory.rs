@@ -42,7 +42,7 @@ use crate::{
     time::Moment,
 };
 
-/// A leader whose machine has run for less than this, in seconds, may have been switched on together with all others.
+/// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
 const JUST_ON_S: u64 = 120;
 
 /// The leader's memory.
@@ -50,7 +50,7 @@ const JUST_ON_S: u64 = 120;
 pub struct LeaderMemory {
     /// The latest report about each machine.
     pub reports: Reports,
-    /// When each node was last heard.
+    /// When each node last reported.
     pub liveness: Liveness,
     /// Running invocation totals.
     pub totals: LiveTotals,
@@ -60,13 +60,13 @@ pub struct LeaderMemory {
     pub usage: UsageTotals,
     /// The last hour of functions and nodes.
     pub history: History,
-    /// How often the leader changed a function's number of replicas, by the word of [`decision`](crate::placement::autoscale::decision).
+    /// How often the leader scaled each function, by the kind of [`decision`](crate::placement::autoscale::decision).
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
     autoscaler: Autoscaler,
     idle: Idle,
     rebalancer: Rebalancer,
     departures: Departures,
-    /// When each session of the portal was last used.
+    /// When each portal session was last used.
     pub sessions: Uses,
     heard: BTreeMap<NodeId, Workload>,
     lights: BTreeMap<NodeId, Light>,
@@ -87,7 +87,7 @@ struct Workload {
 }
 
 impl LeaderMemory {
-    /// The memory of a leader that begins at `now`.
+    /// Creates the memory of a leader elected at `now`.
     pub fn new(state: &State, now: Moment) -> Self {
         Self {
             reports: Reports::new(now),
@@ -146,8 +146,8 @@ impl LeaderMemory {
         }
     }
 
-    /// One pass of the leader `leader` over the whole state: the actions to propose now. They are independent of each
-    /// other: if one is refused because the state has changed, the next pass decides again.
+    /// Runs one pass of `leader` over the whole state, and returns the actions to propose. The actions are independent.
+    /// If one is refused because the state has changed, the next pass decides again.
     pub fn pass(&mut self, state: &State, leader: NodeId, now: Moment) -> Vec<Action> {
         if !state.is_founded() {
             return Vec::new();
@@ -187,13 +187,13 @@ impl LeaderMemory {
         actions.map(|action| with_preconditions(state, action)).collect()
     }
 
-    /// Whether this leader has just begun: other nodes may be about to start as well.
+    /// Whether this leader was only just elected, in which case other nodes may still be starting.
     fn all_start(&self, now: Moment) -> bool {
         now.since(self.reports.began) < RETURN
     }
 
-    /// Whether `node` may be about to start, as after a power cut of all: `leader`, whose memory this is, was switched on a moment
-    /// ago, too, and has not heard from it yet.
+    /// Whether `node` may still be starting after a bramble-wide power cut. That is the case if `leader`, which owns
+    /// this memory, has only just booted and has not heard from it yet.
     pub(crate) fn may_start(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
         // Machines report zero if their uptime is unknown.
         let is_just_on = |vitals: &NodeVitals| (1..JUST_ON_S).contains(&vitals.uptime_s);
@@ -202,8 +202,8 @@ impl LeaderMemory {
             && self.reports.vitals(leader).is_some_and(is_just_on)
     }
 
-    /// Adds to the orders for the node `to` what only the leader knows: invocation totals, holders of images, the signal for its
-    /// light, and that its machine has to go off though that cannot be decided any more.
+    /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
+    /// light signal, and a power order that can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
         orders.totals = self.totals.news(state);
         images::add_image_holders(orders, state, &self.reports, to);
@@ -225,8 +225,7 @@ impl LeaderMemory {
         self.totals.forget_removed(state);
     }
 
-    /// Stores which controllers have a vote. While a change of the voters is not finished, the new ones do not count
-    /// yet.
+    /// Stores which controllers have a vote. New voters are excluded until the membership change is complete.
     pub fn note_voters(&mut self, membership: &Membership) {
         self.voters.clone_from(&membership.voters);
         if let Some(before) = &membership.voters_before {
@@ -239,8 +238,8 @@ impl LeaderMemory {
         (!self.voters.is_empty()).then(|| self.voters.contains(&node))
     }
 
-    /// Whether nothing could be changed any more without `node`, because too few of the voters would be left. Of the only node
-    /// that there is, this goes without saying.
+    /// Whether losing `node` would leave too few voters to make changes. Returns `false` for a single-node bramble,
+    /// where that is obvious.
     pub fn is_needed(&self, state: &State, node: NodeId) -> bool {
         let is_up = |id: &&NodeId| state.node(**id).is_some_and(|node| node.phase == NodePhase::Up);
         let up = self.voters.iter().filter(is_up).count();
@@ -258,13 +257,13 @@ impl LeaderMemory {
         self.lights.get(&node)
     }
 
-    /// The last report of `node` on `replica`.
+    /// The last report from `node` about `replica`.
     pub fn report(&self, node: NodeId, replica: ReplicaId) -> Option<&ReplicaReport> {
         self.heard.get(&node)?.replicas.get(&replica)
     }
 
-    /// Stops counting invocations as waiting once their function has a replica that serves: they are sent there, as
-    /// the node will report shortly. Otherwise they would wake a function that was scaled to zero in between.
+    /// Stops counting calls as waiting once their function has a serving replica. They are sent to that replica, and
+    /// the node will soon report that. Otherwise they would wake a function that was scaled to zero in the meantime.
     pub fn forget_served(&mut self, state: &State) {
         let serving: BTreeSet<&FunctionName> = state
             .replicas()
@@ -284,7 +283,7 @@ impl LeaderMemory {
         self.idle.makes_room(now)
     }
 
-    /// The present load of every function that has any, from the reports of nodes that are up.
+    /// Returns the current load of every active function, based on the reports of nodes that are up.
     fn loads(&self, state: &State) -> BTreeMap<FunctionName, Load> {
         let mut loads: BTreeMap<FunctionName, Load> = BTreeMap::new();
         for (id, heard) in &self.heard {
@@ -313,7 +312,7 @@ impl LeaderMemory {
         loads
     }
 
-    /// The calls of every function, on all nodes together.
+    /// Returns each function's calls, summed over all nodes.
     fn calls(&self, state: &State) -> BTreeMap<FunctionName, Calls> {
         let mut calls: BTreeMap<FunctionName, Calls> = BTreeMap::new();
         for (id, heard) in &self.heard {
@@ -376,7 +375,7 @@ impl LeaderMemory {
     }
 }
 
-/// Makes a change of a number of replicas depend on what it was decided by: a user may just have set another one.
+/// Adds preconditions to a scaling action, because a user may have just set a different number of replicas.
 fn with_preconditions(state: &State, action: Action) -> Action {
     let Action::Placement(PlacementAction::ScaleFunction {
         name,

@@ -9,21 +9,21 @@ use api::{FunctionName, NodeId, Timestamp, sync::FunctionCounters, text::metrics
 
 use crate::{state::State, time::Moment};
 
-/// Period over which a rate is averaged: long enough not to flicker with the nodes' reports, which come once a
+/// The period over which a rate is averaged. It is long enough to smooth out the nodes' reports, which arrive once a
 /// second.
 const WINDOW: Duration = Duration::from_secs(5);
 
 /// Time between two samples.
 const LOOK_EVERY: Duration = Duration::from_millis(900);
 
-/// Invocations of a function that ended.
+/// A function's finished calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Ended {
-    /// All of them.
+    /// The total number.
     pub(crate) all: u64,
-    /// Those that failed.
+    /// The number that failed.
     pub(crate) failed: u64,
-    /// Their numbers by duration, as in [`FunctionCounters::durations`].
+    /// The number in each duration bucket, as in [`FunctionCounters::durations`].
     pub(crate) durations: [u64; BUCKETS.len() + 1],
 }
 
@@ -39,7 +39,7 @@ impl Ended {
         ended
     }
 
-    /// Combines each number with the one of `other`.
+    /// Combines each count with the corresponding one in `other`.
     fn with(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
         Self {
             all: combine(self.all, other.all),
@@ -48,16 +48,16 @@ impl Ended {
         }
     }
 
-    /// Those that are not among the earlier ones.
+    /// Returns the calls that have finished since `earlier`.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
         self.with(earlier, u64::saturating_sub)
     }
 }
 
-/// The invocations of functions that were deployed first at that time.
+/// Finished calls, by function name and creation time.
 type Counted = BTreeMap<(FunctionName, Option<Timestamp>), Ended>;
 
-/// Invocations that ended in the last seconds.
+/// The calls that finished in the last few seconds.
 #[derive(Clone, Debug, Default)]
 pub struct Rates {
     /// The last report of each node: its time, the process that counted, and the counts.
@@ -89,7 +89,7 @@ impl Rates {
             let last = before.get(&function);
             let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
             let last = last.copied().unwrap_or_default();
-            // A report that was overtaken by a later one takes nothing back.
+            // A report that arrives out of order does not reduce the counts.
             let now = Some(Ended::of(counters)).filter(|now| now.all >= last.all);
             let now = now.unwrap_or(last);
             if is_known {
@@ -124,12 +124,13 @@ impl Rates {
             .retain(|function, _| state.function(function).is_some());
     }
 
-    /// The invocations of `function` that ended while this leader listened.
+    /// Returns the calls to `function` that finished under this leader.
     pub(crate) fn ended(&self, function: &FunctionName) -> Ended {
         self.ended.get(function).copied().unwrap_or_default()
     }
 
-    /// Invocations of `function` that ended per second, lately. Zero until there is a sample to compare with.
+    /// Returns the recent rate of finished calls to `function`, per second. It is zero until there are two samples to
+    /// compare.
     pub fn rate(&self, function: &FunctionName) -> f64 {
         let (Some((first, before)), Some((last, after))) = (self.looks.front(), self.looks.back()) else {
             return 0.0;
@@ -213,7 +214,7 @@ mod tests {
     fn the_first_invocations_ever_have_their_rate_too() {
         let mut rates = Rates::default();
         rates.record(node(1), 1, &[], at(0));
-        // Counted between two samples, and completely by the next.
+        // These calls finish between two samples, and the next sample includes them all.
         rates.record(node(1), 1, &counted(20), at(500));
         rates.record(node(1), 1, &counted(40), at(1000));
         assert!((rates.rate(&env()) - 40.0).abs() < 0.01, "{}", rates.rate(&env()));

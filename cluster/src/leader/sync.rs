@@ -32,8 +32,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotAdmitted;
 
-/// Takes the report of the agent on `from` and returns the actions to propose. The sender has shown a certificate of
-/// this bramble, so an unknown node is admitted.
+/// Processes the report of the agent on `from` and returns the actions to propose. The sender has presented a
+/// certificate issued by this bramble, so an unknown node is admitted.
 ///
 /// # Errors
 /// [`NotAdmitted`] if the node was removed.
@@ -97,8 +97,8 @@ fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
     order.map(|order| order.action)
 }
 
-/// The differences between the replicas of `from` and the state. Replicas that the state does not know are ignored:
-/// they are not desired, so their agent stops them as strays.
+/// Returns an action for the differences between the replicas reported by `from` and the state. Replicas that are not
+/// in the state are ignored, because they are not desired and their agent stops them as strays.
 fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Option<Action> {
     let reports = request.replicas.as_ref()?;
     let number = |generation: api::Generation| (generation.epoch, generation.number);
@@ -180,8 +180,9 @@ pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orde
     news.then_some(orders)
 }
 
-/// The answer to `request` whether there is news or not; `None` while the node is not admitted yet. Leaves out what
-/// the agent already has, or has in a newer version. [`LeaderMemory::complete`] adds what only the leader knows.
+/// Returns the response to `request` even if nothing has changed, or `None` if the node is not admitted yet. It omits
+/// anything that the agent already has in the same or a newer version. [`LeaderMemory::complete`] adds what only the
+/// leader knows.
 pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let generation = state.generation(from)?;
     let news = request.generation.is_none_or(|seen| seen < generation);

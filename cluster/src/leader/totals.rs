@@ -21,8 +21,8 @@ use crate::{
     time::Moment,
 };
 
-/// Time between two checkpoints while there are invocations: a commit costs an SD card some 8 KB, so that even a
-/// bramble that is never idle writes about one megabyte a day for this.
+/// The time between checkpoints while there are calls. A commit writes about 8 KB to an SD card, so even a bramble that
+/// is never idle writes only about 1 MB a day for this.
 pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
 
 /// The leader's running totals.
@@ -73,7 +73,7 @@ impl LiveTotals {
         }
     }
 
-    /// The totals of `function`: empty if its name belonged to another function before.
+    /// Returns the totals of `function`, resetting them if they belong to an earlier function with the same name.
     fn of(&mut self, name: &FunctionName, function: &Function) -> &mut FunctionTotals {
         let created = Some(function.created);
         let totals = self.functions.entry(name.clone()).or_default();
@@ -86,8 +86,8 @@ impl LiveTotals {
         totals
     }
 
-    /// All invocations ever counted of the function `name`. A controller that does not lead knows the checkpoint
-    /// only.
+    /// Returns the total number of calls to the function `name`. Controllers other than the leader know only the
+    /// checkpoint.
     pub fn total(&self, state: &State, name: &FunctionName) -> u64 {
         let Some(function) = state.function(name) else {
             return 0;
@@ -107,7 +107,7 @@ impl LiveTotals {
         self.checkpoint(state)
     }
 
-    /// The changes since the checkpoint in `state`; for a planned stop.
+    /// Returns a checkpoint of the changes since the one in `state`, for use before a planned shutdown.
     pub fn checkpoint(&self, state: &State) -> Option<Action> {
         let Totals(totals) = self.news(state);
         (!totals.is_empty()).then_some(Action::Leader(LeaderAction::CheckpointTotals { totals }))
@@ -144,7 +144,7 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Totals of functions removed in the meantime are not brought back.
+    /// Ignores the totals of functions that were removed in the meantime.
     pub(crate) fn checkpoint_totals(&mut self, totals: BTreeMap<FunctionName, FunctionTotals>) {
         for (name, totals) in totals {
             if self.state.functions.contains_key(&name) {

@@ -42,7 +42,7 @@ pub fn of_functions(state: &State, memory: &LeaderMemory) -> BTreeMap<FunctionNa
 pub struct Used {
     /// Processor time.
     pub cpu_time: Duration,
-    /// Memory times the seconds for which it was used, in gigabytes (10⁹ bytes).
+    /// Memory use multiplied by its duration, in gigabyte-seconds (1 GB is 10⁹ bytes).
     pub gigabyte_seconds: f64,
 }
 
@@ -50,8 +50,8 @@ pub struct Used {
 #[derive(Clone, Debug, Default)]
 pub struct UsageTotals {
     functions: BTreeMap<FunctionName, Used>,
-    /// The processor time of each replica, as it was last reported. `None` is that of one which ran before its node was
-    /// first heard, until it is known.
+    /// The last reported CPU time of each replica. For a replica that was already running at its node's first report,
+    /// it is `None` until it has been measured.
     replicas: BTreeMap<ReplicaId, Option<Duration>>,
     heard: BTreeMap<NodeId, Moment>,
 }
@@ -62,7 +62,7 @@ impl UsageTotals {
         self.functions.get(function).copied().unwrap_or_default()
     }
 
-    /// Takes the reports of `node` on all its replicas.
+    /// Records the reports from `node` about all of its replicas.
     pub(crate) fn record(
         &mut self,
         state: &State,
@@ -77,19 +77,19 @@ impl UsageTotals {
             let Some(replica) = state.replica(*id) else {
                 continue;
             };
-            // One that was not there at the first report has begun since.
+            // A replica that was missing from the first report has started since then.
             let known = self.replicas.entry(*id).or_insert(last.map(|_| Duration::ZERO));
             let Some(usage) = report.usage else { continue };
             let cpu_time = Duration::from_millis(usage.cpu_time_ms);
             let before = known.replace(cpu_time).unwrap_or(cpu_time);
             let used = self.functions.entry(replica.function.clone()).or_default();
-            // Less than before is that of a program which was started again.
+            // A lower value means that the process was restarted.
             used.cpu_time += cpu_time.checked_sub(before).unwrap_or(cpu_time);
             used.gigabyte_seconds += usage.memory.bytes() as f64 / 1e9 * seconds.as_secs_f64();
         }
     }
 
-    /// Forgets what is no longer in the bramble.
+    /// Forgets functions, replicas and nodes that were removed.
     pub(crate) fn forget_removed(&mut self, state: &State) {
         self.functions.retain(|name, _| state.function(name).is_some());
         self.replicas.retain(|id, _| state.replica(*id).is_some());
@@ -107,7 +107,7 @@ mod tests {
         testing::{World, bramble, moment, name, pi, report},
     };
 
-    /// Pi 1 reports that each of its replicas has used the processor for so long, or has not measured it yet.
+    /// Reports this CPU time for each replica on Pi 1. `None` means that it has not been measured yet.
     fn hear(world: &World, memory: &mut LeaderMemory, second: u64, cpu_time_ms: Option<u64>) {
         let mut request = report(&world.state, 1);
         for replica in request.replicas.iter_mut().flat_map(BTreeMap::values_mut) {

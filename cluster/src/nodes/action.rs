@@ -18,12 +18,12 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeAction {
-    /// Found the bramble, once.
+    /// Found the bramble. This happens only once.
     Found {
         /// Its name.
         name: String,
     },
-    /// Admit a node, also one that was removed.
+    /// Admit a node, even if it was removed earlier.
     AdmitNode {
         /// Id of the node.
         id: NodeId,
@@ -31,20 +31,20 @@ pub enum NodeAction {
         facts: Box<NodeFacts>,
         /// Whether it runs a controller.
         controller: bool,
-        /// Whether its agent has yet to report for the first time: it was admitted, and takes part from then on.
+        /// Whether its agent has yet to send its first report. The node takes part only after that.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         awaited: bool,
     },
-    /// Refuse a node that waits to be admitted, also when it asks again.
+    /// Refuse a node that is waiting for admission, including its future requests.
     RefuseNode {
         /// Id of the node.
         id: NodeId,
-        /// The name it gives itself.
+        /// The name that it reports.
         name: String,
     },
     /// Record a rejected join attempt in the activity list.
     NoteAttempt {
-        /// Which node was rejected, and why: a sentence.
+        /// A sentence that describes which node was rejected, and why.
         text: String,
         /// The message id of `text`, for translation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,7 +54,7 @@ pub enum NodeAction {
     SetController {
         /// Id of the node.
         id: NodeId,
-        /// Whether it runs one from now on.
+        /// Whether it should run a controller.
         controller: bool,
     },
     /// Set whether a user wants a node to be a controller.
@@ -75,17 +75,18 @@ pub enum NodeAction {
     NameNode {
         /// Id of the node.
         id: NodeId,
-        /// Its name from now on.
+        /// Its new name.
         name: String,
     },
     /// Update a node's facts: new address, more memory, another version.
     UpdateFacts {
         /// Id of the node.
         id: NodeId,
-        /// Its present facts.
+        /// Its current facts.
         facts: Box<NodeFacts>,
     },
-    /// Mark a node as down or up. Up ends an order to its machine: that was carried out, or does not count any more.
+    /// Mark a node as down or up. Marking it as up clears its power order, which has been carried out or no longer
+    /// applies.
     MarkNode {
         /// Id of the node.
         id: NodeId,
@@ -96,27 +97,27 @@ pub enum NodeAction {
     Cordon {
         /// Id of the node.
         id: NodeId,
-        /// Whether it is cordoned from now on.
+        /// Whether to cordon it.
         cordoned: bool,
     },
-    /// Cordon a node and move its replicas to other nodes that have room. Uncordoning ends both.
+    /// Cordon a node and move its replicas to other nodes that have room. Uncordoning it also stops the drain.
     DrainNode {
         /// Id of the node.
         id: NodeId,
     },
-    /// Have machines shut down or reboot, once others have taken over the work of their nodes.
+    /// Shut down or reboot nodes, once other nodes have taken over their work.
     Power {
         /// Whether they shut down or reboot.
         action: PowerAction,
-        /// The nodes, each with the [incarnation](api::sync::SyncRequest::incarnation) of its program: the order does not count
-        /// for a later one.
+        /// The nodes, each with the [incarnation](api::sync::SyncRequest::incarnation) of its process. The order does
+        /// not apply to a later incarnation.
         nodes: BTreeMap<NodeId, u64>,
     },
     /// Set which devices of a node functions may use.
     AllowDevices {
         /// Id of the node.
         id: NodeId,
-        /// The complete set from now on; an empty one revokes all.
+        /// The complete new set. An empty set revokes all devices.
         devices: Devices,
     },
     /// Permanently remove a node from the bramble.
@@ -144,19 +145,18 @@ pub enum NodeAction {
         /// Its key, sealed with the bramble's key.
         key: Sealed,
     },
-    /// Have a node identify itself with its light, or end that.
+    /// Make a node identify itself with its status light, or stop doing so.
     Identify {
         /// Id of the node.
         id: NodeId,
-        /// Until when, by the proposer's clock; `None` ends it.
+        /// The end time, by the proposer's clock. `None` stops it now.
         until: Option<Timestamp>,
     },
     /// Dissolve this bramble: its nodes move to another one.
     Dissolve {
         /// The other bramble.
         into: BrambleId,
-        /// Whether a user agreed to lose what this bramble holds; without that, the command is refused if there is
-        /// anything.
+        /// Whether a user agreed to lose this bramble's data. Without that, the command is refused if there is any.
         give_up: bool,
     },
 }

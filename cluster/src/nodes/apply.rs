@@ -67,8 +67,8 @@ impl Change<'_> {
 
     pub(crate) fn refuse_node(&mut self, id: NodeId, name: &str) {
         let refused = &mut self.state.refused;
-        // Each refusal is a click by a user, so this is hardly ever reached; a node dropped from the list only waits
-        // for admission again.
+        // Each refusal takes a click by a user, so this limit is rarely reached. A node that is dropped from the list
+        // just waits for admission again.
         if refused.len() >= MAX_REFUSED {
             refused.pop_first();
         }
@@ -106,8 +106,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Deletes the key copy of a node that is no controller any more, unless it is the last one: all secrets would be
-    /// lost.
+    /// Deletes the copy of the key for a node that is no longer a controller. The last copy is never deleted, because
+    /// all secrets would be lost.
     fn forget_key_of(&mut self, id: NodeId) {
         let keys = &mut self.state.keyring.keys;
         if keys.len() > 1 {
@@ -182,7 +182,7 @@ impl Change<'_> {
         node.epoch = revision;
         let awaited = std::mem::take(&mut node.awaited);
         match phase {
-            // Its joining was recorded when it was admitted.
+            // The join event was recorded when it was admitted.
             NodePhase::Up if awaited => {}
             NodePhase::Up => {
                 let text = message!("nodes.back-online", "{name} is back online.", name);
@@ -223,7 +223,7 @@ impl Change<'_> {
         }
     }
 
-    /// Uncordoning also takes back what would empty the node.
+    /// Uncordoning also cancels a drain or a power order.
     pub(crate) fn cordon(&mut self, id: NodeId, cordoned: bool) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;

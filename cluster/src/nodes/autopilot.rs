@@ -36,18 +36,18 @@ pub use progress::{Position, Progress};
 
 use choice::{choose, copy_keeper, fitting_now, make_odd};
 
-/// Silence after which a controller is replaced, or fewer vote. Longer than a node takes to be heard again after ten seconds
-/// without its cable or its program; short enough that all is done when the next plug is pulled, half a minute after the
-/// last one.
+/// The silence after which a controller is replaced or the voters shrink. It is longer than a node needs to report
+/// again after a ten-second network or process outage, and short enough to finish before the next node is unplugged
+/// half a minute later.
 pub const GONE: Duration = Duration::from_secs(16);
 
-/// Silence of a voter after which fewer vote for the time being, if the node that is to replace it is not ready.
+/// The silence of a voter after which the voters shrink temporarily, if its replacement is not ready.
 const OVERDUE: Duration = Duration::from_secs(22);
 
-/// Uptime beyond which more makes no difference.
+/// Uptime beyond this does not improve a node's rank.
 const STEADY: Duration = Duration::from_secs(600);
 
-/// A card on which half of all small writes take longer than this slows every change down.
+/// A card whose median time for small writes exceeds this slows down every change.
 pub const SLOW_CARD: Duration = Duration::from_millis(50);
 
 /// A card is considered to stall if its 99th percentile for small writes exceeds this.
@@ -59,7 +59,7 @@ const SWIFT_CARD: Duration = Duration::from_micros(12_500);
 /// Assumed for a card without measurements.
 const ORDINARY_CARD: Duration = Duration::from_millis(50);
 
-/// Memory that a controller should preferably have.
+/// The preferred amount of memory for a controller.
 const ROOMY: Memory = Memory::from_mib(1500);
 
 /// A user's preference for a node as a controller.
@@ -116,18 +116,18 @@ pub struct ControllerCandidate {
     pub silent_for: Duration,
     /// Whether it is connected by cable, where that is known.
     pub wired: Option<bool>,
-    /// Whether it is, or lately was, undervolted or too hot.
+    /// Whether it is, or recently was, undervolted or too hot.
     pub throttled: bool,
     /// Median time of a small synced write to its card, where measured.
     pub fsync_p50: Option<Duration>,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of that time.
     pub fsync_p99: Option<Duration>,
-    /// Whether it was made a learner lately and made no progress.
+    /// Whether it was recently a learner and made no progress.
     pub set_aside: bool,
-    /// Whether it was gone and has not been back for long, so that it may be gone again soon; or has not reported to this leader yet,
-    /// so that it may be gone already.
+    /// Whether it has only just returned from an absence and may leave again, or has not reported to this leader yet
+    /// and may already be gone.
     pub returned: bool,
-    /// Whether its controller should run but does not: because its card is full, for instance.
+    /// Whether its controller should be running but is not, for example because its card is full.
     pub fails: bool,
     /// The user's preference.
     pub preference: ControllerPreference,
@@ -160,7 +160,7 @@ impl ControllerCandidate {
         u128::BITS - times.saturating_sub(1).leading_zeros()
     }
 
-    /// Sort key: the smaller, the better.
+    /// Returns a sort key. Lower is better.
     fn rank(&self) -> impl Ord + use<> {
         (
             self.preference != ControllerPreference::Pinned,
@@ -179,12 +179,12 @@ impl ControllerCandidate {
 /// Raft's membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// The voters: a majority of them must have a command.
+    /// The voters. A majority of them must store each command.
     pub voters: BTreeSet<NodeId>,
-    /// The previous voters, while a change of the voters is not finished (Raft's joint configuration): a majority of
-    /// them must have every command, too.
+    /// The previous voters during a membership change (Raft's joint configuration). A majority of them must also store
+    /// each command.
     pub voters_before: Option<BTreeSet<NodeId>>,
-    /// The learners: they receive everything and have no vote.
+    /// The learners, which receive the log but have no vote.
     pub learners: BTreeSet<NodeId>,
     /// Members that have (nearly) the whole log.
     pub caught_up: BTreeSet<NodeId>,
@@ -201,19 +201,19 @@ impl Membership {
             || before.is_some_and(|voters| voters.contains(id))
     }
 
-    /// Whether `nodes` can elect a leader: every set of voters that can includes one of them.
+    /// Whether `nodes` can elect a leader, which means that every quorum includes one of them.
     pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let half = |voters: &BTreeSet<NodeId>| nodes.intersection(voters).count() * 2 > voters.len();
         half(&self.voters) && self.voters_before.as_ref().is_none_or(half)
     }
 }
 
-/// One change of the membership.
+/// One membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipStep {
     /// Start a controller on this node, as a learner.
     AddLearner(NodeId),
-    /// Make these the voters; all of them are members already.
+    /// Make these nodes the voters. They are all members already.
     SetVoters(BTreeSet<NodeId>),
     /// Stop the controller of this node, which has no vote.
     Remove(NodeId),
@@ -271,7 +271,7 @@ pub fn step(
     if target == membership.voters {
         return MembershipStep::Nothing;
     }
-    // Change the voters in one go, once all new ones have caught up: no even number in between.
+    // Change the voters in one step once all new ones have caught up, to avoid an even number in between.
     if !target
         .iter()
         .all(|id| membership.voters.contains(id) || membership.caught_up.contains(id))
@@ -284,10 +284,10 @@ pub fn step(
         if let Some(successor) = successor {
             return MembershipStep::TransferLeadership(*successor);
         }
-        // If none of the present voters stays, keep the leader for one more step.
+        // If none of the current voters stays, keep the leader for one more step.
         next.insert(membership.leader);
     }
-    // A majority of both sets has to confirm it.
+    // A majority of each set must confirm the change.
     let has_majority = |ids: &BTreeSet<NodeId>| ids.iter().filter(is_up).count() * 2 > ids.len();
     match next != membership.voters && has_majority(&next) && has_majority(&membership.voters) {
         true => MembershipStep::SetVoters(next),

@@ -41,8 +41,8 @@ pub use timings::BootstrapTimings;
 use crate::Moment;
 use seen::Seen;
 
-/// Maximum number of candidates and members that are remembered: twice the largest bramble that is tested for.
-/// Invented ones beyond that are ignored.
+/// The maximum number of remembered candidates and members, which is twice the largest tested bramble. Forged ones
+/// beyond that are ignored.
 pub const MAX_IN_SIGHT: usize = 256;
 
 /// The next step.
@@ -52,10 +52,10 @@ pub enum BootstrapStep {
     Join {
         /// The node.
         node: NodeId,
-        /// Its addresses, the best first; never empty.
+        /// Its addresses, best first. Never empty.
         addresses: Vec<SocketAddr>,
-        /// Whether this node votes for it to found, should it turn out to be a candidate. `false` withdraws an
-        /// earlier vote.
+        /// Whether this node votes for it as founder, if it turns out to be a candidate. `false` withdraws an earlier
+        /// vote.
         vote: bool,
     },
     /// Found a new bramble, as its first controller.
@@ -65,7 +65,7 @@ pub enum BootstrapStep {
         /// The brambles in which this node waits for admission.
         at: BTreeSet<BrambleId>,
     },
-    /// Nothing.
+    /// Do nothing.
     Sleep,
 }
 
@@ -78,24 +78,24 @@ pub struct Decision {
     pub until: Option<Moment>,
 }
 
-/// The result of a join request. Admission is not among them: it ends this phase.
+/// The result of a join request. There is no variant for admission, because that ends this phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// It is a candidate itself, with our key or keyless as we are, and has not founded yet.
     NotYet,
-    /// We are on the list of nodes that a user may admit; the connection stays open. If it ends without admission,
-    /// that is another answer.
+    /// We are on the list of nodes that a user can admit, and the connection stays open. If it closes without
+    /// admission, that is reported as another result.
     Waiting {
-        /// The bramble whose list it is.
+        /// The bramble in which we are waiting.
         bramble: BrambleId,
     },
     /// It is a member without a controller; these nodes run one.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
     /// It rejected the request: it is busy, or a user refused us.
     Refused,
-    /// It could not be reached, or did not answer.
+    /// It was unreachable or did not respond.
     Unreachable,
-    /// It is not what it claims to be: another key, another authority, a corrupt conversation.
+    /// It is not what it claims to be: it has a different key or certificate authority, or the exchange was corrupt.
     Distrusted,
 }
 
@@ -138,7 +138,7 @@ impl Bootstrap {
         Standing::Candidate { key: self.key }
     }
 
-    /// Reports whether any interface on which other nodes could be in sight is up and has an address.
+    /// Reports whether any interface that could discover other nodes is up and has an address.
     pub fn link(&mut self, up: bool, now: Moment) {
         self.link_since = match up {
             true => self.link_since.or(Some(now)),
@@ -146,7 +146,7 @@ impl Bootstrap {
         };
     }
 
-    /// A node came into sight, or its announcement changed.
+    /// Records a newly discovered node, or a changed announcement.
     pub fn sighted(&mut self, sighting: &Sighting, now: Moment) {
         let node = sighting.announcement.node;
         if node == self.me {
@@ -177,7 +177,7 @@ impl Bootstrap {
         }
     }
 
-    /// Takes the result of the join request to `node`.
+    /// Records the result of the join request to `node`.
     pub fn answered(&mut self, node: NodeId, answer: &Answer, now: Moment) {
         self.waiting_at.retain(|_, at| *at != node);
         let others = self.seen.len();
@@ -223,8 +223,8 @@ impl Bootstrap {
         }
     }
 
-    /// The step for this moment. A [`BootstrapStep::Join`] is returned once; its answer is awaited before the same node is
-    /// asked again.
+    /// Returns the step to take now. A [`BootstrapStep::Join`] is returned once, and the same node is not contacted
+    /// again until it has a result.
     pub fn decide(&mut self, now: Moment) -> Decision {
         self.seen.values_mut().for_each(|seen| seen.forgive(now));
         let Some(link_since) = self.link_since else {
@@ -258,7 +258,8 @@ impl Bootstrap {
         self.hosts().next().is_some() || !self.waiting_at.is_empty()
     }
 
-    /// Sends join requests: with a key to the best of the brambles that have the same key, without one to each.
+    /// Sends join requests. A node with a key contacts the best bramble with the same key, and a node without one
+    /// contacts every bramble.
     fn next_join_request(&mut self, now: Moment) -> Decision {
         let best = self
             .hosts()
@@ -271,7 +272,7 @@ impl Bootstrap {
                 None => !self.waiting_at.contains_key(bramble) && !self.is_asking_at(*bramble),
             })
             .filter(|(_, _, _, seen)| !seen.asking && !seen.addresses.is_empty())
-            // The first that may be asked at all; among equals, the one that is most likely to decide.
+            // Choose the node that can be contacted soonest. Ties go to the one most likely to decide.
             .min_by_key(|(id, _, role, seen)| (seen.next_try.max(now), *role, *id))
             .map(|(id, _, _, seen)| (id, seen.next_try));
         match target {
@@ -287,7 +288,7 @@ impl Bootstrap {
         }
     }
 
-    /// Whether a node with a key already has a join request under way: one is enough, since the first bramble that
+    /// Whether a node with a key already has a join request in flight. One is enough, since the first bramble that
     /// proves the key admits it.
     fn keyed_and_asking(&self) -> bool {
         self.key.is_some() && self.hosts().any(|(_, _, _, seen)| seen.asking)
@@ -337,7 +338,7 @@ impl Bootstrap {
         until.max().filter(|until| *until > now)
     }
 
-    /// No bramble exists yet: the candidate with the lowest id founds one, the others send it join requests.
+    /// Runs while no bramble exists. The candidate with the lowest id founds one, and the others send it join requests.
     fn elect(&mut self, link_since: Moment, now: Moment) -> Decision {
         let credulous = now < link_since.after(self.timings.unverified_delay_limit);
         let ours = self.standing();
@@ -375,13 +376,13 @@ impl Bootstrap {
         }
         let window = link_since.after(self.timings.discovery);
         let settled = newest.after(self.timings.settle);
-        // Cards that boot one by one for minutes do not delay the founding.
+        // Nodes that boot one after another over several minutes do not delay the founding.
         let looked = settled.max(window).min(window.after(self.timings.discovery));
         let outranked = self.outranked.unwrap_or(link_since).max(link_since);
         let ready = if others > 0 && votes == others {
             looked
         } else if (1 + votes) * 2 > 1 + others && others > 0 {
-            // A candidate that does not vote may be bound by its vote for one that is out of sight.
+            // A candidate that does not vote may be bound by its vote for a node that is not visible from here.
             looked.max(outranked.after(self.timings.promised))
         } else {
             let voted = self.last_join_request.filter(|_| votes == 0);
@@ -439,7 +440,7 @@ impl Bootstrap {
         }
     }
 
-    /// Makes room for one more node in sight; `false` if every remembered one has proved its claims.
+    /// Makes room for one more visible node. Returns `false` if all remembered nodes are verified.
     fn evict_unverified(&mut self) -> bool {
         let least = self
             .seen

@@ -35,13 +35,14 @@ impl Liveness {
         }
     }
 
-    /// Notes that `node` reported.
+    /// Records that `node` reported.
     pub fn record_contact(&mut self, node: NodeId, now: Moment) {
         self.note_awake(now);
         self.heard.insert(node, now);
     }
 
-    /// Reports count as well as checks: those wait for the leader's card, which may stall while reports come in.
+    /// Reports show that the leader is awake, just as checks do. Checks wait for the leader's card, which may stall
+    /// while reports still arrive.
     fn note_awake(&mut self, now: Moment) {
         if now.since(self.awake) > LOOK_EVERY {
             self.listening_since = now;
@@ -136,7 +137,7 @@ mod tests {
         assert_eq!(look(&mut liveness, &state, 15_000, 30_000, &[pi(1)]), []);
     }
 
-    /// All that the leader, Pi 1, writes within half a minute in which Pi 2 is silent for so long.
+    /// Returns everything that the leader, Pi 1, writes in half a minute during which Pi 2 is silent for `silence_ms`.
     fn written_in_a_blip(mut world: World, silence_ms: u64) -> Vec<Action> {
         let mut memory = LeaderMemory::new(&world.state, at(0));
         let mut written = Vec::new();
@@ -194,7 +195,7 @@ mod tests {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
         liveness.record_contact(pi(2), at(0));
-        // Its own node reports once a second, and between two checks pass three.
+        // The leader's own node reports every second, but checks are three seconds apart.
         for ms in (1_000..=15_000).step_by(1_000) {
             liveness.record_contact(pi(1), at(ms));
             if ms % 3_000 == 0 {

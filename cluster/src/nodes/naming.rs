@@ -7,14 +7,14 @@ use api::{NodeId, settings::is_host_name};
 use crate::state::State;
 
 impl State {
-    /// Whether a node may have this name: a valid host name that does not lead elsewhere, as the bramble's own name
-    /// and `localhost` do.
+    /// Whether a node can have this name. It must be a valid host name that does not resolve elsewhere, as the
+    /// bramble's own name and `localhost` do.
     pub fn is_node_name(&self, name: &str) -> bool {
         is_host_name(name) && name != self.name() && name != "localhost"
     }
 
-    /// The name for the node `id`, which calls itself `name`. If another node has that name, as much of the id is
-    /// appended as is needed; a name once assigned stays. An invalid host name is replaced.
+    /// Returns the name for the node `id`, which reports `name`. If another node has that name, enough of the id is
+    /// appended to make it unique. An assigned name never changes, and an invalid host name is replaced.
     pub fn name_for(&self, id: NodeId, name: &str) -> String {
         let fallback = format!("node-{}", id.tail());
         let name = if self.is_node_name(name) { name } else { &fallback };
@@ -89,7 +89,7 @@ mod tests {
                 "{other} leads elsewhere"
             );
         }
-        // Both go on reporting the same name; that changes nothing, nor does the name becoming free.
+        // Both keep reporting the same name. That changes nothing, and neither does the name becoming free.
         assert_eq!(world.state.name_for(one, "pi-4b-7f2a"), "pi-4b-7f2a");
         world = world.does(NodeAction::RemoveNode { id: one });
         assert_eq!(world.state.name_for(other, "pi-4b-7f2a"), "pi-4b-7f2a-abcd");

@@ -21,15 +21,15 @@ pub struct Node {
     pub facts: NodeFacts,
     /// Whether it reports to the leader.
     pub phase: NodePhase,
-    /// Whether it has never reported: admitted, and [`NodePhase::Down`] until its agent does.
+    /// Whether it has been admitted but has never reported. It is [`NodePhase::Down`] until its agent reports.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaited: bool,
-    /// Whether it takes no new replicas. It keeps those that it has, unless it is drained, too.
+    /// Whether it accepts no new replicas. Its existing replicas stay unless it is also drained.
     pub cordoned: bool,
-    /// Whether a user drains it: only while it is cordoned.
+    /// Whether a user has drained it. A drained node is always cordoned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// The order to its machine, if there is one. While the node is up, others take over its work; it goes off when it is marked
+    /// Its power order, if any. While the node is up, other nodes take over its work. It powers off once it is marked
     /// as down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerOrder>,
@@ -50,7 +50,7 @@ pub struct Node {
     pub devices_allowed: Devices,
     /// When it was admitted.
     pub joined: Timestamp,
-    /// Revision at which its desired set changed last: the number of its [`Generation`].
+    /// The revision at which its desired set last changed, which is the number of its [`Generation`].
     pub generation: u64,
     /// Revision at which its ability to take replicas last changed: phase, cordon, memory, cores, platforms, engine,
     /// devices. A placement planned at another epoch is stale.
@@ -63,7 +63,7 @@ impl Node {
         self.drained || self.power.is_some()
     }
 
-    /// Whether its machine is to go off, and its turn has not come yet.
+    /// Whether it has a power order and is still waiting for its turn.
     pub fn is_leaving(&self) -> bool {
         self.power.is_some() && self.phase == NodePhase::Up
     }
@@ -75,7 +75,7 @@ impl Node {
 pub enum NodePhase {
     /// Its agent reports to the leader.
     Up,
-    /// Silent for longer than [`api::sync::SILENCE`]: its replicas run elsewhere.
+    /// It has been silent for longer than [`api::sync::SILENCE`], so its replicas run elsewhere.
     Down,
 }
 
@@ -89,7 +89,7 @@ pub struct Authority {
 }
 
 impl State {
-    /// The present leader, or the last one.
+    /// The current leader, or the last one.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
     }
@@ -104,7 +104,7 @@ impl State {
         self.nodes.get(&id).map(Arc::as_ref)
     }
 
-    /// Name of the node `id`; its id where it is not known.
+    /// Returns the name of the node `id`, or its id if the node is unknown.
     pub fn node_name(&self, id: NodeId) -> String {
         self.node(id)
             .map_or_else(|| id.to_string(), |node| node.facts.name.clone())
@@ -140,7 +140,7 @@ impl State {
         self.dissolved
     }
 
-    /// Until when the node `id` identifies itself, if a user asked it to.
+    /// The time until which the node `id` identifies itself, if a user requested that.
     pub fn identify_until(&self, id: NodeId) -> Option<Timestamp> {
         self.identify.get(&id).copied()
     }

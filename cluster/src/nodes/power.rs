@@ -17,8 +17,9 @@ use crate::{
     state::versions::Release,
 };
 
-/// How long nodes may take to start: not all Pis are equally fast. So long, a new leader leaves nodes that were shut down their
-/// replicas (those that could run elsewhere do so already, unless all were shut down together), and nodes that start their controllers.
+/// The time that nodes have to boot, since some Pis are slower than others. For this long, a new leader leaves replicas
+/// on nodes that were shut down, and controllers on nodes that are starting. Replicas that could run elsewhere have
+/// already moved, unless all nodes were shut down together.
 pub(crate) const RETURN: Duration = Duration::from_secs(60);
 
 /// An order to shut down or reboot. It applies to one run of the node's process, so a Pi that is switched on again
@@ -27,16 +28,16 @@ pub(crate) const RETURN: Duration = Duration::from_secs(60);
 pub struct PowerOrder {
     /// Whether to shut down or reboot.
     pub action: PowerAction,
-    /// That start: [`api::sync::SyncRequest::incarnation`].
+    /// The run that it applies to: [`api::sync::SyncRequest::incarnation`].
     pub incarnation: u64,
 }
 
 /// The reason why a node cannot be shut down or rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CannotOrder {
-    /// Its program is too old.
+    /// It runs a version that is too old.
     Outdated(String),
-    /// It does not report.
+    /// It is not reporting.
     Silent(String),
 }
 
@@ -93,7 +94,7 @@ pub fn order(
     Ok(Action::Node(NodeAction::Power { action, nodes }))
 }
 
-/// Whether a node stays on that could take over a controller.
+/// Whether any node that stays on could take over a controller.
 pub(crate) fn has_successor(state: &State) -> bool {
     state.nodes().values().any(|node| {
         node.phase == NodePhase::Up

@@ -94,7 +94,7 @@ impl Reports {
         }
     }
 
-    /// The start of the program of `node` that last reported: [`SyncRequest::incarnation`].
+    /// Returns the [`SyncRequest::incarnation`] of the process that last reported from `node`.
     pub fn incarnation(&self, node: NodeId) -> Option<u64> {
         self.heard.get(&node).map(|heard| heard.incarnation)
     }
@@ -129,7 +129,7 @@ impl Reports {
             .collect()
     }
 
-    /// The nodes that report that nothing can be written to their cards any more.
+    /// Returns the nodes that report that their cards are no longer writable.
     pub fn failed_cards(&self) -> BTreeSet<NodeId> {
         let has_failed = |heard: &NodeReport| {
             let mut problems = heard.vitals.problems.iter();

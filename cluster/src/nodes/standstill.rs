@@ -14,7 +14,7 @@ use crate::{
 /// The silence after which a node is shown as down and a leader is presumed lost.
 pub const UNHEARD: Duration = Duration::from_secs(3);
 
-/// How long there may be no leader until that is a standstill, where too many controllers are silent.
+/// The time without a leader after which a standstill is declared, if too many controllers are silent.
 const CERTAIN: Duration = Duration::from_millis(500);
 
 /// The corresponding wait if enough controllers are up. An election takes several seconds on slow cards.
@@ -32,7 +32,7 @@ pub struct StandstillWatch {
 }
 
 impl StandstillWatch {
-    /// For a controller that begins at `now`.
+    /// Creates the watch for a controller that starts at `now`.
     pub fn new(now: Moment) -> Self {
         Self {
             led: now,
@@ -60,12 +60,12 @@ pub struct Standstill {
     pub too_few: bool,
     /// The names of the silent controllers, where known.
     pub missed: Vec<String>,
-    /// Whether it has lasted for long.
+    /// Whether it has lasted a long time.
     pub is_long: bool,
 }
 
 impl Standstill {
-    /// One that began `ago`.
+    /// Describes a standstill that has lasted for `ago`.
     pub fn new(too_few: bool, missed: Vec<String>, ago: Duration) -> Self {
         Self {
             too_few,
@@ -110,7 +110,7 @@ impl fmt::Display for Standstill {
     }
 }
 
-/// The voters that are silent, and whether they are too many for anybody to lead.
+/// Returns the silent voters, and whether there are too many of them to elect a leader.
 pub fn missed(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTreeSet<NodeId>, bool) {
     let voters = members.voters_before.iter().chain([&members.voters]).flatten();
     let (missed, there): (BTreeSet<NodeId>, BTreeSet<NodeId>) = voters.copied().partition(is_silent);
@@ -118,7 +118,7 @@ pub fn missed(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTr
     (missed, too_few)
 }
 
-/// The nodes that are up in `state`, and silent.
+/// Returns the nodes that are silent but still up in `state`.
 pub fn unheard(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<NodeId> {
     let up = state
         .nodes()
@@ -165,7 +165,8 @@ mod tests {
         views,
     };
 
-    /// Looks four times a second; returns when a standstill is seen, in milliseconds, within a minute.
+    /// Polls four times a second for up to a minute. Returns the time at which a standstill is detected, in
+    /// milliseconds.
     fn seen(is_led: impl Fn(u64) -> bool, too_few: bool) -> Option<u64> {
         let mut watch = StandstillWatch::new(moment(0));
         (0..60_000)

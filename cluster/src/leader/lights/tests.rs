@@ -16,7 +16,8 @@ const NOON: Now = Now {
     minute_of_day: 12 * 60,
 };
 
-/// A leader that heard from every node twice: at one second and at two, with `calls` of env in between.
+/// Returns the memory of a leader that received reports from every node after one and two seconds, with `calls` calls
+/// to `env` in between.
 fn heard(world: &World, calls: u64, problems: &[Warning]) -> LeaderMemory {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (second, ended) in [(1, 5), (2, 5 + calls)] {

@@ -254,7 +254,7 @@ fn during_an_update_both_versions_are_desired_each_with_its_own_spec() {
     assert_eq!(values, ["1", "2"]);
 }
 
-/// The report of Pi `number`, whose process `incarnation` has counted this many invocations of the present function.
+/// Returns a report from Pi `number`, whose process `incarnation` has counted `ended` calls to the current function.
 fn invoked(state: &State, number: u128, incarnation: u64, ended: u64) -> SyncRequest {
     let mut request = report(state, number);
     request.incarnation = incarnation;
@@ -299,7 +299,7 @@ fn a_new_function_of_an_old_name_begins_at_zero() {
 
     let remove = FunctionAction::RemoveFunction { name: name("env") };
     let mut world = world.does(remove).deployed("env");
-    // Under way when the function was removed.
+    // This checkpoint was in flight when the function was removed.
     world.apply(checkpoint);
     let total = |memory: &LeaderMemory| memory.totals.total(&world.state, &name("env"));
     let codes = |memory: &LeaderMemory| {

@@ -122,7 +122,7 @@ mod tests {
             all
         };
         assert_eq!(given(&world), ["blink gpio, i2c", "env "]);
-        // Before the planner has drained it, too.
+        // This applies even before the planner has drained the replica.
         let world = world.allowed(1, "i2c");
         assert_eq!(given(&world), ["blink i2c", "env "]);
     }

@@ -25,7 +25,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// One event for all: there may be many.
+    /// Records a single event, because there may be many nodes.
     pub(crate) fn power(&mut self, action: PowerAction, nodes: BTreeMap<NodeId, u64>) -> Result<(), Refusal> {
         if let Some(id) = nodes.keys().find(|id| self.state.node(**id).is_none()) {
             return Err(Refusal::NoSuchNode(*id));

@@ -7,28 +7,28 @@ use api::{NodeId, Revision, Timestamp, message};
 use crate::state::apply::Change;
 use crate::state::{State, command::Actor};
 
-/// How many revisions are left out: more than the copy can lack. What the lost controllers decided may still run, and its
-/// versions must not be given to anything else.
+/// The number of revisions to skip, which is more than the copy can be behind. Replicas that the lost controllers
+/// placed may still be running, so their version numbers must not be reused.
 const SKIPPED: u64 = 1 << 32;
 
-/// A recovery, as a user asked for it.
+/// A user's recovery request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// The node whose copy is the beginning, and which is the only controller at first.
+    /// The node whose copy is recovered. It is initially the only controller.
     pub on: NodeId,
     /// The user.
     pub by: String,
-    /// When, by that node's clock.
+    /// The time of the request, by that node's clock.
     pub at: Timestamp,
-    /// The latest epoch that any node knows, where that is later than the copy's.
+    /// The latest epoch that any node knows, if that is later than the copy's.
     pub after: u64,
     /// Breaks the tie between simultaneous recoveries. The larger number wins.
     pub luck: u8,
 }
 
 impl State {
-    /// Makes this copy the beginning of a new epoch, which all members follow. Never goes through the log, and so concerns no
-    /// other controller. Returns the epoch.
+    /// Starts a new epoch from this copy, which all members follow, and returns it. This bypasses the log, so it
+    /// affects no other controller.
     pub fn recover(&mut self, recovery: &Recovery) -> u64 {
         self.epoch = self.epoch.max(recovery.after) + 1 + u64::from(recovery.luck);
         let revision = self.revision.0 + SKIPPED;
@@ -56,7 +56,7 @@ impl Change<'_> {
                 Arc::make_mut(node).controller = *id == on;
             }
         }
-        // Without the key, this controller needs one of the others for all secrets.
+        // If this controller lacks the key, it needs one of the others to decrypt secrets.
         if self.state.keyring.serves(on) {
             self.state.keyring.keys.retain(|id, _| *id == on);
         }

@@ -6,17 +6,17 @@ use api::NodeId;
 
 use super::{ControllerCandidate, ControllerPreference, Membership, fitting};
 
-/// The right number of controllers for the nodes as they are now. Nodes that have been silent only briefly may be
-/// counted or not: as long as either count allows it, the present number stays.
+/// Returns the right number of controllers for the current nodes. Nodes that have been silent only briefly can be
+/// counted or not, and the current number stays if either count allows it.
 pub(super) fn fitting_now(candidates: &[ControllerCandidate], membership: &Membership) -> usize {
     let settled = candidates.iter().filter(|it| it.up && !it.returned).count();
     let there = candidates.iter().filter(|candidate| !candidate.is_gone()).count();
-    // An even number is on its way to the odd one below.
+    // An even number is a transition to the odd number below it.
     let now = membership.voters.len().saturating_sub(1) | 1;
     now.clamp(fitting(settled), fitting(there))
 }
 
-/// Chooses the voters: the present ones as long as they work, then the best of the others.
+/// Chooses the voters: the current ones as long as they work, then the best of the others.
 pub(super) fn choose(
     candidates: &[ControllerCandidate],
     membership: &Membership,
@@ -71,7 +71,7 @@ pub(super) fn choose(
     target
 }
 
-/// Leaves one of an even number out, which survives no more losses than one less.
+/// Drops one voter from an even set, which tolerates no more failures than a set with one fewer.
 pub(super) fn make_odd(
     target: &mut BTreeSet<NodeId>,
     candidates: &[ControllerCandidate],
@@ -84,7 +84,7 @@ pub(super) fn make_odd(
     }
 }
 
-/// Chooses which one of an even number to leave out: never the leader; preferably one that has no vote yet, then one
+/// Chooses the node to drop from an even set. It is never the leader. It prefers a node that has no vote yet, then one
 /// that is not even a learner, then one that is down.
 fn rank_last(
     candidates: &[ControllerCandidate],

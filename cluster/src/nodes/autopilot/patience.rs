@@ -10,15 +10,15 @@ use crate::time::Moment;
 /// How long a learner may go without progress.
 pub const LEARNING: Duration = Duration::from_secs(120);
 
-/// How long progress excuses a learner on its first attempt: the log may grow faster than it learns. Later attempts have no
-/// such limit, since the other nodes have had their turn by then.
+/// The time limit for a learner's first attempt even if it makes progress, because the log may grow faster than it
+/// catches up. Later attempts have no such limit, since the other nodes have been tried by then.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(3600);
 
-/// How long a node that did not catch up is set aside, at first and at most; each time doubles it.
+/// The initial and maximum time for which a node that did not catch up is set aside. It doubles each time.
 const REST: (Duration, Duration) = (Duration::from_secs(120), Duration::from_secs(3600));
 
-/// How long a node that was gone once has to be back before it may become a controller. Short, because the bramble may depend
-/// on a single voter meanwhile.
+/// How long a node must be back after its first absence before it can become a controller. This is short, because the
+/// bramble may depend on a single voter in the meantime.
 const FIRST_SETTLING: Duration = Duration::from_secs(2);
 
 /// The wait after a node's second absence, and the maximum. Each further absence doubles it.
@@ -30,7 +30,7 @@ const STAYED: Duration = Duration::from_secs(3600);
 /// The leader's record of learners, and of nodes that come and go; a new leader starts with an empty one.
 #[derive(Clone, Debug, Default)]
 pub struct Patience {
-    /// Learners that have not caught up, and how each is doing.
+    /// The learners that have not caught up, and their progress.
     learning: BTreeMap<NodeId, Attempt>,
     set_aside: BTreeMap<NodeId, PostponedNode>,
     returns: BTreeMap<NodeId, Return>,
@@ -50,12 +50,12 @@ struct PostponedNode {
     rest: Duration,
 }
 
-/// A node that was gone at least once.
+/// A node that has been absent at least once.
 #[derive(Clone, Copy, Debug)]
 struct Return {
     /// The time of its return, or `None` while it is absent.
     back: Option<Moment>,
-    /// How long it has to be back.
+    /// How long it must be back before it is eligible.
     settling: Duration,
 }
 
@@ -70,7 +70,7 @@ impl Patience {
     ) {
         // A voter has caught up after all.
         self.set_aside.retain(|id, _| !membership.voters.contains(id));
-        // One that is off does not learn, and is not to blame.
+        // A learner that is off cannot catch up, so it is not penalised.
         let lacks = |id: &NodeId| {
             membership.learners.contains(id)
                 && !membership.caught_up.contains(id)
@@ -132,18 +132,18 @@ impl Patience {
         }
     }
 
-    /// Whether `node` did not catch up the last time.
+    /// Whether `node` failed to catch up on its last attempt.
     pub fn has_failed(&self, node: NodeId) -> bool {
         self.set_aside.contains_key(&node)
     }
 
-    /// Whether `node` is set aside, so that others get their turn.
+    /// Whether `node` is set aside, so that other nodes are tried.
     pub fn is_set_aside(&self, node: NodeId, now: Moment) -> bool {
         let aside = self.set_aside.get(&node);
         aside.is_some_and(|aside| aside.until.since(now) > Duration::ZERO)
     }
 
-    /// Whether `node` was gone, and has not been back for long enough.
+    /// Whether `node` was absent and has not been back for long enough.
     pub fn has_just_returned(&self, node: NodeId, now: Moment) -> bool {
         let is_settling = |it: &Return| it.back.is_none_or(|back| now.since(back) < it.settling);
         self.returns.get(&node).is_some_and(is_settling)

@@ -1,4 +1,5 @@
-//! Simulates plugs that are pulled half a minute apart, in any order, and put in again: whether somebody can lead each time.
+//! Simulates unplugging Pis half a minute apart, in any order, and plugging them back in. Checks that there is a leader
+//! each time.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use super::{
 };
 use crate::time::Moment;
 
-/// Time between two looks of the leader's autopilot, in milliseconds.
+/// The time between two runs of the leader's autopilot, in milliseconds.
 const LOOK: u64 = 250;
 
-/// Pis with plugs, and whoever leads them. All times are in milliseconds.
+/// A set of Pis that can be unplugged, and their leader. All times are in milliseconds.
 struct Table {
     nodes: Vec<ControllerCandidate>,
     /// The nodes without power, and since when.
@@ -21,18 +22,18 @@ struct Table {
     membership: Membership,
     patience: Patience,
     now: u64,
-    /// When the present leader began, or will be elected; `None` while nobody can lead.
+    /// When the current leader was or will be elected. `None` while there is no quorum.
     led: Option<u64>,
-    /// How long an election takes, and a learner until it has caught up.
+    /// How long an election takes, and how long a learner needs to catch up.
     election: u64,
     learning: u64,
-    /// Since when the learners learn.
+    /// When each learner started to catch up.
     learners: BTreeMap<NodeId, u64>,
     steps: usize,
 }
 
 impl Table {
-    /// So many Pis, whose controllers have had a minute, and time to learn.
+    /// Creates `count` Pis, and runs them for a minute plus the time to catch up.
     fn set(count: u8, election: u64, learning: u64) -> Self {
         let mut table = Self {
             nodes: nodes(count),
@@ -88,7 +89,7 @@ impl Table {
         }
     }
 
-    /// Loses the leader where it has no power or no majority, and elects the next one.
+    /// Drops the leader if it has no power or no majority, and elects the next one.
     fn elect(&mut self) {
         let on = |id: &&NodeId| !self.off.contains_key(id);
         if !self.can_decide() {
@@ -107,7 +108,7 @@ impl Table {
         for node in &mut self.nodes {
             let silent = self.off.get(&node.id).map(|off| self.now - led.max(*off));
             node.silent_for = Duration::from_millis(silent.unwrap_or(0));
-            // That it is down is decided, and so known to the next leader.
+            // Marking a node as down is committed, so the next leader knows it too.
             node.up = silent.is_none() || node.up && node.silent_for <= api::sync::SILENCE;
             let learned = self.learners.get(&node.id);
             if learned.is_some_and(|since| self.now - since >= self.learning) {
@@ -132,7 +133,7 @@ impl Table {
                 self.membership.caught_up.remove(id);
                 self.learners.insert(*id, self.now);
             }
-            // Interrupted half-way: both majorities are needed from now on.
+            // The change was interrupted halfway, so both majorities are needed from now on.
             MembershipStep::SetVoters(voters)
                 if !self.has_majority(&before) || !self.has_majority(voters) =>
             {
@@ -143,7 +144,7 @@ impl Table {
     }
 }
 
-/// Some Pis, in the order in which their plugs are pulled.
+/// Generates Pis in the order in which they are unplugged.
 fn order() -> impl Strategy<Value = Vec<NodeId>> {
     (4_u8..=12).prop_flat_map(|count| Just((1..=count).map(id).collect::<Vec<_>>()).prop_shuffle())
 }
@@ -169,7 +170,7 @@ proptest! {
             prop_assert!(table.is_led(), "{node} was one too many: {:?}", table.membership);
             table.pass(25_000);
         }
-        // Of two, one decides alone.
+        // With two Pis left, one is the only voter.
         let decides = table.membership.leader;
         prop_assert_eq!(&table.membership.voters, &BTreeSet::from([decides]));
         let other = *last.iter().find(|node| **node != decides).unwrap();
@@ -177,7 +178,7 @@ proptest! {
         table.pass(5_000);
         prop_assert!(table.is_led());
 
-        // All come back, and then nothing happens any more.
+        // All Pis return, and the membership then stays stable.
         table.off.clear();
         table.pass(60_000);
         prop_assert_eq!(table.membership.voters.len(), fitting(order.len()));
@@ -185,7 +186,7 @@ proptest! {
         table.pass(600_000);
         prop_assert_eq!(table.steps, 0);
 
-        // Without the one that decides, nobody leads.
+        // Without the only voter, there is no leader.
         let mut table = Table::set(2, election, learning);
         table.pull(table.membership.leader);
         table.pass(60_000);

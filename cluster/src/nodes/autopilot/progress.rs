@@ -12,24 +12,26 @@ use api::{
 
 use crate::time::Moment;
 
-/// A controller that makes no progress for this long is reported. A card that is merely slow stalls for some seconds.
+/// A controller that makes no progress for this long is reported. A card that is merely slow stalls for only a few
+/// seconds.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// How far a controller has come; any change is progress.
+/// A controller's replication position. Any change is progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The index of the last entry that it is known to have.
     pub entry: Option<u64>,
-    /// How many new pieces of snapshots and large entries it has taken.
+    /// The number of new pieces of snapshots and large entries that it has received.
     pub pieces: u64,
 }
 
-/// The leader's record of the controllers that lack entries: the position of each, and since when it has been there.
+/// The leader's record of lagging controllers: each one's position, and when it last changed.
 #[derive(Clone, Debug, Default)]
 pub struct Progress(BTreeMap<NodeId, (Position, Moment)>);
 
 impl Progress {
-    /// Takes in the controllers that are up and lack entries; returns those that have made progress since the last call.
+    /// Records the positions of the lagging controllers that are up. Returns those that have made progress since the
+    /// last call.
     pub fn look(&mut self, lagging: &BTreeMap<NodeId, Position>, now: Moment) -> BTreeSet<NodeId> {
         self.0.retain(|id, _| lagging.contains_key(id));
         let mut advanced = BTreeSet::new();

@@ -38,7 +38,7 @@ impl Hours {
         }
     }
 
-    /// With the right number of controllers, after a minute.
+    /// Runs for a minute, after which there is the right number of controllers.
     fn settled(count: u8) -> Self {
         let mut hours = Self::of(count);
         hours.pass(60);
@@ -65,7 +65,7 @@ impl Hours {
         (node.up, node.silent_for, node.up_for) = (true, Duration::ZERO, Duration::ZERO);
     }
 
-    /// The leader was asleep itself, or is new, and has heard from no node.
+    /// Simulates a leader that was paused or is new, and has not heard from any node.
     fn forget_silence(&mut self) {
         self.nodes
             .values_mut()
@@ -116,7 +116,7 @@ fn of_three_nodes_of_which_one_went_one_is_left_to_decide_and_nothing_more_happe
     hours.unplug(3);
     hours.pass(GONE.as_secs() - 1);
     assert_eq!(hours.steps, [], "it may come back");
-    // Now and then the leader is asleep itself, and begins to count anew.
+    // The leader itself pauses occasionally, which resets its timers.
     for _ in 0..30 {
         hours.pass(240);
         hours.forget_silence();
@@ -153,7 +153,7 @@ fn a_node_more_or_less_at_the_border_does_not_make_controllers_come_and_go() {
     };
     come_and_go(&mut hours, GONE.as_secs() - 1, 60);
     assert_eq!(hours.steps, [], "it never was away for long");
-    // Each time it has to stay for longer until it counts.
+    // After each absence, it must stay up for longer before it is eligible.
     come_and_go(&mut hours, 100, 60);
     let ends = hours.steps.last().unwrap().0;
     let began = hours.second - 60 * 120;
@@ -179,7 +179,7 @@ fn one_that_never_learns_everything_makes_way_for_another_and_is_tried_again_mor
     hours.pass(3600);
     assert_eq!(hours.steps, [], "who is not needed is not tried again");
 
-    // Without a node to take its place.
+    // Now there is no node to take its place.
     let mut hours = Hours::of(3).without_broken(&[2]);
     hours.pass(24 * 3600);
     assert_eq!(hours.membership.voters, ids(&[1]));
@@ -252,8 +252,8 @@ fn an_even_number_that_may_vote_is_told_apart_by_who_learns_already_and_not_by_t
     assert_eq!(membership.voters.len(), 3);
 }
 
-/// Temporary conditions: a supply that is weak for a moment, a cable that is out, a card that stalls, a node that is
-/// silent for a while, a leader that was asleep.
+/// Temporary conditions: a brief undervoltage, an unplugged cable, a stalling card, a briefly silent node, or a paused
+/// leader.
 #[derive(Clone, Copy, Debug)]
 enum TransientFault {
     Throttled,
@@ -272,7 +272,7 @@ fn passing() -> impl Strategy<Value = TransientFault> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// As long as no node comes or goes for good, no change is proposed.
+    /// No change is proposed unless a node joins or leaves permanently.
     #[test]
     fn what_passes_moves_no_controller(
         count in 1_u8..12,
@@ -281,7 +281,7 @@ proptest! {
     ) {
         let mut hours = Hours::settled(count);
         let gone: Vec<u8> = gone.into_iter().filter(|number| *number <= count).collect();
-        // Never so many that the majority is lost.
+        // Never unplug enough nodes to lose the majority.
         let voting = gone.iter().filter(|number| hours.membership.voters.contains(&id(**number))).count();
         prop_assume!(voting <= 1);
         gone.iter().for_each(|number| hours.unplug(*number));

@@ -52,7 +52,7 @@ pub(super) fn three() -> Membership {
     }
 }
 
-/// Carries a step out, as Raft does: learners catch up at once.
+/// Performs a step as Raft would, except that learners catch up immediately.
 pub(super) fn carry_out(membership: &mut Membership, step: &MembershipStep) {
     match step {
         MembershipStep::AddLearner(id) => {
@@ -83,7 +83,7 @@ pub(super) fn carry_out(membership: &mut Membership, step: &MembershipStep) {
     }
 }
 
-/// As [`carry_out`], but a change of the voters is interrupted after its first half.
+/// Like [`carry_out`], but interrupts a change of voters halfway.
 fn cut_off(membership: &mut Membership, step: &MembershipStep) {
     let before = membership.voters.clone();
     carry_out(membership, step);
@@ -144,7 +144,8 @@ fn the_best_are_chosen() {
     assert_eq!(membership.voters, ids(&[1, 6, 8]));
 }
 
-/// The nodes chosen beside node 1, the founder, given the write latency of the cards of nodes 2 to 5 in milliseconds.
+/// Returns the nodes chosen alongside node 1, the founder, given the write latency of the cards in nodes 2 to 5, in
+/// milliseconds.
 fn chosen_by_cards(p99_ms: [Option<u64>; 4]) -> BTreeSet<NodeId> {
     let mut candidates = nodes(5);
     for (candidate, p99_ms) in candidates[1..].iter_mut().zip(p99_ms) {
@@ -238,7 +239,7 @@ fn beside_a_single_voter_another_node_keeps_a_copy() {
     );
     candidates[1] = node(2);
 
-    // More nodes than that, of which one is to decide.
+    // Add more nodes, but request a single voter.
     candidates.extend([node(3), node(4)]);
     settle(&candidates, &mut membership, Some(1));
     assert_eq!(membership.learners, ids(&[2]), "one copy is enough");
@@ -274,7 +275,7 @@ fn while_a_new_voter_learns_for_long_fewer_vote_so_that_the_next_plug_may_be_pul
     settle(&candidates, &mut membership, None);
     assert_eq!(membership.voters, ids(&[1, 2, 4]));
 
-    // Of five, one more may be lost.
+    // Five voters can tolerate one more loss.
     let mut candidates = nodes(10);
     (candidates[4].up, candidates[4].silent_for) = (false, OVERDUE);
     let five = Membership {
@@ -360,7 +361,7 @@ fn a_change_of_voters_that_was_cut_off_is_finished_by_whoever_leads_then() {
 }
 
 proptest! {
-    /// Whatever happens to nodes, every step keeps a majority available, and the steps come to an end.
+    /// Whatever happens to the nodes, every step preserves a majority, and the steps terminate.
     #[test]
     fn every_history_ends_with_an_odd_number_and_never_loses_its_majority(
         changes in prop::collection::vec((1_u8..12, 0_u8..6, any::<bool>()), 1..60),

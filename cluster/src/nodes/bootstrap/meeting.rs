@@ -17,7 +17,7 @@ use super::BootstrapTimings;
 pub struct SeenBramble {
     /// Its id.
     pub bramble: BrambleId,
-    /// The join key with which nodes join it.
+    /// Its join key.
     pub key: Option<KeyTag>,
     /// Whether a user has ever modified it.
     pub modified_by_user: bool,
@@ -42,7 +42,7 @@ impl SeenBramble {
     }
 }
 
-/// The one of two brambles that stays if only one can.
+/// Returns the bramble that stays if only one of the two can.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
     let rank = |it: &SeenBramble| (!it.modified_by_user, it.bramble);
     if rank(&one) <= rank(&other) { one } else { other }
@@ -51,13 +51,13 @@ pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
 /// The outcome of meeting another bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meeting {
-    /// Unrelated: another key, or our own bramble.
+    /// It has a different key, or is our own bramble.
     Unrelated,
     /// The other one will dissolve into ours.
     TheyDissolve,
-    /// Ours is to dissolve into the other one.
+    /// Ours should dissolve into the other one.
     Dissolve,
-    /// Users have modified both: the portal asks.
+    /// Users have modified both, so the portal asks what to do.
     Ask,
 }
 

@@ -6,7 +6,7 @@ use api::join::Standing;
 
 use crate::Moment;
 
-/// One node in sight.
+/// A visible node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Seen {
     /// Its announcement.
@@ -16,13 +16,13 @@ pub(super) struct Seen {
     pub(super) first: Moment,
     /// Earliest time of the next join request.
     pub(super) next_try: Moment,
-    /// Whether a join request is under way.
+    /// Whether a join request is in flight.
     pub(super) asking: bool,
     /// The start of the current run of failed connection attempts.
     pub(super) failing_since: Option<Moment>,
-    /// Whether it ever proved its claims, by an answer or by a join request.
+    /// Whether it has ever proved its claims, in a response or a join request.
     pub(super) verified: bool,
-    /// Whether the present or last join request to it carried a vote.
+    /// Whether the current or last join request to it carried a vote.
     pub(super) asked_for: bool,
     /// When it last voted for this node.
     pub(super) voted: Option<Moment>,
@@ -45,7 +45,7 @@ impl Seen {
         }
     }
 
-    /// Takes an announcement, which may be unchanged. A candidate that has founded or joined starts with a clean
+    /// Records an announcement, which may be unchanged. A candidate that has founded or joined starts with a clean
     /// record.
     pub(super) fn says(&mut self, standing: Standing, addresses: &[SocketAddr], now: Moment) {
         if !addresses.is_empty() && self.addresses != addresses {
@@ -64,7 +64,7 @@ impl Seen {
         self.standing = standing;
     }
 
-    /// Notes a sign of life that cannot be forged.
+    /// Records a sign of life that cannot be forged.
     pub(super) fn lives(&mut self) {
         self.failing_since = None;
         self.verified = true;
@@ -80,7 +80,7 @@ impl Seen {
         self.shunned_until.is_some()
     }
 
-    /// Gives it another chance after its time, with the full time limit.
+    /// Gives it another chance, with a full timeout, once it has been ignored for long enough.
     pub(super) fn forgive(&mut self, now: Moment) {
         if self.shunned_until.is_some_and(|until| until <= now) {
             self.shunned_until = None;

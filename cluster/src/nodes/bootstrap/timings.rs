@@ -7,9 +7,9 @@ use std::time::Duration;
 pub struct BootstrapTimings {
     /// How long a candidate looks for others, from the moment the link is up.
     pub discovery: Duration,
-    /// How long no new node may have come into sight before a candidate founds.
+    /// How long a candidate waits after discovering a new node before it founds a bramble.
     pub settle: Duration,
-    /// How long a candidate without the others' votes waits before it founds all the same.
+    /// How long a candidate without the others' votes waits before it founds a bramble anyway.
     pub solo_founding_delay: Duration,
     /// Time between two join requests to the same node.
     pub join_interval: Duration,
@@ -18,7 +18,7 @@ pub struct BootstrapTimings {
     /// The timeout for a candidate that had our vote, and may have founded a bramble just before it became
     /// unreachable.
     pub promised: Duration,
-    /// How long it is ignored.
+    /// How long an unreachable node is ignored.
     pub ignore_unreachable: Duration,
     /// How long a bramble may be unreachable before it is ignored.
     pub bramble_timeout: Duration,
@@ -29,19 +29,19 @@ pub struct BootstrapTimings {
     /// How long a member may hear nothing from its bramble before it moves to another one with the same key. Much
     /// longer than any election or restart of a leader.
     pub orphan_timeout: Duration,
-    /// How long candidates that never proved anything can delay a founding, all together.
+    /// The maximum total time by which unverified candidates can delay the founding.
     pub unverified_delay_limit: Duration,
 }
 
-/// Cost of one join request to its receiver: a handshake of 10 ms on a Pi 3, and room for other work. Requests of
-/// many nodes are spread accordingly.
+/// The cost of one join request to its receiver: a 10 ms handshake on a Pi 3, plus time for other work. Requests from
+/// many nodes are spread out accordingly.
 const PER_JOIN_REQUEST: Duration = Duration::from_millis(50);
 
 impl BootstrapTimings {
     /// For networks with multicast, and switches that start on the same power strip.
     pub const fn usual() -> Self {
         Self {
-            // mDNS asks at 0, 1, 3 and 7 seconds: every node that can hear has answered by then.
+            // mDNS queries at 0, 1, 3 and 7 seconds, so every reachable node has responded by then.
             discovery: Duration::from_secs(10),
             settle: Duration::from_secs(3),
             // A port with spanning tree is up for 30 s before it carries any traffic, and a switch boots meanwhile.
@@ -54,7 +54,7 @@ impl BootstrapTimings {
             again_after_refusal: Duration::from_secs(20),
             ignore_unverified: Duration::from_secs(600),
             orphan_timeout: Duration::from_secs(180),
-            // Founding takes discovery, waiting and discovery again at the worst; this is well beyond.
+            // At worst, founding takes a discovery, a wait and another discovery. This is much longer.
             unverified_delay_limit: Duration::from_secs(180),
         }
     }
