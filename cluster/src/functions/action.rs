@@ -23,15 +23,15 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FunctionAction {
-    /// Deploy a function, or deploy it again: always replaces its replicas, because the same image name may mean a
-    /// newer image.
+    /// Deploy or redeploy a function. This always replaces its replicas, because the same name may now refer to a newer
+    /// image.
     PutFunction {
         /// The spec to run.
         spec: Arc<FunctionSpec>,
         /// Whether the function must exist.
         expect: Expect,
     },
-    /// Deploy a function with source code, or deploy it again: replaces its replicas, unless only the source code differs.
+    /// Deploy or redeploy a function with source code. This replaces its replicas, unless only the source code differs.
     DeploySource {
         /// The spec to run; its image is the runtime.
         spec: Arc<FunctionSpec>,
@@ -40,7 +40,7 @@ pub enum FunctionAction {
         /// Whether the function must exist.
         expect: Expect,
     },
-    /// Change the source code of a function that has some.
+    /// Change the code of a function that runs source code.
     ChangeSource {
         /// The function.
         name: FunctionName,
@@ -55,9 +55,9 @@ pub enum FunctionAction {
         /// The function.
         name: FunctionName,
     },
-    /// Image facts as earlier versions of this program stored them. Has no effect any more.
+    /// Image facts as earlier versions stored them. This no longer has any effect.
     PutImageFacts {
-        /// The image, as functions name it.
+        /// The image name that functions use.
         image: String,
         /// Its platforms.
         platforms: BTreeSet<Platform>,

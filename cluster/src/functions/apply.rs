@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// The new spec replaces environment, labels and everything else; the number of replicas only if it sets an
-    /// initial number (docs/reference/openfaas.md, "Deploy and update").
+    /// The new spec replaces the environment, labels and all other settings. It changes the number of replicas only if
+    /// it sets an initial number (docs/reference/openfaas.md, "Deploy and update").
     pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
         let name = spec.name.clone();
         self.check_egress(&spec)?;
@@ -43,7 +43,8 @@ impl Change<'_> {
                 spec,
             },
             (Some(old), _) => {
-                // Runtimes are images: another one does not run the code, which stays among the earlier versions.
+                // A runtime is an image, so a different image cannot run the code. The code stays among the earlier
+                // versions.
                 let (source, earlier_sources) = match old.spec.image == spec.image {
                     true => (old.source.clone(), old.earlier_sources.clone()),
                     false => (None, old.sources().cloned().collect()),
@@ -104,7 +105,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a function and all that belongs to it.
+    /// Removes a function and all of its data.
     pub(crate) fn delete_function(&mut self, name: &FunctionName) {
         self.state.functions.remove(name);
         self.state.totals.remove(name);
@@ -143,7 +144,7 @@ impl Change<'_> {
             .get_mut(name)
             .expect("the function was looked up above");
         let function = Arc::make_mut(function);
-        // At the minimum there is nothing left that the load could take away.
+        // At the minimum, the autoscaler has nothing left to remove.
         function.scaled_by_load = !reason.is_empty() && wanted > function.replicas_when_woken();
         let before = std::mem::replace(&mut function.wanted, wanted);
         if before != wanted {
@@ -170,7 +171,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// `function` with a new version: the replicas that it has belong to an older one from then on.
+    /// Returns `function` with a new version, so that its existing replicas belong to an older one.
     pub(crate) fn renewed(&self, function: &Function) -> Function {
         let (mut renewed, version) = (function.clone(), function.version);
         renewed.older.insert(version, Arc::clone(&function.spec));
@@ -185,7 +186,7 @@ impl Change<'_> {
         renewed
     }
 
-    /// Drops what belongs to older versions that no replica runs any more.
+    /// Drops the data of older versions that no longer have replicas.
     pub(crate) fn forget_old_versions(&mut self, name: &FunctionName) {
         let Some(function) = self.state.functions.get(name) else {
             return;
@@ -206,7 +207,7 @@ fn has_version(state: &State, name: &FunctionName, version: u64) -> bool {
         .any(|(_, replica)| replica.version == version && !replica.is_draining())
 }
 
-/// Ignores a label that allows no replica at all: the function could never be woken.
+/// Ignores a maximum of zero, because the function could never be woken.
 fn clamp(spec: &FunctionSpec, replicas: u32) -> u32 {
     replicas
         .min(spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS))

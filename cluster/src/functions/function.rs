@@ -18,22 +18,22 @@ pub struct Function {
     /// Version of `spec`: the revision at which it was deployed, so that a function that is removed and deployed
     /// again never has an earlier version's number.
     pub version: u64,
-    /// Wanted number of replicas.
+    /// The desired number of replicas.
     pub wanted: u32,
-    /// Whether `wanted` follows the load: then it becomes smaller again.
+    /// Whether the autoscaler set `wanted`, and will therefore reduce it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_by_load: bool,
-    /// When it was deployed first.
+    /// When it was first deployed.
     pub created: Timestamp,
-    /// When it was deployed last.
+    /// When it was last deployed.
     pub updated: Timestamp,
-    /// The image that its name refers to for this version; `None` until it was looked up, and for built-in images.
+    /// The resolved image for this version. `None` until it has been looked up, and for built-in images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Arc<ImageFacts>>,
     /// Specs of older versions that still have replicas which are not draining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older: BTreeMap<u64, Arc<FunctionSpec>>,
-    /// The image that the name refers to for each of these.
+    /// The resolved image of each older version.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_images: BTreeMap<u64, Arc<ImageFacts>>,
     /// Its source code, if it runs source code instead of an image.
@@ -52,7 +52,7 @@ pub struct Function {
 }
 
 impl Function {
-    /// Drops what belongs to older versions that are not `used`.
+    /// Drops the data of older versions that are not `used`.
     pub(crate) fn keep_older(&mut self, used: impl Fn(u64) -> bool) {
         self.older.retain(|version, _| used(*version));
         self.older_images.retain(|version, _| used(*version));
@@ -87,7 +87,7 @@ impl Function {
         }
     }
 
-    /// All versions of its source code that are kept, the oldest first.
+    /// All stored versions of its source code, oldest first.
     pub fn sources(&self) -> impl DoubleEndedIterator<Item = &Arc<SourceVersion>> {
         self.earlier_sources.iter().chain(&self.source)
     }
@@ -125,7 +125,7 @@ impl State {
         &self.pushed
     }
 
-    /// How many replicas `function` has while nothing is in their way: none while its lesson is paused.
+    /// Returns the desired number of replicas of `function`, which is zero while its lesson is paused.
     pub fn wanted(&self, function: &Function) -> u32 {
         match self.is_suspended(&function.spec.name) {
             true => 0,

@@ -40,18 +40,18 @@ pub use list::{copies, list};
 /// The result of resolving an image name without contacting a registry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Meaning {
-    /// This image.
+    /// The name refers to this image.
     Found(ImageFacts),
-    /// Ask its registry; if that cannot be reached, use `otherwise`.
+    /// Query the registry, and use `otherwise` if it is unreachable.
     Ask {
         /// The name.
         reference: Reference,
         /// The image that nodes fetched under this name before.
         otherwise: Option<ImageFacts>,
-        /// Whether nodes that are up have not yet reported their images, so that this may be too early.
+        /// Whether the result may be premature, because some nodes that are up have not reported their images yet.
         early: bool,
     },
-    /// No image, and why.
+    /// There is no such image, for this reason.
     Nothing(Message),
 }
 
@@ -135,11 +135,12 @@ pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) ->
     }
 }
 
-/// Whether one of `own`, the images on nodes with the name of `pushed`, was built there after that was sent.
+/// Whether any image in `own`, which are the nodes' images with the same name as `pushed`, was built after the push.
 fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> bool {
     let mut others = own.iter().filter(|found| !pushed.is(found.image));
     let sent_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
-    // The node that received it calls another image so by now, which may be an older one: a build repeats what it knows.
+    // The node that received the push now uses the name for another image. That image may be older, because a build can
+    // reuse its cache.
     let took_it = |node: NodeId| {
         let held = reports.held(node).unwrap_or_default();
         let is_it = |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.is(image);
@@ -148,7 +149,7 @@ fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> b
     others.any(|other| other.image.created > sent_at || took_it(other.node))
 }
 
-/// Whether a node asked for `reference` would run `held`.
+/// Whether `reference` resolves to `held` on a node.
 fn is_called(held: &HeldImage, reference: &Reference) -> bool {
     let name = reference.to_string();
     match reference.digest() {
@@ -167,8 +168,7 @@ fn fetched_as<'a>(held: &'a HeldImage, reference: &Reference) -> Option<&'a str>
         .next()
 }
 
-/// The image that was built last; among equal ones the one with the greatest id, so that equal inputs give equal
-/// answers.
+/// Returns the most recently built image. Ties go to the greatest id, so that the result is deterministic.
 fn newest<'a>(found: &[Found<'a>]) -> Option<Found<'a>> {
     let order = |found: &&Found<'a>| (found.image.created, found.image.id.clone(), found.node);
     found.iter().max_by_key(order).copied()
@@ -210,8 +210,8 @@ pub fn variant(image: &HeldImage) -> ImageVariant {
     }
 }
 
-/// The facts of the pushed image `name` after `node` received `image`: variants pushed before for other platforms
-/// stay.
+/// Returns the facts of the pushed image `name` after `node` has received `image`. Variants pushed earlier for other
+/// platforms are retained.
 pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: Timestamp) -> ImageFacts {
     let before = state.pushed_images().get(name);
     let mut variants = before.map_or_else(BTreeMap::new, |facts| facts.variants.clone());
@@ -245,8 +245,8 @@ pub fn holders(
         .collect()
 }
 
-/// Adds to `orders` for `node` what only the leader knows: whether it has to report its images again, and which nodes
-/// hold the images it lacks.
+/// Adds what only the leader knows to the `orders` for `node`: whether it must report its images again, and which nodes
+/// hold the images that it lacks.
 pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {
     orders.holdings = reports.holdings_version(node);
     let Some(its) = state.node(node) else { return };
@@ -271,8 +271,8 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, 
     }
 }
 
-/// Facts of pinned images that nodes have found out since the lookup: the content by which copies are compared, the
-/// memory page size that their programs need.
+/// Returns actions that record what nodes have learned about pinned images since the lookup: the content by which
+/// copies are compared, and the memory page size that their programs need.
 pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
     let mut actions = Vec::new();
     for (name, function) in state.functions() {
@@ -310,7 +310,7 @@ fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     functions.flat_map(|function| function.image.iter().chain(function.older_images.values()))
 }
 
-/// Images of functions that were looked up in registries.
+/// Returns the functions' images that were resolved in a registry.
 pub fn from_registries(state: &State) -> Vec<Arc<ImageFacts>> {
     let facts = pinned(state).filter(|facts| facts.source == ImageSource::Registry);
     facts.cloned().collect()
@@ -326,7 +326,7 @@ pub fn used(state: &State) -> UsedImages {
     UsedImages { ids: ids.collect() }
 }
 
-/// The nodes that take images now, at least one: they run Docker, are up and not cordoned.
+/// Returns the nodes that can accept images, which run Docker, are up and are not cordoned. The list is never empty.
 fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
     let nodes = state.nodes().iter();
     let mut docker = nodes
@@ -351,15 +351,15 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
     Ok(able)
 }
 
-/// Chooses the node that receives an image of `size` bytes, as an archive, if the sender gave the size: the one with
-/// the most free disk space of those that run Docker.
+/// Chooses the Docker node with the most free disk space to receive an image. `size` is the archive's size in bytes, if
+/// the sender provided it.
 ///
 /// # Errors
-/// The reason if there is no such node, as a sentence with the remedy.
+/// A message with the cause and the fix, if no node is suitable.
 pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, Message> {
     let able = with_docker(state)?.into_iter();
     let free = able.map(|(id, node)| {
-        // A controller that does not lead has not heard how full they are: the node itself checks again.
+        // Only the leader knows the free space, so the receiving node checks again.
         let free = reports
             .vitals(id)
             .map_or(u64::MAX, |vitals| vitals.disk_free_bytes);

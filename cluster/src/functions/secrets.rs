@@ -45,7 +45,7 @@ pub const PAYLOAD: &str = "payload-secret";
 /// The secret with the broker's address.
 pub const BROKER: &str = "mqtt-broker";
 
-/// The secret with the broker's certificate, or that of its authority.
+/// The secret with the certificate of the broker or its certificate authority.
 pub const CERTIFICATE: &str = "mqtt-broker-ca";
 
 /// Whether a secret applies to the whole bramble. Reading or changing such a secret affects every namespace.
@@ -86,7 +86,7 @@ impl<'de> Deserialize<'de> for SecretName {
 /// One secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// Revision at which it was changed last.
+    /// The revision at which it last changed.
     pub version: u64,
     /// Its value.
     pub value: Sealed,
@@ -95,7 +95,7 @@ pub struct Secret {
 /// The bramble's key, encrypted once for each controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keyring {
-    /// Id of the key: chosen by its owners, reveals nothing about it.
+    /// The key's id, which its owners choose. It reveals nothing about the key.
     pub id: String,
     /// The key, for each controller.
     pub keys: BTreeMap<NodeId, Sealed>,
@@ -124,7 +124,7 @@ pub(crate) fn versions(state: &State, function: &Function, version: u64) -> BTre
     versions.collect()
 }
 
-/// The secrets available to the functions of this name on `node`: those used by a replica that should run there.
+/// Returns the secrets that `node` may read for `function`, which are those used by a replica that should run there.
 pub fn granted(state: &State, node: NodeId, function: &api::FunctionName) -> Vec<SecretName> {
     let Some(found) = state.function(function) else {
         return Vec::new();

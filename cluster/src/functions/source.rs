@@ -14,14 +14,15 @@ use crate::{
     state::{State, command::Actor},
 };
 
-/// How many versions of a function's source code are kept. Like the other limits here, part of what `apply` does: another
-/// number needs another action.
+/// The number of stored versions of a function's source code. Like the other limits here, it is part of the behaviour
+/// of `apply`, so changing it requires a new action.
 pub(crate) const MAX_VERSIONS: usize = 20;
 
-/// Most bytes of these versions together. The current one is shorter, and always kept.
+/// The maximum total size of these versions, in bytes. The current version is smaller, and is always stored.
 pub(crate) const MAX_VERSIONS_BYTES: usize = 1 << 20;
 
-/// Most bytes of all versions of all functions together, unless the leader has admitted more ([`crate::access::shares`]).
+/// The maximum total size of all functions' versions, in bytes, unless the leader has admitted more
+/// ([`crate::access::shares`]).
 pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 /// One version of a function's source code.
@@ -37,7 +38,7 @@ pub struct SourceVersion {
     pub by: Actor,
 }
 
-/// The versions of `function` that are kept beside a new one, the oldest first.
+/// Returns the versions of `function` that are retained alongside a new one, oldest first.
 pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
     let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
     let newest = function.sources().rev().take(MAX_VERSIONS - 1);
@@ -51,19 +52,19 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
     kept
 }
 
-/// Bytes of these versions.
+/// Returns the total size of these versions, in bytes.
 pub(crate) fn bytes<'a>(versions: impl IntoIterator<Item = &'a Arc<SourceVersion>>) -> usize {
     versions.into_iter().map(|version| version.source.bytes()).sum()
 }
 
-/// Whether the image of `spec` runs source code, and a deployment without any would have none: a function keeps its source code
-/// as long as its image is the same.
+/// Whether the image of `spec` needs source code that the function does not have. A function retains its source code as
+/// long as its image is unchanged.
 pub fn is_missing(state: &State, spec: &FunctionSpec) -> bool {
     let keeps = |function: &Function| function.source.is_some() && function.spec.image == spec.image;
     Runtime::of_image(&spec.image).is_some() && !state.function(&spec.name).is_some_and(keeps)
 }
 
-/// The refusal of a deployment of `image` whose source code [`is_missing`].
+/// Returns the error for deploying `image` when its source code [`is_missing`].
 pub fn needed_by(image: &str) -> Message {
     message!(
         "source.required",
@@ -85,7 +86,7 @@ pub fn granted<'a>(
         .max_by_key(|version| version.version)
 }
 
-/// The changes from `before` to `after` as a unified diff, file by file; from nothing if there is no version before.
+/// Returns a unified diff of each file from `before` to `after`. If there is no earlier version, all files are new.
 pub fn changes(before: Option<&Source>, after: &Source) -> String {
     let sources = before.into_iter().chain([after]);
     let names: BTreeSet<&String> = sources.flat_map(|source| source.files.keys()).collect();

@@ -26,7 +26,7 @@ pub enum PlacementAction {
         name: FunctionName,
         /// The number; 0 is allowed.
         replicas: u32,
-        /// The load that needs this number; empty where a user set it, or an invocation woke the function.
+        /// The load that requires this number. Empty if a user set it or a call woke the function.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
         /// The message id of `reason`, for translation.
@@ -44,14 +44,14 @@ pub enum PlacementAction {
         scaled_by_load: bool,
         /// The number; 0 is allowed.
         replicas: u32,
-        /// The load that needs this number; empty where an invocation woke the function.
+        /// The load that requires this number. Empty if a call woke the function.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
         /// The message id of `reason`, for translation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason_i18n: Option<MessageId>,
     },
-    /// Place replicas and drain others, if what the planner relied on still holds.
+    /// Place some replicas and drain others, if the plan's preconditions still hold.
     Assign {
         /// The plan's preconditions.
         relies_on: Preconditions,
@@ -60,7 +60,7 @@ pub enum PlacementAction {
         /// Replicas to drain.
         drain: BTreeSet<ReplicaId>,
     },
-    /// Update a node's replicas from its report: only what differs from the state.
+    /// Update a node's replicas with the differences between its report and the state.
     ReplicaPhases {
         /// The node that reports; replicas elsewhere are not affected.
         node: NodeId,

@@ -19,7 +19,7 @@ use crate::{
 
 impl Change<'_> {
     /// Places and drains as planned, or refuses the whole plan if anything it relied on has changed. Other changes do
-    /// not matter, so a busy bramble still makes progress. Draining a replica that is already gone is no change.
+    /// not matter, so a busy bramble still makes progress. Draining a replica that is already gone has no effect.
     pub(crate) fn assign(
         &mut self,
         relies_on: &Preconditions,
@@ -88,7 +88,7 @@ impl Change<'_> {
         self.has_room(relies_on, place)
     }
 
-    /// Draining replicas still count: they hold their memory until their node reports them gone.
+    /// Draining replicas are included, because they hold their memory until their node reports them gone.
     fn has_room(&self, relies_on: &Preconditions, place: &[Placement]) -> Result<(), Stale> {
         let mut asked: BTreeMap<NodeId, (Memory, Cpu)> = BTreeMap::new();
         let here = |node: &NodeId| place.iter().any(|placement| placement.node == *node);
@@ -256,7 +256,8 @@ impl Change<'_> {
         self.record(Some(function), Some(node), text);
     }
 
-    /// Whether the load sets the number of replicas: then each of them is no news beside the number.
+    /// Whether the autoscaler sets the number of replicas. If so, only the number is recorded as an event, not each
+    /// replica.
     fn is_scaled_by_load(&self, function: &FunctionName) -> bool {
         let function = self.state.functions.get(function);
         function.is_some_and(|function| function.scaled_by_load)

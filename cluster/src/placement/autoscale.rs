@@ -35,24 +35,24 @@ use crate::{
     time::Moment,
 };
 
-/// Time between two looks at the load: nodes report it once a second.
+/// The time between two load samples. Nodes report their load once a second.
 const LOOK_EVERY: Duration = Duration::from_millis(900);
 
-/// The load of one function on all nodes together.
+/// The total load of one function across all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Load {
-    /// Requests in flight, also those that wait for a replica.
+    /// Requests in flight, including those waiting for a replica.
     pub in_flight: u32,
-    /// Requests finished per second, on average over the last seconds.
+    /// Requests finished per second, averaged over the last few seconds.
     pub per_second: f64,
-    /// Use of processors, on average over the last seconds.
+    /// CPU use, averaged over the last few seconds.
     pub cpu: Cpu,
-    /// Queued calls that are not done.
+    /// Unfinished queued calls.
     pub queued: u32,
 }
 
 impl Load {
-    /// A quarter more: a load that varies a little does not remove a replica that it needs again soon.
+    /// Adds 25%, so that small variations in load do not remove a replica that will soon be needed again.
     fn and_more(self) -> Self {
         Self {
             in_flight: self.in_flight.saturating_add(self.in_flight / 4),
@@ -63,26 +63,26 @@ impl Load {
     }
 }
 
-/// The recommendations of the last minutes, for every function.
+/// Each function's recommendations from the last few minutes.
 #[derive(Clone, Debug, Default)]
 pub struct Autoscaler {
     looked: Option<Moment>,
-    /// The newest version of a function at the last look.
+    /// The newest version of any function at the last sample.
     newest: u64,
     histories: BTreeMap<FunctionName, History>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// Requests in flight at the last look: a single moment is not yet a load.
+    /// Requests in flight at the last sample. A single sample does not amount to a load.
     in_flight: u32,
     /// The numbers that would have been enough, the oldest first; the first one may be older than the window.
     recommended: VecDeque<(Moment, u32)>,
 }
 
 impl Autoscaler {
-    /// Whether it is time to decide: once a second, and at once after a deployment, which may have set a smaller number than
-    /// the load needs.
+    /// Whether it is time to decide. That happens once a second, and immediately after a deployment, which may have set
+    /// fewer replicas than the load needs.
     pub fn is_due(&self, state: &State, now: Moment) -> bool {
         let is_early = self.looked.is_some_and(|looked| now.since(looked) < LOOK_EVERY);
         !is_early || newest(state) != self.newest
@@ -119,7 +119,8 @@ impl Autoscaler {
     }
 }
 
-/// The function whose number of replicas `action` changes, and how, in a word: `up`, `down`, to zero (`sleep`), or from there (`wake`).
+/// Returns the function that `action` scales, and the kind of change: `up`, `down`, `sleep` (to zero) or `wake` (from
+/// zero).
 pub fn decision(state: &State, action: &Action) -> Option<(FunctionName, &'static str)> {
     let Action::Placement(
         PlacementAction::ScaleFunction { name, replicas, .. }
@@ -144,7 +145,7 @@ fn newest(state: &State) -> u64 {
 }
 
 impl History {
-    /// The number of replicas from now on, and why; `None` where it stays.
+    /// Returns the new number of replicas and the reason, or `None` if it is unchanged.
     fn look(
         &mut self,
         draft: &mut Draft<'_>,
@@ -163,7 +164,7 @@ impl History {
         self.recommended
             .push_back((now, policy.recommend(lasting.and_more()).0));
         let is_covered = |(at, _): &(Moment, u32)| now.since(*at) >= policy.window;
-        // One as old as the window stays: it shows that the whole window is known.
+        // One entry as old as the window is retained, to show that the whole window is known.
         while self.recommended.get(1).is_some_and(is_covered) {
             self.recommended.pop_front();
         }
@@ -232,7 +233,7 @@ fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
     let running: u32 = counts.values().sum();
     for number in running..wanted {
         let Ok(node) = draft.schedule(PlacementRequest::of(function), &counts) else {
-            // During an update there is one more than wanted.
+            // During an update, there is one extra replica.
             return number.saturating_sub(1).max(running.min(function.wanted));
         };
         draft.add(node, capacity::request(&function.spec));

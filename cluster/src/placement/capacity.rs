@@ -35,7 +35,7 @@ impl Amounts {
         }
     }
 
-    /// Whether both are at most those of `room`.
+    /// Whether both amounts fit in `room`.
     pub fn fits(self, room: Self) -> bool {
         self.memory <= room.memory && self.cpu <= room.cpu
     }
@@ -44,7 +44,7 @@ impl Amounts {
 /// CPU reserved for the system: agent, gateway and engine take about a tenth of one core under load.
 const CPU_RESERVE: Cpu = Cpu::from_millis(100);
 
-/// Total that replicas on such a node may request.
+/// Returns the total that replicas can request on a node with these facts.
 pub fn for_replicas(facts: &NodeFacts) -> Amounts {
     Amounts {
         memory: memory_for_replicas(facts.memory),

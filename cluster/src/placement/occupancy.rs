@@ -20,11 +20,11 @@ const MEASURED: Duration = Duration::from_secs(5);
 pub struct Occupancy {
     /// The node's available memory.
     pub(crate) available: Memory,
-    /// The requests of replicas that are too new to show in that.
+    /// The requests of replicas that are too new to show in `available`.
     pub(crate) unmeasured: Memory,
 }
 
-/// Follows the reports of one start of a node's program.
+/// Tracks the reports from one run of a node's process.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OccupancyRecord {
     available: Memory,
@@ -87,7 +87,7 @@ mod tests {
         format!(r#"env,"requests":{{"memory":"{mib}Mi"}}"#)
     }
 
-    /// How many replicas the leader places and drains after this report of Pi 1.
+    /// Returns how many replicas the leader places and drains after this report from Pi 1.
     fn changes(world: &World, memory: &mut LeaderMemory, report: &SyncRequest, ms: u64) -> (usize, usize) {
         memory.record_report(&world.state, pi(1), report, moment(ms));
         let mut actions = memory.pass(&world.state, pi(1), moment(ms)).into_iter();

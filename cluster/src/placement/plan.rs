@@ -36,26 +36,26 @@ pub struct Observed {
     pub waiting: BTreeMap<FunctionName, u32>,
     /// Nodes that take no new replicas because they are short of memory.
     pub short_of_memory: BTreeSet<NodeId>,
-    /// Nodes where no replica can begin because their cards have failed.
+    /// Nodes that cannot start replicas because their cards have failed.
     pub failed_cards: BTreeSet<NodeId>,
-    /// The function of which a replica is being moved to another node.
+    /// The function that has a replica moving to another node.
     pub moving: Option<FunctionName>,
     /// The memory of each node that has reported it.
     pub occupancy: BTreeMap<NodeId, Occupancy>,
-    /// Whether the leader has just begun: nodes that were shut down may be about to start as well.
+    /// Whether the leader was only just elected, in which case nodes that were shut down may still be starting.
     pub all_start: bool,
 }
 
 /// The next actions, and what cannot be done.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// Actions to propose, in this order. They are independent: one may be refused and the others not.
+    /// The actions to propose, in order. They are independent, so refusing one does not affect the others.
     pub actions: Vec<Action>,
     /// Functions with a replica that could not be placed, and the reason for every node.
     pub refusals: BTreeMap<FunctionName, BTreeMap<NodeId, Reason>>,
 }
 
-/// The next steps from the present state to the desired one.
+/// Returns the next steps from the current state to the desired one.
 pub fn plan(state: &State, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     if state.leader() != Some(observed.leader) && state.node(observed.leader).is_some() {
@@ -94,9 +94,9 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     plan
 }
 
-/// Replicas that have to leave because their node has become smaller than their requests: the newest first. (This
-/// happens when a card moves from a large Pi to a small one.) An older version beside the current one does not count, and
-/// leaves first as soon as that is ready.
+/// Returns the replicas to evict, newest first, because their node has become too small for their requests. This
+/// happens when a card moves from a large Pi to a small one. An older version that runs alongside the current one is
+/// ignored until the current one is ready, and is then evicted first.
 fn evicted(state: &State) -> BTreeSet<ReplicaId> {
     let mut evicted = BTreeSet::new();
     let requested = capacity::requested(state);
@@ -127,7 +127,8 @@ fn evicted(state: &State) -> BTreeSet<ReplicaId> {
     evicted
 }
 
-/// Whether the current version of its function is ready on the same node as this older one; `None` if it does not run there.
+/// Whether the function's current version is ready on the same node as this older replica, or `None` if it does not run
+/// there.
 fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
     let current = state.function(&replica.function)?.version;
     let is_current = |other: &&Replica| {

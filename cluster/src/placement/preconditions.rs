@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Function;
 
-/// The preconditions of a plan. If any of them changed, the plan is stale; nothing else makes it so.
+/// The preconditions of a plan. The plan is stale if, and only if, one of them has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preconditions {
     /// The functions whose replicas are placed or drained.
@@ -43,6 +43,6 @@ pub struct NodePrecondition {
     /// The total memory that its replicas may request. The command carries it because the rule that derives it may
     /// change between versions.
     pub memory: Memory,
-    /// CPU that all replicas on it may request together.
+    /// The total CPU that its replicas may request.
     pub cpu: Cpu,
 }

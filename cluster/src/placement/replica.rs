@@ -69,7 +69,7 @@ pub struct Placement {
     pub cpu: Cpu,
 }
 
-/// Change of a replica, as reported by its node.
+/// A change to a replica, as reported by its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseChange {
     /// Its phase.
@@ -99,7 +99,7 @@ impl PhaseChange {
 }
 
 impl State {
-    /// All replicas, also draining ones.
+    /// All replicas, including draining ones.
     pub fn replicas(&self) -> &BTreeMap<ReplicaId, Arc<Replica>> {
         &self.replicas
     }
@@ -109,7 +109,7 @@ impl State {
         self.replicas.get(&id).map(Arc::as_ref)
     }
 
-    /// The replicas of `function`, also draining ones.
+    /// The replicas of `function`, including draining ones.
     pub fn replicas_of<'a>(
         &'a self,
         function: &'a FunctionName,
@@ -118,7 +118,7 @@ impl State {
         replicas.filter(move |(_, replica)| replica.function == *function)
     }
 
-    /// The replicas on `node`, also draining ones.
+    /// The replicas on `node`, including draining ones.
     pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &Replica)> {
         let replicas = self.replicas.iter().map(|(id, replica)| (*id, replica.as_ref()));
         replicas.filter(move |(_, replica)| replica.node == node)

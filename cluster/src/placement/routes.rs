@@ -61,7 +61,8 @@ pub fn routes(state: &State) -> Routes {
 }
 
 impl State {
-    /// Version of the routes: grows whenever the result of [`crate::placement::routes::routes`] may have changed.
+    /// The version of the routes, which increases whenever the result of [`crate::placement::routes::routes`] may have
+    /// changed.
     pub fn routes_revision(&self) -> Generation {
         Generation {
             epoch: self.epoch,

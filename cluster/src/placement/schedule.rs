@@ -125,7 +125,7 @@ impl<'a> Draft<'a> {
         Self { all_start, ..self }
     }
 
-    /// Whether `node` is off, and may be about to start again: then its replicas wait for it.
+    /// Whether `node` is off but may be about to start, in which case its replicas wait for it.
     pub fn is_expected(&self, node: &Node) -> bool {
         self.all_start && node.power.is_some() && node.phase == NodePhase::Down
     }
@@ -220,7 +220,7 @@ impl<'a> Draft<'a> {
             })
     }
 
-    /// Why `spec` would reach more on `node` than its namespace allows, if so: the node knows no such rules.
+    /// Returns a reason if `node` is too old to enforce the egress rules for `spec`.
     pub(crate) fn unguarded(&self, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
         let is_old = Release::of(&node.facts.version) < Release::V0_6;
         (is_old && self.state.egress(spec).is_some()).then(|| Reason::Outdated {
@@ -228,8 +228,8 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Whether a new replica of `spec` would take the place of an older version's on `node`: then it needs no more memory than
-    /// is in use, or even less.
+    /// Whether a new replica of `spec` would replace an older version on `node`. If so, it needs no more memory than is
+    /// already in use.
     fn replaces(&self, node: NodeId, spec: &FunctionSpec) -> bool {
         let version = self.state.function(&spec.name).map(|function| function.version);
         let is_older = |(_, replica): (ReplicaId, &Replica)| {
@@ -239,7 +239,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Why `node` takes no new replicas at all, if so.
+/// Returns a reason if `node` accepts no new replicas at all.
 pub fn closed(node: &Node) -> Option<Reason> {
     match node {
         Node { awaited: true, .. } => Some(Reason::Joining),
@@ -340,7 +340,7 @@ fn meets(node: &Node, constraint: &Constraint) -> bool {
     }
 }
 
-/// Why `node`, whose replicas already request `requested`, has no room for `wanted` more, if so.
+/// Returns a reason if `node`, whose replicas already request `requested`, has no room for `wanted` as well.
 pub fn no_room(node: &Node, requested: Amounts, wanted: Amounts) -> Option<Reason> {
     let of = capacity::for_replicas(&node.facts);
     let free = of.minus(requested);

@@ -19,9 +19,9 @@ const IDLE: Duration = Duration::from_secs(60);
 /// The calls of a function, as all gateways count them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Calls {
-    /// Those that have begun.
+    /// The number of calls that have started.
     pub started: u64,
-    /// Those that have not ended.
+    /// The number of calls in flight.
     pub under_way: u32,
 }
 
@@ -38,7 +38,7 @@ struct Quiet {
 }
 
 impl Idle {
-    /// Whether a function sleeps at the next look, if others find no room.
+    /// Whether a function would go to sleep at the next check if others needed its memory.
     pub fn makes_room(&self, now: Moment) -> bool {
         self.0.values().any(|quiet| now.since(quiet.since) >= IDLE)
     }
@@ -68,7 +68,7 @@ impl Idle {
                 wanted: function.wanted,
             };
             let quiet = self.0.entry(name.clone()).or_insert_with(|| seen.clone());
-            // Its image may take long to arrive.
+            // Its image may take a long time to arrive.
             let starts = state
                 .replicas_of(name)
                 .any(|(_, replica)| replica.phase == Phase::Starting);
@@ -76,7 +76,7 @@ impl Idle {
                 || calls.under_way > 0
                 || quiet.started != seen.started
                 || quiet.version != seen.version
-                // A user wants more of them.
+                // A user has scaled it up.
                 || quiet.wanted < seen.wanted;
             let since = if is_used { now } else { quiet.since };
             *quiet = Quiet { since, ..seen };

@@ -21,7 +21,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QueueAction {
-    /// Queue calls whose requests a majority of the controllers has.
+    /// Queue calls whose requests are stored on a majority of the controllers.
     QueueCalls {
         /// Name of the file with the requests.
         file: String,
@@ -29,11 +29,11 @@ pub enum QueueAction {
         bytes: u64,
         /// The calls, in the order of the file.
         calls: Vec<QueuedCall>,
-        /// The functions that are called by their schedules, and since when that is so.
+        /// The functions that their schedules triggered, each with the time of the run.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         fired: BTreeMap<FunctionName, Timestamp>,
     },
-    /// Note how queued calls ended.
+    /// Record the results of queued calls.
     SettleCalls {
         /// Calls that are done, or deleted by a user.
         done: BTreeSet<u64>,

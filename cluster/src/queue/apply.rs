@@ -76,7 +76,7 @@ impl Change<'_> {
         }
     }
 
-    /// Changes or removes a call; returns its function. A batch without calls goes, and then its file.
+    /// Changes or removes a call, and returns its function. An empty batch is removed, and its file is deleted later.
     fn change_call(
         &mut self,
         number: u64,

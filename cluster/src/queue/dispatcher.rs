@@ -11,22 +11,24 @@ use crate::{
     time::Moment,
 };
 
-/// Calls that run at once for each replica that serves: enough that the load asks for more replicas.
+/// The number of concurrent calls per serving replica. It is high enough to trigger autoscaling.
 const PER_REPLICA: usize = 4;
 
-/// Calls that run at once in each of the two pools (see [`crate::access::shares`]): each holds its request in the leader's memory.
+/// The number of concurrent calls in each of the two pools (see [`crate::access::shares`]). Each call holds its request
+/// in the leader's memory.
 const MAX_RUNNING: u64 = 64;
 
-/// A result takes one more callback slot for each this many bytes, because the leader holds it in memory until it is delivered.
+/// A result takes one extra callback slot per this many bytes, because the leader holds it in memory until it is
+/// delivered.
 const BYTES_PER_SLOT: u64 = 512 << 10;
 
-/// Attempts at a function that does not exist: enough for one that is deployed half a minute later.
+/// The number of attempts if the function does not exist. It allows for a deployment half a minute later.
 const ATTEMPTS_IF_UNKNOWN: u32 = 3;
 
 /// The leader's record of queued calls. A new leader restarts running calls and resets their attempt counters.
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
-    /// The calls below this number are known, if no user had any tried again since.
+    /// Calls below this number have been read from the queue, unless a user has retried any since.
     learned: u64,
     retries: u64,
     lines: BTreeMap<FunctionName, Line>,
@@ -37,11 +39,11 @@ pub struct Dispatcher {
 /// Queued calls of one function since this leader's start, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// Those that were accepted.
+    /// The calls that were accepted.
     pub accepted: u64,
     /// The calls that succeeded or failed permanently.
     pub settled: u64,
-    /// Those that run at this moment.
+    /// The calls that are currently running.
     pub running: usize,
 }
 
@@ -49,9 +51,9 @@ pub struct Figures {
 #[derive(Clone, Debug, Default)]
 struct Line {
     waiting: BTreeSet<u64>,
-    /// Failed calls, by the moment at which they are tried again.
+    /// Failed calls, ordered by the time of their retry.
     later: BTreeSet<(Moment, u64)>,
-    /// Calls that run, or ended and are not settled yet.
+    /// Calls that are running, or have finished but are not settled yet.
     under_way: BTreeSet<u64>,
     running: usize,
     /// The slots that its results take while they are sent to callback URLs.
@@ -68,7 +70,7 @@ pub struct CallbackSlot {
 }
 
 impl Dispatcher {
-    /// Takes in the calls that are new in the queue.
+    /// Reads new calls from the queue.
     fn learn(&mut self, queue: &Queue) {
         if std::mem::replace(&mut self.retries, queue.retries) != queue.retries {
             self.learned = 0;
@@ -85,7 +87,7 @@ impl Dispatcher {
         self.learned = queue.next;
     }
 
-    /// The calls to make now, the oldest of each function first.
+    /// Returns the calls to start now, with each function's oldest first.
     pub fn next(&mut self, state: &State, now: Moment) -> Vec<u64> {
         self.learn(state.queue());
         self.figures.retain(|name, _| state.function(name).is_some());
@@ -111,7 +113,7 @@ impl Dispatcher {
             }
             let replicas = state.replicas_of(name);
             let serving = replicas.filter(|(_, replica)| state.is_serving(replica)).count();
-            // One wakes a function that sleeps.
+            // Allow at least one call, to wake a sleeping function.
             let most = (serving * PER_REPLICA).max(1);
             let namespace = name.namespace();
             let running_share = match Tier::of(state, namespace) {
@@ -127,7 +129,7 @@ impl Dispatcher {
                 let Some(number) = line.waiting.pop_first() else {
                     break;
                 };
-                // A user may have deleted it, or another leader have made it.
+                // A user may have deleted it, or another leader may have run it.
                 let call = state.queue().call(number);
                 if call.is_none_or(|(call, ..)| call.failed.is_some()) {
                     self.attempts.remove(&number);
@@ -143,12 +145,12 @@ impl Dispatcher {
         next
     }
 
-    /// Looks at the whole queue again, as a new leader has to: others may have made calls meanwhile.
+    /// Rereads the whole queue. A new leader must do this, because other leaders may have run calls in the meantime.
     pub fn relearn(&mut self) {
         self.learned = 0;
     }
 
-    /// When a failed call is to be tried again next.
+    /// Returns the time of the next retry.
     pub fn wakes_at(&self) -> Option<Moment> {
         let first = self.lines.values().filter_map(|line| line.later.first());
         first.map(|(at, _)| *at).min()
@@ -200,7 +202,7 @@ impl Dispatcher {
         }
     }
 
-    /// Forgets calls once the state knows how they ended.
+    /// Forgets calls once their results are in the state.
     pub fn settled(&mut self, settled: &Settled) {
         for number in settled.done.iter().chain(settled.failed.keys()) {
             self.attempts.remove(number);
@@ -217,14 +219,14 @@ impl Dispatcher {
         self.figures.entry(function.clone()).or_default().accepted += 1;
     }
 
-    /// The figures of a function.
+    /// Returns a function's metrics.
     pub fn figures(&self, function: &FunctionName) -> Figures {
         let figures = self.figures.get(function).copied().unwrap_or_default();
         let running = self.lines.get(function).map_or(0, |line| line.running);
         Figures { running, ..figures }
     }
 
-    /// Whether a call runs at this moment, and how often it was tried before.
+    /// Returns whether a call is currently running, and the number of earlier attempts.
     pub fn progress(&self, number: u64) -> (bool, u32) {
         let attempts = self.attempts.get(&number).copied().unwrap_or_default();
         (self.line_of(number).is_some(), attempts)

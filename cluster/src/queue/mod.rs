@@ -38,20 +38,20 @@ pub use settled::Settled;
 pub struct Queue {
     /// Number of the next call.
     pub(crate) next: u64,
-    /// How often a user had calls tried again.
+    /// How often users have retried calls.
     #[serde(default)]
     pub(crate) retries: u64,
     /// The calls, in batches as they were accepted, by the number of the first one.
     pub(crate) batches: BTreeMap<u64, Arc<CallBatch>>,
-    /// When functions last ran by their schedules, or for messages.
+    /// When each function was last triggered by its schedule or a message.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fired: BTreeMap<FunctionName, Timestamp>,
-    /// Functions that were restored, and whose queued calls are still to come: with the revision of the backup that has them.
+    /// Restored functions whose queued calls have not been restored yet, each with the revision of its backup.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) restoring: BTreeMap<FunctionName, Revision>,
 }
 
-/// Calls that were accepted together: their requests are in one file.
+/// Calls that were accepted together. Their requests are in one file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CallBatch {
     /// Name of the file on the controllers.
@@ -118,7 +118,7 @@ impl Queue {
         self.batches.values().map(|batch| batch.file.as_str())
     }
 
-    /// When `function` last ran by its schedule, or for a message.
+    /// When `function` was last triggered by its schedule or a message.
     pub fn fired(&self, function: &FunctionName) -> Option<Timestamp> {
         self.fired.get(function).copied()
     }
@@ -165,7 +165,7 @@ pub(crate) fn without_credentials(message: Message) -> Message {
 }
 
 impl State {
-    /// Calls that run later.
+    /// The queued calls.
     pub fn queue(&self) -> &Queue {
         &self.queue
     }

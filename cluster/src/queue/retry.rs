@@ -5,39 +5,39 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{FunctionSpec, Message, message, text::duration};
 
-/// Statuses after which a call is tried again, without an annotation: the function or its node was busy or broken.
+/// The statuses that are retried by default. They mean that the function or its node was busy or broken.
 const CODES: [u16; 6] = [408, 429, 500, 502, 503, 504];
 
 const ATTEMPTS: u32 = 10;
 const MIN_WAIT: Duration = Duration::from_secs(10);
 const MAX_WAIT: Duration = Duration::from_secs(120);
 
-/// Longest pause that an answer may ask for.
+/// The longest delay that a response can request.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
-/// A function's answer to a queued call.
+/// A function's response to a queued call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// The HTTP status.
     pub status: u16,
-    /// Whether the gateway answered in place of the function.
+    /// Whether the gateway responded instead of the function.
     pub by_gateway: bool,
-    /// The pause that the answer asks for.
+    /// The delay that the response requests.
     pub retry_after: Option<Duration>,
 }
 
 /// The consequence of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The call is done: its answer is final.
+    /// The call is done, and its response is final.
     Done,
-    /// It is tried again after this pause.
+    /// It is retried after this delay.
     Again(Duration),
     /// It failed permanently, for this reason.
     GivenUp(Message),
 }
 
-/// How failed calls of a function are tried again.
+/// How a function's failed calls are retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     attempts: u32,
@@ -47,7 +47,7 @@ pub struct RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// The policy of a function; the usual one for a function that is not there.
+    /// Returns a function's policy, or the default if the function does not exist.
     pub fn of(spec: Option<&FunctionSpec>) -> Self {
         let annotation = |key: &str| {
             let annotations = &spec?.annotations;

@@ -24,7 +24,7 @@ fn queued(functions: &[&str]) -> Action {
     })
 }
 
-/// The leader's side: calls that ended are noted in the state at once.
+/// A leader that immediately records finished calls in the state.
 struct Leader {
     world: World,
     dispatcher: Dispatcher,

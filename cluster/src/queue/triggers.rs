@@ -13,15 +13,15 @@ use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
 use crate::{functions::Function, state::State, time::CLOCK_IS_SET_FROM};
 pub use status::{Clock, Memory, trigger};
 
-/// How late a run may be: a leader is replaced in seconds.
+/// The maximum delay of a run. A new leader is elected within seconds.
 const LATE: Duration = Duration::from_secs(60);
 
-/// How far the clock has to be behind the last run to count as set back, for times of the day: after a power cut it may be
-/// some minutes late, which is no reason to run twice.
+/// For times of day, how far the clock must be behind the last run to be treated as set back. After a power cut it may
+/// be a few minutes slow, which must not cause a second run.
 const SET_BACK: Duration = Duration::from_secs(24 * 3600);
 
 impl State {
-    /// Whether it has anything about triggers that controllers before 0.7 would lose.
+    /// Whether the state has trigger data that controllers before 0.7 would lose.
     pub(crate) fn has_new_triggers(&self) -> bool {
         let mut functions = self.functions.values();
         self.mqtt.is_some() || functions.any(|function| function.spec.standalone_schedule)
@@ -31,7 +31,7 @@ impl State {
 /// The scheduled runs that are due.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Due {
-    /// The functions that are to run now, each with the time to record for the run.
+    /// The functions that should run now, each with the time to record for the run.
     pub runs: Vec<(FunctionName, Timestamp)>,
     /// When the next run after these is due.
     pub next: Option<Timestamp>,

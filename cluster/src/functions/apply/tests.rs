@@ -81,7 +81,7 @@ fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
     assert_eq!(wanted(&world), 5);
     let stale = Outcome::Refused(Refusal::Stale(Stale::Function(name("env"))));
     assert_eq!(world.apply(late), stale);
-    // The same number as before, but now a user wants it.
+    // The number is unchanged, but now a user has set it.
     let late = decided(&world, 1);
     world = world.scaled("env", 5);
     assert_eq!(world.apply(late), stale);

@@ -20,22 +20,22 @@ use crate::{
 /// The inputs for choosing a build's nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct PlannedBuild<'a> {
-    /// The platforms to build for; none means all of the bramble.
+    /// The platforms to build for. An empty set means all of the bramble's platforms.
     pub platforms: &'a BTreeSet<Platform>,
-    /// Names of the image itself, and of the images that it is made from.
+    /// The names of the image and of its base images.
     pub names: &'a BTreeSet<String>,
     /// Size of the build context, in bytes.
     pub context_bytes: u64,
 }
 
-/// The node that builds for each platform. Platforms that no node has are left out.
+/// Chooses the node that builds for each platform, skipping platforms that no node has.
 ///
-/// Among the nodes with room on their disks: one whose version can build, then one that is not short of memory, then one
-/// that holds most of the named images, since it need not fetch them and may have parts of an earlier build, then the one
+/// Among the nodes with enough disk space, it prefers one whose version supports builds, then one that is not low on
+/// memory, then one that holds the most named images (it need not fetch them, and may have a build cache), then the one
 /// with the most free memory.
 ///
 /// # Errors
-/// The reason if there is no such node, as a sentence with the remedy.
+/// A message with the cause and the fix, if no node is suitable.
 pub fn builders(
     state: &State,
     reports: &Reports,
@@ -93,8 +93,8 @@ pub fn builders(
         .collect())
 }
 
-/// The facts of an image that these nodes have built. Nothing stays of what its name referred to before: that has other
-/// code.
+/// Returns the facts of an image that these nodes have built. No variant of the name's previous image is retained,
+/// because it contains different code.
 pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp) -> ImageFacts {
     let nodes: Vec<_> = images.keys().map(|id| state.node_name(*id)).collect();
     let digest = images.values().next().map(|image| image.id.clone());
@@ -119,7 +119,7 @@ mod tests {
         testing::{World, bramble, held, moment, pi, report},
     };
 
-    /// The leader's memory when each of these Pis has so much free memory, so much free space, and these images.
+    /// Returns the leader's memory after each Pi has reported its free memory, free disk space and images.
     fn heard(world: &World, nodes: &[(u128, u32, u64, &[&str])]) -> LeaderMemory {
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         for (number, mib, disk, images) in nodes {

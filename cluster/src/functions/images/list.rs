@@ -152,7 +152,7 @@ fn short(name: &FunctionName) -> String {
     }
 }
 
-/// An image's name as users write it; text that is no valid reference stays as it is.
+/// Returns an image's name as users write it. An invalid reference is returned unchanged.
 fn familiar(image: &str) -> String {
     image
         .parse::<Reference>()

@@ -105,7 +105,7 @@ fn what_was_sent_to_the_bramble_goes_before_everything_else() {
         name: "team/hello:1".to_owned(),
         facts: Arc::new(facts),
     });
-    // Built before that.
+    // This image was built before the push.
     let own = held(6, -999, &["team/hello:1"]);
     let memory = heard(&world, &[(1, vec![own.clone()]), (2, vec![sent])]);
     assert_eq!(
@@ -148,7 +148,7 @@ fn what_was_built_on_a_node_after_an_image_was_sent_is_meant_by_their_name() {
     let built = |created| vec![held(6, created, &["hello:1"])];
     assert_eq!(meant(vec![sent.clone()], built(49)), "sha256:5");
     assert_eq!(meant(vec![sent.clone()], built(51)), "sha256:6");
-    // The same code as once before gives the image of that time, and the name on the same node moves to it.
+    // Rebuilding earlier code reproduces the earlier image, and the name on that node moves to it.
     let nameless = HeldImage {
         names: [].into(),
         ..sent

@@ -38,7 +38,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Also removes a secret that functions use: running replicas keep the value they were given.
+    /// Removes a secret even if functions use it. Running replicas keep the value that they were given.
     pub(crate) fn remove_secret(&mut self, name: &SecretName) -> Result<(), Refusal> {
         if self.state.secrets.remove(name).is_none() {
             return Err(Refusal::NoSuchSecret(name.clone()));

@@ -23,7 +23,7 @@ fn code(text: &str) -> Arc<Source> {
     Arc::new(source(&[("handler.py", text)]))
 }
 
-/// A deployment of `hello` in Python; `rest` are further members of its JSON.
+/// Deploys `hello` in Python. `rest` holds additional JSON fields.
 fn deploy(rest: &str, text: &str) -> Action {
     Action::Function(FunctionAction::DeploySource {
         spec: spec(&format!(r#"hello,"image":"bramble/python"{rest}"#)),
@@ -40,7 +40,7 @@ fn change(text: &str, based_on: Option<u64>) -> Action {
     })
 }
 
-/// Two nodes that know source code, and `hello` with a replica on each.
+/// Two nodes that support source code, with a replica of `hello` on each.
 fn running() -> World {
     let version = |facts: &mut api::NodeFacts| env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
     bramble()
@@ -63,7 +63,7 @@ fn replicas(world: &World) -> Vec<ReplicaId> {
     world.state.replicas().keys().copied().collect()
 }
 
-/// The text that a node is given for `hello`.
+/// Returns the code that a node receives for `hello`.
 fn given(state: &State) -> Option<&str> {
     let granted = |node| granted(state, pi(node), &name("hello"));
     let source = &granted(1).or_else(|| granted(2))?.source;
@@ -146,7 +146,7 @@ fn of_two_who_write_at_once_the_second_is_told_and_nothing_is_lost() {
         "ada changed this function at 2026-11-21T10:20:30Z"
     );
     assert!(matches!(refusal, Refusal::SourceChanged { version, .. } if version == revision));
-    // An answer was lost, and the same is sent again.
+    // The response was lost, so the same request is sent again.
     assert!(save("ada", "ada's", seen).into_result().is_ok());
     assert!(save("bob", "both's", Some(revision)).into_result().is_ok());
     let events = views::events(&world.state);

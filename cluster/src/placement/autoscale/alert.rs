@@ -3,10 +3,10 @@
 use super::policy::MAX;
 use crate::functions::Function;
 
-/// The part of the maximum by which each alert adds replicas, without a label, in percent.
+/// The default percentage of the maximum that each alert adds.
 const FACTOR: u32 = 10;
 
-/// The number of replicas of `function` after an alert that fires, or has ended.
+/// Returns the number of replicas of `function` after an alert fires or is resolved.
 pub fn after_alert(function: &Function, fires: bool) -> u32 {
     let spec = &function.spec;
     let min = spec.scale_min().unwrap_or(1).max(1);

@@ -7,26 +7,26 @@ use api::{FunctionSpec, Message, message, text::duration};
 use super::Load;
 use crate::functions::Mobility;
 
-/// The maximum without a label.
+/// The default maximum.
 pub(super) const MAX: u32 = 20;
 
-/// How long fewer replicas must have been enough before some are removed, without a label.
+/// The default time for which fewer replicas must have been enough before any are removed.
 const WINDOW: Duration = Duration::from_secs(30);
 
-/// The shortest and the longest such time: the leader has to know the load of the whole window.
+/// The minimum and maximum window. The leader must know the load for the whole window.
 const SHORTEST_WINDOW: Duration = Duration::from_secs(6);
 const LONGEST_WINDOW: Duration = Duration::from_secs(300);
 
 /// A way to measure load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measure {
-    /// Requests in flight: also right for slow functions.
+    /// Requests in flight. This also suits slow functions.
     InFlight,
     /// Requests finished per second.
     PerSecond,
-    /// Use of processors, in thousandths of a core: for functions that compute.
+    /// CPU use, in millicores. This suits compute-heavy functions.
     Cpu,
-    /// Queued calls that are not done.
+    /// Unfinished queued calls.
     Queued,
 }
 
@@ -35,12 +35,12 @@ pub enum Measure {
 pub struct Target {
     /// The measure.
     pub measure: Measure,
-    /// How much of it one replica should have.
+    /// The target value per replica.
     pub per_replica: f64,
 }
 
-/// Without labels: a client that waits for each answer before it sends the next request needs more replicas by the
-/// second one, many clients at once by the first.
+/// The default targets. The first detects many concurrent clients, and the second detects a client that waits for each
+/// response before it sends the next request.
 const USUAL: [Target; 2] = [
     Target {
         measure: Measure::InFlight,
@@ -57,9 +57,9 @@ const USUAL: [Target; 2] = [
 pub struct Policy {
     /// The target that needs the most replicas applies.
     pub targets: Vec<Target>,
-    /// The smallest number of replicas.
+    /// The minimum number of replicas.
     pub min: u32,
-    /// The largest number.
+    /// The maximum number of replicas.
     pub max: u32,
     /// How long fewer replicas must have been enough before some are removed.
     pub window: Duration,
@@ -94,7 +94,7 @@ impl Policy {
         };
         let window = label("down.window").and_then(|text| duration::parse(text));
         let mut targets = measure.map_or_else(|| USUAL.to_vec(), |measure| vec![target(measure)]);
-        // Requests beyond what a replica takes at once only wait.
+        // Requests beyond a replica's concurrency limit just wait.
         if let Some(most) = spec.max_inflight() {
             let in_flight = targets
                 .iter_mut()

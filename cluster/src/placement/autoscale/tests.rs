@@ -7,7 +7,7 @@ use crate::{
     testing::{World, bramble, moment, name, spec},
 };
 
-/// A function under a load that the test chooses, looked at once a second.
+/// A function under a load that the test chooses, sampled once a second.
 struct Scaled {
     world: World,
     autoscaler: Autoscaler,
@@ -46,8 +46,8 @@ impl Scaled {
         self.run(Phase::Ready);
     }
 
-    /// The replicas share work for so many thousandths of a processor. Each is measured as nodes do it: every three
-    /// seconds, at its own time, on average over nine.
+    /// Spreads `millis` millicores of work over the replicas. Each is measured as on a real node: every three seconds,
+    /// at its own offset, averaged over nine seconds.
     fn working(&mut self, millis: u32, seconds: u64, measured: &mut BTreeMap<ReplicaId, (Vec<u32>, u32)>) {
         for _ in 0..seconds {
             let env = name("env");
@@ -67,7 +67,7 @@ impl Scaled {
         }
     }
 
-    /// Places what is wanted, and has the nodes report it like this.
+    /// Places the desired replicas, and reports them in `phase`.
     fn run(&mut self, phase: Phase) {
         let world = std::mem::replace(&mut self.world, bramble());
         self.world = world.planned().reported(phase);
@@ -184,7 +184,7 @@ fn labels_choose_measure_target_limits_and_window() {
            "com.openfaas.scale.down.window":"2m""#,
     )
     .unwrap();
-    // The example of the OpenFaaS documentation: 3 replicas with 60 requests per second each.
+    // The example from the OpenFaaS documentation: 3 replicas with 60 requests per second each.
     let load = Load {
         in_flight: 9999,
         per_second: 180.0,
@@ -253,7 +253,7 @@ proptest! {
         let replicas = env.replicas();
         for noise in &noise[40..] {
             env.under(load + noise, 0.0, 1);
-            // The highest of the noise may still come, once.
+            // The noise may not have peaked yet, which can add one replica.
             prop_assert!(env.replicas() >= replicas && env.replicas() <= replicas + 1);
         }
     }
@@ -264,7 +264,7 @@ proptest! {
         let (mut env, mut measured) = (Scaled::deployed(labels), BTreeMap::new());
         env.working(work, 60, &mut measured);
         let (replicas, needed) = (env.replicas(), work.div_ceil(450).max(1));
-        // A quarter more than is needed does not go away.
+        // A surplus of up to 25% is not removed.
         let most = (work + work / 4).div_ceil(450).max(needed + 1);
         prop_assert!((needed - 1..=most).contains(&replicas), "{replicas} for {work}");
         for _ in 0..40 {

@@ -4,7 +4,7 @@ use api::{FunctionName, fit::NameIs};
 
 use crate::State;
 
-/// Letters of a name that leave room for a hyphen and a number.
+/// The maximum length of a name that leaves room for a hyphen and a number.
 const STEM: usize = 55;
 
 /// Whether a function of `namespace` can be called `name`.
@@ -20,7 +20,7 @@ pub(super) fn judge(state: &State, name: &str, namespace: &str) -> NameIs {
     }
 }
 
-/// `typed` if it is free; else the same in the letters of names, with a number if need be.
+/// Returns `typed` if it is available. Otherwise converts it to a valid name, adding a number if necessary.
 pub(super) fn free(state: &State, typed: &str, namespace: &str) -> String {
     let is_free = |name: &str| judge(state, name, namespace) == NameIs::Free;
     if is_free(typed) {
@@ -39,7 +39,7 @@ pub(super) fn free(state: &State, typed: &str, namespace: &str) -> String {
     name
 }
 
-/// `My Function` as `my-function`.
+/// Converts `My Function` to `my-function`.
 fn spelt(typed: &str) -> String {
     let umlauts = [("ä", "ae"), ("ö", "oe"), ("ü", "ue"), ("ß", "ss")].into_iter();
     let small = umlauts.fold(typed.to_lowercase(), |text, (one, two)| text.replace(one, two));

@@ -9,7 +9,7 @@ use crate::placement::{
     schedule::{Draft, PlacementRequest, Reason, no_room},
 };
 
-/// The greatest number of replicas that `fits`, which holds for all smaller ones too.
+/// Returns the largest number of replicas that `fits`. All smaller numbers must fit too.
 pub(super) fn most(fits: impl Fn(u32) -> bool) -> u32 {
     let (mut good, mut bad) = (0, MAX_REPLICAS + 1);
     while bad - good > 1 {
@@ -29,19 +29,19 @@ fn times(each: Amounts, replicas: u32) -> Amounts {
     }
 }
 
-/// The nodes, with what the deployments so far have taken of them and given back.
+/// The nodes, with the capacity that the deployments so far have used and released.
 pub(super) struct Nodes<'a> {
     draft: Draft<'a>,
     requested: BTreeMap<NodeId, Amounts>,
 }
 
-/// One node, as a function finds it.
+/// One node's capacity for a function.
 struct Place {
     id: NodeId,
     /// The total requests of other functions on the node.
     others: Amounts,
     most: u32,
-    /// Why it takes no replica, or none besides those that it has.
+    /// The reason why it accepts no replicas, or no additional ones.
     reason: Option<Reason>,
 }
 
@@ -89,7 +89,8 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// The number of a function's replicas on each node, and what they request with those that are draining.
+    /// Returns the number of a function's replicas on each node, and their total requests, which include draining
+    /// replicas.
     fn own(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
         let mut own: BTreeMap<NodeId, (u32, Amounts)> = BTreeMap::new();
         for (_, replica) in self.draft.state.replicas_of(name) {
@@ -103,7 +104,7 @@ impl<'a> Nodes<'a> {
     fn places(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<Place> {
         let (own, each) = (self.own(&request.spec.name), capacity::request(request.spec));
         let mut refusals = self.draft.refusals(request);
-        // The function's own replicas give their room back.
+        // The function's own replicas release their capacity.
         refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
         let nodes = self.draft.state.nodes().iter();
         let places = nodes.map(|(&id, node)| {

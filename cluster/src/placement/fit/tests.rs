@@ -35,7 +35,7 @@ fn sized(service: &str, mib: u32) -> Value {
     json!({"service": service, "image": "bramble/env", "requests": {"memory": format!("{mib}Mi")}})
 }
 
-/// The numbers of replicas on those nodes that have room for any.
+/// Returns the number of replicas that fit on each node that has room for any.
 fn spread(room: &Room) -> Vec<usize> {
     let all = room.nodes.iter().map(|node| usize::try_from(node.most).unwrap());
     all.filter(|most| *most > 0).collect()

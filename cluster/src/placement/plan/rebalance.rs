@@ -22,13 +22,13 @@ use crate::{
     time::Moment,
 };
 
-/// How long the routes must not have changed before the first move: a node with a loose cable comes and goes.
+/// How long the routes must be stable before the first move, because a node with a loose cable comes and goes.
 const QUIET: Duration = Duration::from_secs(60);
 
 /// The quiet time before each further move.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Which part of its memory for replicas a node must have free beyond what another one has, to take a replica from it.
+/// A node takes a replica from another only if its free memory is greater by this fraction of its memory for replicas.
 const MUCH: u64 = 8;
 
 /// The leader's record of moves. A new leader drains a replica that a move has just started, and decides again.
@@ -37,10 +37,11 @@ pub struct Rebalancer {
     routes: Generation,
     /// The last time that the routes changed or a replica was draining.
     since: Moment,
-    /// Whether the last look found a move.
+    /// Whether the last check found a move.
     found_move: bool,
     moving: Option<Move>,
-    /// Moves of which no success is known: a replica that cannot start on a node is not sent there again and again.
+    /// Moves that are not known to have succeeded, so that a replica that cannot start on a node is not sent there
+    /// repeatedly.
     made: BTreeSet<Move>,
 }
 
@@ -54,7 +55,7 @@ struct Move {
 }
 
 impl Move {
-    /// Whether function and node are still the same.
+    /// Whether the function and the node are unchanged.
     fn is_valid(&self, state: &State) -> bool {
         let function = state.function(&self.function);
         let node = state.node(self.to);
@@ -77,7 +78,7 @@ impl Move {
 }
 
 impl Rebalancer {
-    /// The function of which a replica is being moved: it has one more than wanted until that is ready.
+    /// Returns the function that has a replica moving. It has one extra replica until that is ready.
     pub fn moving(&self) -> Option<&FunctionName> {
         self.moving.as_ref().map(|moving| &moving.function)
     }
@@ -110,7 +111,7 @@ impl Rebalancer {
     }
 }
 
-/// A move that is worth it and was not `made` yet.
+/// Returns a worthwhile move that is not in `made`.
 fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
     let state = draft.state;
     state.functions().iter().find_map(|(name, function)| {
@@ -151,7 +152,7 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     let leaving = choose(&replicas, 1, draft);
     let from = state.replica(*leaving.first()?)?.node;
     let to = draft.schedule(PlacementRequest::of(function), &counts).ok()?;
-    // A cordoned node keeps its replicas, and one that is emptied loses them anyway.
+    // A cordoned node keeps its replicas, and one that is being emptied loses them anyway.
     if schedule::closed(state.node(from)?).is_some() {
         return None;
     }
@@ -177,7 +178,7 @@ mod tests {
         testing::{World, bramble, moment, name, pi},
     };
 
-    /// The number of replicas of each function that serve.
+    /// Returns the number of serving replicas of each function.
     fn serving(world: &World) -> BTreeMap<FunctionName, usize> {
         let state = &world.state;
         let mut serving: BTreeMap<FunctionName, usize> = BTreeMap::new();
@@ -191,7 +192,8 @@ mod tests {
         serving
     }
 
-    /// Makes every move that is worth it, and returns how many there were. No function ever serves with less than before.
+    /// Makes every worthwhile move, and returns how many there were. Checks that no function ever has fewer serving
+    /// replicas than before.
     fn balanced(mut world: World) -> (World, usize) {
         for moves in 0..200 {
             let Some((_, action)) = next(&Draft::new(&world.state), &BTreeSet::new()) else {
@@ -209,7 +211,7 @@ mod tests {
         panic!("the moves do not come to an end");
     }
 
-    /// Pi `number` was away for a while.
+    /// Takes Pi `number` offline, and brings it back.
     fn back(world: World, number: u128) -> World {
         world.down(number).settled().up(number).settled()
     }

@@ -31,11 +31,11 @@ pub(super) struct Rollout<'a, 'd> {
     draft: &'d mut Draft<'a>,
     /// Replicas of the current version, on nodes that are up and keep them.
     fresh: Replicas<'a>,
-    /// Replicas of older versions, and those that are to leave their nodes, on nodes that are up.
+    /// Replicas on nodes that are up, which either run an older version or must move.
     old: Replicas<'a>,
     /// Replicas on nodes that are down.
     lost: Replicas<'a>,
-    /// Number of draining replicas on nodes that are up: their room will be free soon.
+    /// The number of draining replicas on nodes that are up. Their capacity will be free soon.
     leaving: usize,
     place: Vec<Placement>,
     drain: BTreeSet<ReplicaId>,
@@ -51,8 +51,9 @@ pub(super) struct Done {
 }
 
 impl<'a, 'd> Rollout<'a, 'd> {
-    /// Sorts the function's `replicas`. Evicted ones (`evicted`), those that fail on a node that can never run them, or whose card
-    /// has failed, and those that may no longer use their node's devices are drained at once and replaced like missing ones.
+    /// Classifies the function's `replicas`. Some are drained immediately and replaced as if they were missing: those
+    /// in `evicted`, those failing on a node that can never run them or whose card has failed, and those that may no
+    /// longer use their node's devices.
     pub(super) fn new(
         name: &'a FunctionName,
         function: &'a Function,
@@ -107,7 +108,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         rollout
     }
 
-    /// Takes the next step. `is_moving`: one replica is being moved to another node ([`super::rebalance`]).
+    /// Takes the next step. `is_moving` is whether a replica is being moved to another node ([`super::rebalance`]).
     pub(super) fn next_step(mut self, is_moving: bool) -> Done {
         self.place_missing();
         if !self.refusals.is_empty() && self.place.is_empty() {
@@ -154,7 +155,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         }
     }
 
-    /// Has a new replica take the place of old ones. Not while others are draining or a new one is still starting.
+    /// Replaces old replicas with a new one, unless others are draining or a new one is still starting.
     ///
     /// Most replicas use less than they request, so old and new briefly run together where memory allows. Elsewhere,
     /// the old ones are drained first, and below the wanted number only once the new version has proved to work.
@@ -187,7 +188,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .iter()
             .any(|(node, _)| self.draft.has_available(*node, request.memory))
         {
-            // In some seconds, it is known what the newest replicas leave.
+            // In a few seconds, the memory use of the newest replicas will be known.
             self.refusals.clear();
             return;
         }
@@ -212,7 +213,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .or_else(|| self.draft.unguarded(node, spec))
             .or_else(|| schedule::not_found(request))
             .is_some()
-            // Without the old one, it would take no new one.
+            // Once the old replica was gone, the node would refuse the new one.
             || self.draft.is_short_of_memory(node_id)
             || self.draft.has_failed_card(node_id)
         {
@@ -237,8 +238,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
         None
     }
 
-    /// Drains replicas that reach more than their function may by now, if the version that would replace them fails, or no node is
-    /// going to take it.
+    /// Drains replicas whose egress is no longer allowed, if the version that would replace them is failing or no node
+    /// will accept it.
     fn drain_forbidden(&mut self) {
         let before = &self.function.older_egress;
         if before.is_empty() {
@@ -321,7 +322,8 @@ pub(super) fn placement(name: &FunctionName, function: &Function, node: NodeId) 
     }
 }
 
-/// Places and drains replicas of one function, as long as what holds in the state of `draft` does.
+/// Returns an action that places and drains one function's replicas, with preconditions taken from the state in
+/// `draft`.
 pub(super) fn assign(
     draft: &Draft<'_>,
     name: &FunctionName,
@@ -332,7 +334,7 @@ pub(super) fn assign(
     let nodes = place.iter().filter_map(|placement| {
         let node = draft.state.node(placement.node)?;
         let room = capacity::for_replicas(&node.facts);
-        // More where a replica starts beside the one that it replaces.
+        // This exceeds the capacity if a replica starts alongside the one that it replaces.
         let requested = draft.requested(placement.node);
         let relied = NodePrecondition {
             epoch: node.epoch,

@@ -449,7 +449,7 @@ fn a_function_leaves_a_node_whose_devices_it_may_use_no_longer() {
         .scaled("env", 2)
         .settled();
     assert_eq!(world.spread("blink"), [(1, 1), (2, 1)]);
-    // Neither do changes to devices that it does not use.
+    // Changes to devices that the function does not use have no effect.
     let world = world.allowed(2, "gpio");
     assert!(world.plan().actions.is_empty());
     let world = world.allowed(1, "").settled();

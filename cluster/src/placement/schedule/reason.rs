@@ -22,9 +22,9 @@ pub enum Reason {
         /// The requested image.
         image: String,
     },
-    /// Its program is older than what the function needs: source code in place of an image, or rules for its network.
+    /// Its version is too old for the function, which runs source code or has egress rules.
     Outdated {
-        /// Version of its program.
+        /// The version that it runs.
         version: String,
     },
     /// It cannot run the image's platforms.
@@ -83,12 +83,12 @@ pub enum Reason {
     },
     /// Its programs use more memory than they should.
     ShortOfMemory,
-    /// Nothing can be written to its card any more.
+    /// Its card is no longer writable.
     CardFailed,
 }
 
 impl Reason {
-    /// Whether the node lacks only room that other replicas have.
+    /// Whether the node would have room if other replicas left.
     pub fn is_temporary(&self) -> bool {
         match self {
             Self::Memory { wanted, of, .. } => wanted <= of,

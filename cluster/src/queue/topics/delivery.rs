@@ -21,7 +21,7 @@ pub struct Message<'a> {
     pub payload: &'a [u8],
     /// The identifiers of the subscriptions for which it was sent.
     pub subscriptions: &'a [u32],
-    /// Whether it was stored at the broker, and is sent in answer to a subscription.
+    /// Whether it was stored at the broker, and is sent in response to a subscription.
     pub retained: bool,
 }
 
@@ -101,10 +101,10 @@ impl Delivery {
     }
 }
 
-/// Assigns each function that wants `topic` to one of the `matching` subscriptions, which are in the order of their age.
+/// Assigns each function that wants `topic` to one of the `matching` subscriptions, which are sorted by age.
 ///
-/// Plain filters all use the oldest plain subscription, because a backlog at the broker has no copies for newer ones. A shared
-/// filter uses its own subscription, which gets only some of the messages.
+/// Plain filters all use the oldest plain subscription, because a backlog at the broker has no copies for newer ones. A
+/// shared filter uses its own subscription, which gets only some of the messages.
 fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<u32, Vec<FunctionName>> {
     let mut routes: BTreeMap<_, _> = matching.iter().map(|one| (one.id, Vec::new())).collect();
     let plain = matching.iter().find(|one| !topic::is_shared(&one.filter));

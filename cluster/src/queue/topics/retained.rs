@@ -1,7 +1,7 @@
 //! Retained messages run a function once, when it first names a filter that matches them.
 //!
-//! A broker sends them in answer to a subscription, so they also arrive for other functions' sake, and on MQTT 3.1.1 whenever a
-//! subscription is renewed.
+//! A broker sends them in response to a subscription, so they also arrive when other functions subscribe, and on MQTT
+//! 3.1.1 whenever a subscription is renewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ struct Newcomer {
 }
 
 impl Retained {
-    /// Notes that the functions with topics have changed.
+    /// Records that the functions with topics have changed.
     pub(super) fn follow(
         &mut self,
         before: &BTreeMap<FunctionName, Subscriber>,

@@ -25,7 +25,7 @@ const RETRY_DENIED_S: u32 = 60;
 /// functions' messages.
 const RETRY_FATAL_S: u32 = 900;
 
-/// Seconds that the broker has to answer a request.
+/// Seconds that the broker has to respond to a request.
 const ANSWER_S: u32 = 20;
 
 /// Seconds after a change by which any backlog is assumed to have arrived, even if messages never pause.
@@ -42,7 +42,7 @@ const INHERITED_S: u32 = 3;
 pub enum Step {
     /// Replicate [`Session::record`].
     Save,
-    /// Subscribe, and report the answer with [`Session::answered`].
+    /// Subscribe, and report the response with [`Session::answered`].
     Subscribe {
         /// The filter.
         filter: String,
@@ -51,7 +51,7 @@ pub enum Step {
         /// Whether its retained messages are needed.
         retained: bool,
     },
-    /// Unsubscribe from this filter, and report the answer with [`Session::answered`].
+    /// Unsubscribe from this filter, and report the response with [`Session::answered`].
     Unsubscribe(String),
     /// Connect again, with a clean start.
     Reconnect,
@@ -157,7 +157,8 @@ impl Session {
         self.changed();
     }
 
-    /// Notes the end of the connection. A filter is blamed if the connection `was_lost` twice in a row while it was being requested.
+    /// Records the end of the connection. A filter is blamed if the connection `was_lost` twice in a row while it was
+    /// being requested.
     pub fn disconnected(&mut self, was_lost: bool) {
         // A backlog may build up until the next attempt.
         self.needs_clean_start &= !was_lost;
@@ -170,7 +171,7 @@ impl Session {
         }
     }
 
-    /// Forgets which filters the broker has refused: another user may have other rights.
+    /// Forgets which filters the broker has refused, because a different user may have different rights.
     pub fn forget_refusals(&mut self) {
         self.refused.clear();
     }
@@ -204,12 +205,12 @@ impl Session {
         self.needs_clean_start.then_some(Step::Reconnect)
     }
 
-    /// Whether no request is waiting for its answer.
+    /// Whether no request is awaiting a response.
     pub fn is_idle(&self) -> bool {
         self.request.is_none()
     }
 
-    /// Notes the broker's answer to the latest request.
+    /// Records the broker's response to the latest request.
     pub fn answered(&mut self, is_granted: bool) {
         let Some(request) = self.request.take() else {
             return;
@@ -262,7 +263,7 @@ impl Session {
         self.is_idle() || self.unchanged_s < ANSWER_S
     }
 
-    /// Why the messages of a function's `filter` do not arrive, if they do not.
+    /// Returns the reason why messages for a function's `filter` are not arriving, if there is one.
     pub(crate) fn problem(&self, filter: &str) -> Option<api::Message> {
         let is_settling = self.record.inherited && self.unchanged_s < INHERITED_S;
         let covers = |other: &str| {

@@ -1,4 +1,4 @@
-//! A session against a model of a broker, in chosen and in random histories.
+//! Tests a session against a model broker, with fixed and random histories.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -24,7 +24,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Style {
     identifiers: bool,
-    /// One copy for all of them, or one for each.
+    /// Whether it sends one copy for all subscriptions instead of one each.
     combines: bool,
 }
 
@@ -40,7 +40,7 @@ const THREE: Style = Style {
 /// Topic, number of the message, subscription identifiers, and the retain flag.
 type Packet = (&'static str, u32, Vec<u32>, bool);
 
-/// A leader and its broker. Answers to requests overtake the backlog, as they do with Mosquitto.
+/// A leader and its broker. Responses to requests overtake the backlog, as they do with Mosquitto.
 struct Link {
     state: State,
     session: Session,

@@ -44,7 +44,7 @@ impl Memory {
         (!self.is_connected).then(|| self.connection_error.clone().unwrap_or_else(connecting))
     }
 
-    /// Notes that a call was queued for a message.
+    /// Records that a call was queued for a message.
     pub fn note_message(&mut self, state: &State, name: &FunctionName, now: Timestamp) {
         self.runs_mut(state, name).message = Some(now);
     }
