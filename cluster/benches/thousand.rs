@@ -1,6 +1,6 @@
-//! The leader of 1000 nodes with 30,000 replicas, a third of which are lost at once: its time and its memory.
+//! Measures the leader's time and memory with 1000 nodes and 30,000 replicas, a third of which are lost at once.
 //!
-//! Only what it decides is measured: reports, plans and the state, without Raft, TLS and the sending of routes.
+//! It covers only the leader's decisions (reports, plans and the state), not Raft, TLS or sending routes.
 
 #![expect(
     clippy::disallowed_methods,
@@ -36,7 +36,7 @@ struct Leader {
     state: State,
     memory: LeaderMemory,
     now: Duration,
-    /// How long it has computed.
+    /// The time spent computing.
     busy: Duration,
 }
 
@@ -44,7 +44,7 @@ fn id(node: u32) -> NodeId {
     NodeId::from_number(u128::from(node) + 1)
 }
 
-/// The report of a node on which all is ready that it was told to run.
+/// Returns the report of a node whose assigned replicas are all ready.
 fn report(state: &State, node: u32) -> SyncRequest {
     let replicas = sync::desired(state, id(node)).into_iter().map(|(id, desired)| {
         let report = ReplicaReport {
@@ -82,7 +82,7 @@ impl Leader {
         self.busy += began.elapsed();
     }
 
-    /// So many nodes report once, and the leader plans four times.
+    /// Simulates one second: `nodes` nodes report once, and the leader plans four times.
     fn second(&mut self, nodes: u32) {
         for node in 0..nodes {
             let report = report(&self.state, node);
@@ -94,7 +94,7 @@ impl Leader {
         }
     }
 
-    /// Goes on until all replicas serve on so many nodes.
+    /// Runs until all replicas are serving on the first `nodes` nodes.
     fn settle(&mut self, what: &str, nodes: u32) {
         self.busy = Duration::ZERO;
         let seconds = (1..600).find(|_| {

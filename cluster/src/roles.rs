@@ -47,7 +47,7 @@ pub enum Permission {
     ChangeUsers,
     /// Create, change and remove namespaces, with their limits.
     ChangeNamespaces,
-    /// Begin, pause and end lessons.
+    /// Start, pause and end lessons.
     Teach,
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Sealed data, as text. Safe to store and to show, but not worth showing.
+/// Encrypted data, as text. It is safe to store and display, but meaningless to a reader.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Sealed(pub String);

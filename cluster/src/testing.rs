@@ -47,7 +47,8 @@ pub(crate) fn facts(number: u128, mib: u32) -> NodeFacts {
     }
 }
 
-/// The spec of `text`: a name, perhaps with a namespace, or the members of a deployment after `"service":`.
+/// Parses `text` as a spec. It is a name with an optional namespace, or the fields of a deployment that follow
+/// `"service":`.
 pub(crate) fn spec(text: &str) -> Arc<FunctionSpec> {
     let (name, rest) = text.split_once(',').unwrap_or((text, ""));
     let (service, namespace) = name.split_once('.').unwrap_or((name, ""));
@@ -66,7 +67,7 @@ pub(crate) fn spec(text: &str) -> Arc<FunctionSpec> {
     Arc::new(FunctionSpec::check(&deployment, namespace).unwrap())
 }
 
-/// A builder of states.
+/// Builds a state.
 pub(crate) struct World {
     pub(crate) state: State,
     clock: u64,
@@ -185,7 +186,7 @@ impl World {
         self.does(NodeAction::DrainNode { id: pi(number) })
     }
 
-    /// The machines of these Pis are to shut down; their programs have the incarnation of [`report`].
+    /// Orders these Pis to shut down, using the same incarnation as [`report`].
     pub(crate) fn ordered_off(self, numbers: &[u128]) -> Self {
         self.does(NodeAction::Power {
             action: PowerAction::Shutdown,
@@ -267,13 +268,13 @@ impl World {
         self
     }
 
-    /// Nothing can be written to the card of Pi `number` any more.
+    /// Marks the card of Pi `number` as no longer writable.
     pub(crate) fn card_failed(mut self, number: u128) -> Self {
         self.failed_cards.insert(pi(number));
         self
     }
 
-    /// The programs of Pi `number` leave `mib`.
+    /// Sets the available memory of Pi `number` to `mib`.
     pub(crate) fn available(mut self, number: u128, mib: u32) -> Self {
         self.occupancy.entry(pi(number)).or_default().available = Memory::from_mib(mib);
         self
@@ -390,7 +391,7 @@ impl World {
     }
 }
 
-/// The report of the agent on Pi `number` when all is well.
+/// Returns the report of a healthy agent on Pi `number`.
 pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
     let its = state
         .replicas_on(pi(number))

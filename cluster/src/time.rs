@@ -4,7 +4,7 @@ use std::{hash::Hash, time::Duration};
 
 use api::Timestamp;
 
-/// A clock that shows an earlier time was never set: a Pi has none that runs without power.
+/// A clock that shows an earlier time was never set, because a Pi has no battery-backed clock.
 pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
 
 /// A point on the caller's monotonic clock: the time since an arbitrary start, which never goes back. Moments compare

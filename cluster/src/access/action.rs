@@ -22,7 +22,7 @@ pub enum AccessAction {
         /// The code.
         code: String,
     },
-    /// Create a user, or change their password or role, as earlier versions of this program knew users.
+    /// Create a user, or change their password or role. This is the form that earlier versions used.
     PutUser {
         /// The name they sign in with.
         name: String,
@@ -31,26 +31,27 @@ pub enum AccessAction {
         /// Their role.
         role: Role,
     },
-    /// Store a new session of the portal.
+    /// Store a new portal session.
     OpenSession {
         /// Id of the session.
         id: SessionId,
         /// Its user.
         user: String,
-        /// The program that opens it: "Firefox on Android".
+        /// The client that opens it, such as "Firefox on Android".
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<String>,
     },
-    /// Remove sessions: their users signed out, or were inactive for long.
+    /// Remove sessions whose users have signed out or been inactive for too long.
     CloseSessions {
         /// The sessions.
         ids: BTreeSet<SessionId>,
     },
-    /// Create or change a user. A changed password ends their sessions and tokens, a changed role does not.
+    /// Create or change a user. Changing the password revokes their sessions and tokens, but changing the role does
+    /// not.
     SaveUser {
         /// The name they sign in with.
         name: String,
-        /// The user from now on.
+        /// The user's new details.
         user: User,
         /// Whether the user must exist.
         expect: Expect,
@@ -61,7 +62,7 @@ pub enum AccessAction {
         node: NodeId,
         /// The name the admin signs in with.
         name: String,
-        /// Hash of the password, as a PHC string: the same for the same password.
+        /// Hash of the password, as a PHC string. The same password always gives the same hash.
         password_hash: String,
     },
     /// Remove a user, with their sessions and tokens.
@@ -69,7 +70,7 @@ pub enum AccessAction {
         /// The name.
         name: String,
     },
-    /// Store a new token of a user.
+    /// Store a user's new token.
     PutToken {
         /// The hash of the token.
         id: SessionId,
@@ -81,21 +82,20 @@ pub enum AccessAction {
         /// Their hashes.
         ids: BTreeSet<SessionId>,
     },
-    /// Create a namespace, or change it: replicas that reach something else from now on start again at once.
+    /// Create or change a namespace. Replicas whose egress changes restart immediately.
     PutNamespace {
         /// The name.
         name: String,
-        /// The namespace from now on; its time and its owner stay as they are.
+        /// The new settings. The creation time and owner are not changed.
         namespace: Namespace,
         /// Whether the namespace must exist.
         expect: Expect,
     },
-    /// Change a namespace that is there. Where its functions reach something else from now on, their replicas are replaced one by
-    /// one.
+    /// Change an existing namespace. Replicas whose egress changes are replaced one at a time.
     ChangeNamespace {
         /// The name.
         name: String,
-        /// The namespace from now on; its time and its owner stay as they are.
+        /// The new settings. The creation time and owner are not changed.
         namespace: Namespace,
     },
     /// Remove a namespace, with its functions, its secrets, and the pupil it belongs to.

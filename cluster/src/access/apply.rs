@@ -27,7 +27,7 @@ impl Change<'_> {
         }
     }
 
-    /// Ends the sessions and tokens also if the password is the same.
+    /// Revokes the user's sessions and tokens, even if the password is unchanged.
     pub(crate) fn put_user(&mut self, name: String, password_hash: String, role: Role) {
         self.sign_out(&name);
         let user = User {
@@ -65,13 +65,13 @@ impl Change<'_> {
         let before = self.state.users.get(&name).cloned();
         let is_own = matches!(self.actor, Actor::User(actor) if *actor == name);
         let user = match &before {
-            // An admin may have changed the rest since they asked for another password.
+            // An admin may have changed the other fields since the user requested the new password.
             Some(before) if is_own && before.role != Role::Admin => User {
                 password_hash: user.password_hash,
                 ..before.clone()
             },
             _ => User {
-                // Others change things everywhere, or nowhere.
+                // Other roles can make changes either everywhere or nowhere.
                 namespaces: user.namespaces.filter(|_| user.role == Role::Deployer),
                 ..user
             },
@@ -126,7 +126,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Whether `user` may do no more than any pupil of a lesson.
+    /// Whether `user` has no more rights than a pupil.
     pub(crate) fn has_only_pupil_rights(&self, user: &User) -> bool {
         let of_pupil = |name: &String| {
             let namespace = self.state.namespaces.get(name);
@@ -173,7 +173,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a user, and all with which they could sign in.
+    /// Removes a user, with their sessions and tokens.
     pub(crate) fn delete_user(&mut self, name: &str) {
         self.state.users.remove(name);
         self.sign_out(name);
@@ -193,8 +193,8 @@ impl Change<'_> {
         self.state.tokens.retain(|_, token| token.user != name);
     }
 
-    /// Not added to the activity list: sessions would push out what happened to the bramble. The proposer has made
-    /// room; the limit is enforced here all the same.
+    /// Sessions are not added to the activity list, where they would push out other events. The proposer has already
+    /// made room, but the limit is enforced here too.
     pub(crate) fn open_session(
         &mut self,
         id: SessionId,
@@ -214,7 +214,7 @@ impl Change<'_> {
         let session = Session {
             user,
             opened: Revision(self.revision),
-            // Programs that name no client know no time either.
+            // Versions that record no client record no time either.
             at: client.is_some().then_some(self.at),
             client: client.unwrap_or_default(),
         };

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{access::shares::Shares, lessons::Pupil, state::State};
 
-/// Maximum number of namespaces: a school's classes, with one for each pupil.
+/// The maximum number of namespaces, which is enough for one per pupil in a school.
 pub const MAX_NAMESPACES: usize = 512;
 
 /// A namespace.
@@ -22,7 +22,7 @@ pub struct Namespace {
     /// Annotations, as OpenFaaS clients send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Limits on what its functions take together.
+    /// Limits on the combined usage of its functions.
     #[serde(default)]
     pub quota: Quota,
     /// The shares that an admin has set; the others have their defaults.
@@ -30,7 +30,7 @@ pub struct Namespace {
     pub shares: Shares,
     /// The egress of functions without the annotation [`api::namespaces::ANNOTATION`].
     pub egress: Egress,
-    /// The most that this annotation can open.
+    /// The widest egress that the annotation can request.
     pub egress_allowed: Egress,
     /// Its owner, if it belongs to a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,7 @@ pub struct Namespace {
 }
 
 impl Default for Namespace {
-    /// Without limits; its functions reach the Internet, and nothing in the local network.
+    /// A namespace without limits, whose functions can reach the internet but not the local network.
     fn default() -> Self {
         Self {
             created: Timestamp::default(),
@@ -54,7 +54,7 @@ impl Default for Namespace {
 }
 
 impl Namespace {
-    /// The most that one of its functions can reach.
+    /// Returns the widest egress that any of its functions can have.
     pub(crate) fn most_egress(&self) -> Egress {
         self.egress.either(&self.egress_allowed)
     }
@@ -86,7 +86,8 @@ impl State {
     }
 }
 
-/// The one that every bramble has. Its functions reach everything until an admin changes that: they always have.
+/// Returns the namespace that every bramble has. As in earlier versions, its egress is unrestricted until an admin
+/// changes it.
 fn default_namespace() -> Arc<Namespace> {
     Arc::new(Namespace {
         egress: Egress::ALL,

@@ -11,7 +11,7 @@ use crate::{
     state::{State, action::Action},
 };
 
-/// Why a user may not change something: what is missing, and who can help.
+/// The reason why a user cannot make a change. The message names what is missing and who can help.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Denied {
     /// The user was removed.
@@ -20,14 +20,14 @@ pub enum Denied {
     Role {
         /// Their role.
         role: Role,
-        /// The roles that do.
+        /// The roles that allow it.
         needed: &'static [Role],
     },
-    /// They change things only in some namespaces.
+    /// They can make changes only in certain namespaces.
     Elsewhere {
-        /// These.
+        /// The namespaces that they can change.
         own: BTreeSet<String>,
-        /// The other one; `None` if it concerns the whole bramble.
+        /// The namespace that they tried to change, or `None` if the change affects the whole bramble.
         namespace: Option<String>,
     },
     /// Their lesson is paused.

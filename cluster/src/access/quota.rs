@@ -16,8 +16,8 @@ type Taken = [u64; 4];
 /// less.
 const LEAST: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 
-/// The most that a replica may take without requesting it, where memory has a limit: the limit of one with source code, of which ten
-/// belong to each pupil.
+/// The most memory that a replica can use without requesting it, if the namespace has a memory quota. It is the limit
+/// of a replica that runs source code, of which each pupil can have ten.
 const UNCOUNTED: Memory = Memory::from_mib(128);
 
 fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
@@ -94,8 +94,8 @@ impl State {
         }
     }
 
-    /// `spec` for a namespace whose memory has a limit: only requests count, so a replica that may take much requests all of it, and
-    /// none may take what a whole node has.
+    /// Adjusts `spec` for a namespace with a memory quota. The quota covers only requests, so a replica with a high
+    /// limit must request all of it, and no replica can use a whole node's memory.
     pub(crate) fn bounded(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
         let namespace = self.namespaces.get(spec.name.namespace());
         if namespace.is_none_or(|namespace| namespace.quota.memory.is_none()) {
@@ -149,7 +149,7 @@ impl State {
         })
     }
 
-    /// The most replicas that the quota of its namespace leaves to `function`.
+    /// Returns the maximum number of replicas that the namespace's quota allows for this function.
     pub(crate) fn most_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
         let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);

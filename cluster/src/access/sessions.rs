@@ -15,29 +15,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::{state::State, time::Moment};
 
-/// How long a session lasts without being used: a school day.
+/// The idle time after which a session expires: one school day.
 pub const IDLE: Duration = Duration::from_secs(8 * 3600);
 
-/// Maximum number of sessions: some classes with two devices each. `sessions::Uses` chooses which one makes room.
+/// The maximum number of sessions, enough for several classes with two devices per pupil. `sessions::Uses` chooses
+/// which one to evict.
 pub const MAX_SESSIONS: usize = 256;
 
-/// A session of the portal.
+/// A portal session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// The user.
     pub user: String,
-    /// When it was opened, as a revision: there is no clock that all controllers share.
+    /// The revision at which it was opened. A revision is used because controllers have no shared clock.
     pub opened: Revision,
-    /// The program that opened it: "Firefox on Android".
+    /// The client that opened it, such as "Firefox on Android".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client: String,
-    /// When it was opened, to be shown; `None` for a session from before this was noted.
+    /// The time when it was opened, for display. `None` if it was opened before this was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }
 
 impl State {
-    /// The open sessions of the portal.
+    /// The open portal sessions.
     pub fn sessions(&self) -> &BTreeMap<SessionId, Arc<Session>> {
         &self.sessions
     }
@@ -51,7 +52,7 @@ pub struct Uses {
     at: BTreeMap<SessionId, Moment>,
 }
 
-/// The user of the session `id`, however long ago it was used: a controller that does not lead knows no more.
+/// Returns the user of the session `id` without checking for expiry, which only the leader can do.
 pub fn signed_in(state: &State, id: SessionId) -> Option<&str> {
     let session = state.sessions().get(&id)?;
     let is_known = state.users().contains_key(&session.user);
@@ -59,7 +60,7 @@ pub fn signed_in(state: &State, id: SessionId) -> Option<&str> {
 }
 
 impl Uses {
-    /// The record of a leader that begins at `now`.
+    /// Creates the record for a leader elected at `now`.
     pub(crate) fn new(now: Moment) -> Self {
         Self {
             since: now,
@@ -67,20 +68,22 @@ impl Uses {
         }
     }
 
-    /// Notes that the session was opened at `now`.
+    /// Records that the session was opened at `now`.
     pub fn opened(&mut self, id: SessionId, now: Moment) {
         self.at.insert(id, now);
     }
 
-    /// The user of the session `id`, which is used at `now`; `None` if it does not exist or has expired.
+    /// Marks the session `id` as used at `now`, and returns its user. Returns `None` if it does not exist or has
+    /// expired.
     pub fn user<'a>(&mut self, state: &'a State, id: SessionId, now: Moment) -> Option<&'a str> {
         let user = signed_in(state, id).filter(|_| !self.is_idle(id, now))?;
         self.at.insert(id, now);
         Some(user)
     }
 
-    /// The sessions to close before another one is opened: the expired ones, or else, at the limit, the one that has been unused
-    /// longest of the user who has most. Otherwise one browser that joins a lesson again and again would sign out everybody else.
+    /// Returns the sessions to close before another is opened. These are the expired ones or, at the limit, the least
+    /// recently used session of the user who has the most. This stops a browser that repeatedly joins a lesson from
+    /// signing everyone else out.
     pub fn make_room(&mut self, state: &State, now: Moment) -> BTreeSet<SessionId> {
         self.at.retain(|id, _| state.sessions().contains_key(id));
         let sessions = || state.sessions().keys().copied();
@@ -196,7 +199,7 @@ mod tests {
                 number + 1 < MAX_SESSIONS
             );
         }
-        // The very first is in use.
+        // The oldest session is still in use.
         assert_eq!(uses.user(&world.state, id("token"), hour(3)), Some("admin"));
         assert_eq!(uses.user(&world.state, id("1"), hour(2)), Some("admin"));
         let ended = uses.make_room(&world.state, hour(3));

@@ -15,10 +15,10 @@ const DIFFERENCE: Duration = Duration::from_secs(24 * 3600);
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Maximum number of tokens of one user: one for each program and machine.
+/// The maximum number of tokens per user, enough for one per program and machine.
 pub const MAX_TOKENS: usize = 16;
 
-/// A token, with which a program signs in as a user.
+/// A token that a program uses to sign in as a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     /// The user.
@@ -27,13 +27,13 @@ pub struct Token {
     pub name: String,
     /// When it was created.
     pub created: Timestamp,
-    /// When it ends, if ever.
+    /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
 }
 
 impl State {
-    /// The tokens of users, by the hash of the token.
+    /// All users' tokens, by hash.
     pub fn tokens(&self) -> &BTreeMap<SessionId, Arc<Token>> {
         &self.tokens
     }
@@ -42,9 +42,9 @@ impl State {
 /// The reason why a token is currently not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unusable {
-    /// Its end has passed.
+    /// It has expired.
     Ended,
-    /// Whether it has ended is not known: the clock shows a time before the token was created.
+    /// Its expiry cannot be checked, because the clock shows a time before the token was created.
     NoTime,
 }
 

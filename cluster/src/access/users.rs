@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{access::permissions::Role, state::State};
 
-/// Maximum number of users: a school's classes.
+/// The maximum number of users, enough for a school's classes.
 pub const MAX_USERS: usize = 512;
 
 /// The number of used reset passwords that are remembered, so that none works twice.
@@ -16,17 +16,18 @@ pub const MAX_CARD_PASSWORDS: usize = 64;
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// Hash of the password, as a PHC string; opaque here. Empty for pupils, who come in with the code of a lesson.
+    /// Hash of the password, as a PHC string that this crate does not parse. Empty for pupils, who sign in with a
+    /// lesson's code.
     pub password_hash: String,
     /// The user's role.
     pub role: Role,
-    /// The namespaces in which a deployer changes things; `None` is everywhere.
+    /// The namespaces in which a deployer can make changes, or `None` for all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<BTreeSet<String>>,
 }
 
 impl User {
-    /// Whether the code of a lesson is all they need to come in: it is known to the whole class.
+    /// Whether the user signs in with only a lesson's code, which the whole class knows.
     pub fn is_pupil(&self) -> bool {
         self.password_hash.is_empty()
     }
@@ -38,7 +39,7 @@ impl State {
         &self.users
     }
 
-    /// Whether a password from a card, with this hash, has counted before.
+    /// Whether a reset password with this hash has already been used.
     pub fn has_taken(&self, password_hash: &str) -> bool {
         self.card_passwords
             .contains(&SessionId::from_token(password_hash))

@@ -17,13 +17,13 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupAction {
-    /// Add what a backup holds and this bramble lacks. A large backup takes several commands; one without items follows once the
-    /// queued calls are there, too.
+    /// Add the items of a backup that this bramble lacks. A large backup takes several commands. A final one without
+    /// items follows once the queued calls have been restored too.
     Restore {
         /// The revision of the backed-up bramble. This bramble continues above it, so that source code versions stay
         /// in order.
         revision: Revision,
-        /// A part of what the backup holds.
+        /// Some of the backup's items.
         items: Vec<Item>,
     },
     /// Add an event about a backup or a USB stick to the activity list.
@@ -33,7 +33,7 @@ pub enum BackupAction {
         /// The message id of `text`, for translation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         text_i18n: Option<MessageId>,
-        /// The node with the USB stick, if it is about one.
+        /// The node with the USB stick, if the event concerns one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<NodeId>,
         /// Whether a new backup is on that stick.

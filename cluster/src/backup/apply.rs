@@ -23,8 +23,8 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// Adds what is missing of the `backup` with this revision: all of it, or nothing if there is no room for all. Without items, its
-    /// queued calls are there as well.
+    /// Adds the missing items of the backup with revision `backup`. If they do not all fit, none is added. An empty
+    /// list marks the backup's queued calls as restored.
     pub(crate) fn restore(&mut self, backup: Revision, items: Vec<Item>) -> Result<(), Refusal> {
         if items.is_empty() {
             self.queue().restoring.retain(|_, other| *other != backup);
@@ -70,7 +70,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Leaves out a pupil whose namespace belongs to no pupil here: the code of a lesson would open it to the whole class.
+    /// Skips a pupil whose namespace is not a pupil's namespace in this bramble, because the lesson's code would open
+    /// it to the whole class.
     fn add_user(&mut self, name: String, user: User) -> Result<(), Refusal> {
         self.check_room_for_user()?;
         if !user.is_pupil() || self.has_only_pupil_rights(&user) {

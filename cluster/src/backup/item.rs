@@ -62,7 +62,7 @@ pub enum Item {
     Function(Box<KeptFunction>),
 }
 
-/// A function, with all that belongs to it.
+/// A function and its data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct KeptFunction {
     /// Its spec.

@@ -43,7 +43,7 @@ const KINDS: [fn(usize) -> Message; 6] = [
 ];
 
 impl Item {
-    /// Its place in [`KINDS`].
+    /// Returns its index in [`KINDS`].
     fn kind(&self) -> usize {
         match self {
             Self::Function(_) => 0,
@@ -78,7 +78,7 @@ pub fn items(state: &State) -> Vec<Item> {
     let functions = state.functions.iter().map(|(name, function)| {
         Item::Function(Box::new(KeptFunction {
             spec: Arc::clone(&function.spec),
-            // The load may be another one by then.
+            // The load may be different by the time of the restore.
             wanted: match function.scaled_by_load {
                 true => function.replicas_when_woken(),
                 false => function.wanted,
@@ -109,7 +109,7 @@ pub fn images(state: &State) -> BTreeSet<String> {
     theirs.map(|function| function.spec.image.clone()).collect()
 }
 
-/// Whether `state` has something of this name already, which restoring leaves as it is.
+/// Whether `state` already has an item with this name, which a restore leaves unchanged.
 pub fn is_there(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
@@ -121,8 +121,9 @@ pub fn is_there(state: &State, item: &Item) -> bool {
     }
 }
 
-/// The functions whose queued calls come back when the `items` of the backup with this `revision` are restored: those that are missing,
-/// and those that an earlier try added before it broke off. The calls of all others may have been made long ago.
+/// Returns the functions whose queued calls are restored with the `items` of the backup with this `revision`: the
+/// missing functions, and those added by an earlier attempt that was interrupted. The other functions' calls may have
+/// run long ago.
 pub fn with_calls<'a>(
     state: &State,
     revision: Revision,

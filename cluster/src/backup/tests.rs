@@ -1,4 +1,4 @@
-//! A bramble with everything in it, and what becomes of its backup in other ones.
+//! Restores the backup of a fully populated bramble into other brambles.
 
 use api::{
     Revision, Timestamp,
@@ -38,7 +38,7 @@ fn change(text: &str) -> Action {
     })
 }
 
-/// An admin whose password has this hash.
+/// Creates an admin with this password hash.
 fn admin(hash: &str) -> Action {
     Action::Access(AccessAction::PutUser {
         name: "admin".to_owned(),

@@ -15,12 +15,13 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KvAction {
-    /// Change what functions keep in the key-value store; refused as a whole if any of it has changed since.
+    /// Change functions' data in the key-value store. The whole action is refused if any of that data has changed in
+    /// the meantime.
     WriteKeys {
         /// The changes of each function.
         functions: BTreeMap<FunctionName, KeyChanges>,
     },
-    /// Delete what a function keeps in the key-value store, for a user.
+    /// Delete a function's data in the key-value store, at a user's request.
     DeleteKeys {
         /// The function.
         name: FunctionName,

@@ -7,28 +7,28 @@ use api::FunctionName;
 use super::KeyChanges;
 use crate::time::Moment;
 
-/// Bytes per second that a function may write in the long run: some 350 MB a day. The card of each controller takes three to
-/// five times as much: values are text there, the log first writes zeros, and snapshots repeat what is large.
+/// The sustained write rate of one function, which is about 350 MB a day. Each controller writes three to five times as
+/// much to its card, because values are stored as text, the log writes zeros first, and snapshots repeat large values.
 const BYTES_PER_SECOND: u64 = 4 << 10;
 
-/// For how long in advance: 4 MB at once.
+/// How far ahead of the rate a function can write. This allows a burst of 4 MB.
 const AHEAD: Duration = Duration::from_secs(1024);
 
 /// A write rate limit for each function. Writes above the rate become a debt that is paid off over time.
 #[derive(Debug, Default)]
 pub struct Allowances {
-    /// When each function will have paid off what it wrote; only those that have not yet.
+    /// The time when each function's debt will be paid off. Functions without a debt are omitted.
     paid_off: BTreeMap<FunctionName, Moment>,
 }
 
 impl Allowances {
-    /// How long `function` has to wait until it may write; `None` if it may now.
+    /// Returns how long `function` must wait before writing, or `None` if it can write now.
     pub fn wait(&self, function: &FunctionName, now: Moment) -> Option<Duration> {
         let debt = self.paid_off.get(function)?.since(now);
         debt.checked_sub(AHEAD).filter(|wait| !wait.is_zero())
     }
 
-    /// Notes what is written at `now`.
+    /// Records the writes made at `now`.
     pub fn charge(&mut self, functions: &BTreeMap<FunctionName, KeyChanges>, now: Moment) {
         self.paid_off.retain(|_, paid_off| *paid_off > now);
         for (function, changes) in functions {

@@ -28,16 +28,17 @@ pub use action::KvAction;
 pub use allowance::Allowances;
 pub use plan::{Change, Condition, Plan, Refused, Write, plan};
 
-/// Most characters of a key.
+/// The maximum length of a key, in characters.
 pub const MAX_KEY: usize = 200;
 
-/// Most bytes of a value.
+/// The maximum size of a value, in bytes.
 pub const MAX_VALUE: usize = 64 << 10;
 
-/// Most bytes that one function keeps, keys included.
+/// The maximum size of one function's data, in bytes, including keys.
 pub const MAX_OF_FUNCTION: usize = 1 << 20;
 
-/// Most bytes in the store after a plain [`crate::BackupAction::Restore`]. Writes are limited by [`crate::access::shares`].
+/// The maximum size of the store, in bytes, after a plain [`crate::BackupAction::Restore`]. Writes are limited by
+/// [`crate::access::shares`].
 pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
 /// The overhead charged per entry, so that empty values are limited too.
@@ -46,7 +47,7 @@ const PER_ENTRY: usize = 64;
 /// One function's stored data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Keys {
-    /// Revision at which it changed last.
+    /// The revision at which it last changed.
     pub(crate) revision: u64,
     pub(crate) values: BTreeMap<String, Value>,
 }
@@ -70,14 +71,14 @@ fn size(key: &str, value: &Value) -> usize {
 /// The changes to one function's data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct KeyChanges {
-    /// Revision at which it had changed last when the new values were found; 0 if it kept nothing.
+    /// The data's revision when the new values were computed, or 0 if there was no data.
     pub relies_on: u64,
     /// The new values; `None` deletes a key.
     pub values: BTreeMap<String, Option<Value>>,
 }
 
 impl KeyChanges {
-    /// Bytes that they take in the log.
+    /// Returns their size in the log, in bytes.
     fn bytes(&self) -> usize {
         let deleted = |key: &str| key.len() + PER_ENTRY;
         let values = self.values.iter();
@@ -86,7 +87,7 @@ impl KeyChanges {
     }
 }
 
-/// The bytes that are kept under a key. In JSON they are base64.
+/// The bytes stored under a key. They are encoded as base64 in JSON.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Value(Arc<[u8]>);
 
@@ -96,15 +97,15 @@ impl Value {
         &self.0
     }
 
-    /// Differs for other bytes: the `ETag`. A leader of another version may give another one; then a function that relies on
-    /// it has to read again.
+    /// Returns the `ETag`, which changes with the bytes. A leader with a different version may compute a different tag,
+    /// in which case the function has to read the value again.
     pub fn tag(&self) -> String {
         let mut hasher = DefaultHasher::new();
         hasher.write(&self.0);
         format!("\"{:016x}\"", hasher.finish())
     }
 
-    /// The whole number that it is, if it is one.
+    /// Parses the value as an integer.
     fn number(&self) -> Option<i64> {
         std::str::from_utf8(&self.0).ok()?.trim().parse().ok()
     }
@@ -117,7 +118,7 @@ impl From<&[u8]> for Value {
 }
 
 impl fmt::Debug for Value {
-    /// Omits the bytes: they are the function's alone.
+    /// Omits the bytes, which are private to the function.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "({} bytes)", self.0.len())
     }

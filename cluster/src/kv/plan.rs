@@ -11,7 +11,7 @@ use crate::{
     time::Moment,
 };
 
-/// A write that a function asks for.
+/// A write that a function requests.
 #[derive(Clone, Debug)]
 pub struct Write {
     /// The function.
@@ -33,7 +33,7 @@ pub enum Condition {
     Absent,
 }
 
-/// The change of a value.
+/// A change to a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Replace it.
@@ -44,20 +44,20 @@ pub enum Change {
     Add(i64),
 }
 
-/// Why a write is not made.
+/// The reason why a write is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
     /// The condition does not hold.
     Changed,
-    /// Only to a whole number something can be added.
+    /// The value to add to is not an integer.
     NoNumber,
-    /// The sum has more than 64 bits.
+    /// The sum does not fit in 64 bits.
     TooLarge,
-    /// The function keeps as much as it may.
+    /// The function has reached its storage limit.
     Full,
     /// The function's namespace has used up its share.
     Share(Exhausted),
-    /// The function has written too much lately; it may write again after this time.
+    /// The function has written too much recently, and can write again after this delay.
     TooOften(Duration),
     /// The function was removed.
     Removed,
@@ -110,11 +110,11 @@ impl Error for Refused {}
 pub struct Plan {
     /// The changes for [`crate::KvAction::WriteKeys`], which may be empty.
     pub functions: BTreeMap<FunctionName, KeyChanges>,
-    /// The answer to each write, once that is applied: the sum, if something was added.
+    /// The response to each write once the changes are applied. For an addition, it contains the sum.
     pub answers: Vec<Result<Option<i64>, Refused>>,
 }
 
-/// Makes `writes`, one after the other.
+/// Computes the result of performing `writes` in order.
 pub fn plan(state: &State, allowances: &Allowances, writes: &[Write], now: Moment) -> Plan {
     let mut usage = Usage::of(state, Resource::KeyValue);
     let mut drafts = BTreeMap::new();
@@ -190,7 +190,7 @@ impl<'a> Draft<'a> {
         let bytes = |value: Option<&Value>| value.map_or(0, |value| size(&write.key, value));
         let (freed, taken) = (bytes(value), bytes(new.as_ref()));
         let own = self.bytes - freed + taken;
-        // A write that does not grow is always possible.
+        // A write that does not increase the size is always allowed.
         if taken > freed && own > MAX_OF_FUNCTION {
             return Err(Refused::Full);
         }

@@ -1,4 +1,4 @@
-//! Writes of functions, planned and applied as the leader does.
+//! Plans and applies functions' writes as the leader does.
 
 use std::time::Duration;
 
@@ -28,12 +28,12 @@ fn add(function: &str, key: &str, number: i64) -> Write {
     write(function, key, Change::Add(number))
 }
 
-/// Two functions that keep nothing yet.
+/// Two functions that have no data yet.
 fn world() -> World {
     bramble().nodes(1).deployed("a").deployed("b")
 }
 
-/// Makes `writes` together; returns the answers.
+/// Performs `writes` as one batch, and returns the responses.
 fn make(world: &mut World, writes: &[Write]) -> Vec<Result<Option<i64>, Refused>> {
     let Plan { functions, answers } = plan(&world.state, &Allowances::default(), writes, moment(0));
     if !functions.is_empty() {

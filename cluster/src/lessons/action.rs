@@ -15,14 +15,15 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LessonAction {
-    /// Begin a lesson.
+    /// Start a lesson.
     StartLesson {
-        /// The code with which pupils join it.
+        /// The code that pupils use to join it.
         code: String,
         /// The lesson.
         lesson: Lesson,
     },
-    /// Let a pupil join a lesson: makes a namespace, and the user of the same name, who changes things only there.
+    /// Add a pupil to a lesson. This creates a namespace, and a user with the same name who can make changes only
+    /// there.
     JoinLesson {
         /// The code of the lesson.
         code: String,
@@ -30,10 +31,10 @@ pub enum LessonAction {
         namespace: String,
         /// The pupil.
         pupil: Pupil,
-        /// Id of a new session of this user, so that joining is one command.
+        /// The id of a new session for this user, so that joining takes only one command.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         session: Option<SessionId>,
-        /// The program that opens it.
+        /// The client that opens the session.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<String>,
     },
@@ -41,14 +42,14 @@ pub enum LessonAction {
     PauseLesson {
         /// The code of the lesson.
         code: String,
-        /// Whether it is paused from now on.
+        /// Whether to pause it.
         paused: bool,
     },
-    /// End a lesson. Its pupils cannot sign in any more.
+    /// End a lesson. Its pupils can no longer sign in.
     EndLesson {
         /// The code of the lesson.
         code: String,
-        /// Whether their namespaces stay, with everything in them.
+        /// Whether to keep the pupils' namespaces and their contents.
         keep: bool,
     },
 }

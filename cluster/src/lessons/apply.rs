@@ -31,7 +31,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A pupil whose user was removed can join again, and finds everything as it was.
+    /// A pupil whose user was removed can rejoin, and their work is still there.
     pub(crate) fn join_lesson(
         &mut self,
         code: String,

@@ -26,19 +26,19 @@ pub const MAX_PUPILS: usize = 100;
 pub struct Lesson {
     /// Its title.
     pub title: String,
-    /// When it began.
+    /// When it started.
     pub began: Timestamp,
-    /// The user who began it.
+    /// The user who started it.
     pub by: String,
     /// The quota of each pupil's namespace.
     #[serde(default)]
     pub quota: Quota,
-    /// Whether it is paused: its pupils change nothing, and their functions have no replicas.
+    /// Whether it is paused. If so, its pupils cannot make changes, and their functions have no replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
 }
 
-/// The owner of a namespace in a lesson; signs in as the user with the name of the namespace.
+/// The owner of a namespace in a lesson. The pupil's user has the same name as the namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pupil {
     /// The code of the lesson.

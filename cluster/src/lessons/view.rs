@@ -9,7 +9,7 @@ use crate::{
     state::State,
 };
 
-/// All lessons, the latest first.
+/// All lessons, newest first.
 pub fn all(state: &State) -> Vec<v1::Lesson> {
     let mut lessons: Vec<_> = state.lessons().iter().collect();
     lessons.sort_by_key(|(_, lesson)| Reverse(lesson.began));

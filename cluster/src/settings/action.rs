@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SettingsAction {
-    /// Set how all lights shine.
+    /// Change the status light settings.
     SetLights {
         /// The settings.
         settings: LightSettings,
@@ -25,7 +25,7 @@ pub enum SettingsAction {
         /// The idle time in seconds, or `None` to keep them running.
         after_s: Option<u32>,
     },
-    /// Set how all gateways work.
+    /// Change the gateway settings.
     SetGateway {
         /// The settings.
         settings: GatewaySettings,
@@ -37,20 +37,20 @@ pub enum SettingsAction {
     },
     /// Set the name that the portal shows.
     SetPortalName {
-        /// The name; `None` is that of the bramble.
+        /// The name, or `None` to use the bramble's name.
         name: Option<String>,
     },
-    /// Set the time zone of quiet hours, and of schedules that name none.
+    /// Set the time zone for quiet hours, and for schedules that do not specify one.
     SetTimeZone {
-        /// Its name, such as `Europe/Berlin`; `None` is that of the leader's card.
+        /// Its name, such as `Europe/Berlin`, or `None` to use the zone on the leader's card.
         zone: Option<String>,
     },
-    /// Set the code in the projector's link, with which anybody may watch.
+    /// Set the code in the projector's link, which lets anyone watch.
     SetShowCode {
-        /// The code; `None` ends the link.
+        /// The code, or `None` to revoke the link.
         code: Option<String>,
     },
-    /// Change certificates or settings of HTTPS.
+    /// Change the HTTPS certificates or settings.
     ChangeHttps {
         /// The change.
         change: HttpsChange,

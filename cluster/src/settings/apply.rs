@@ -127,7 +127,7 @@ impl Change<'_> {
         }
     }
 
-    /// Nodes see in their routes that they have to ask for certificates again.
+    /// The routes notify nodes that they must request certificates again.
     pub(crate) fn change_https(&mut self, change: HttpsChange) {
         let https = &mut self.state.settings.https;
         let text = match change {

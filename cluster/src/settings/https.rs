@@ -4,17 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::sealed::Sealed;
 
-/// The settings of HTTPS.
+/// The HTTPS settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Https {
-    /// Revision at which any of this changed last; 0 if it never did.
+    /// The revision of the last change to these settings, or 0 if there has been none.
     pub revision: u64,
     /// The certificate authority for browsers, created on first use. It is separate from the one that admits nodes, so
     /// trusting one does not imply trusting the other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<SealedChain>,
-    /// The certificate that a user gave.
+    /// The certificate that a user uploaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub given: Option<SealedChain>,
     /// Whether plain HTTP is refused.
@@ -31,17 +31,17 @@ impl Https {
 /// A certificate with its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedChain {
-    /// The certificate, and behind it those of its issuers, PEM.
+    /// The certificate, followed by those of its issuers, in PEM format.
     pub chain: String,
     /// The key, sealed with the bramble's key.
     pub key: Sealed,
 }
 
-/// A change of [`Https`].
+/// A change to [`Https`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HttpsChange {
-    /// Store the authority, unless there is one: devices may trust that already.
+    /// Store the certificate authority, unless one exists, because devices may already trust that one.
     Authority(SealedChain),
     /// Use this certificate for its names; `None` removes it.
     Given(Option<SealedChain>),

@@ -73,7 +73,7 @@ impl State {
         self.settings.portal_name.as_deref()
     }
 
-    /// The name that the portal shows until a user gives it one: that on the cards, or `Bramble`.
+    /// The name that the portal shows until a user sets one: the name on the SD cards, or `Bramble`.
     pub fn usual_name(&self) -> &str {
         match self.name.as_str() {
             "" | DEFAULT_NAME => "Bramble",
@@ -96,12 +96,12 @@ impl State {
         self.settings.show_code.as_deref()
     }
 
-    /// Certificates and settings of HTTPS.
+    /// The HTTPS certificates and settings.
     pub fn https(&self) -> &Https {
         &self.settings.https
     }
 
-    /// How all lights shine.
+    /// The status light settings.
     pub fn lights(&self) -> LightSettings {
         self.settings.lights
     }
@@ -118,7 +118,7 @@ impl State {
         spec.idle_limit(unlabelled.map(Duration::from_secs))
     }
 
-    /// Settings of all gateways.
+    /// The gateway settings.
     pub fn gateway(&self) -> &GatewaySettings {
         &self.settings.gateway
     }

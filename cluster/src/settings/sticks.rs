@@ -8,11 +8,11 @@ use crate::sealed::Sealed;
 /// Backups to USB sticks, while they are switched on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StickBackups {
-    /// The salt with which the passphrase was made a key, in hexadecimal.
+    /// The salt used to derive the key from the passphrase, in hexadecimal.
     pub salt: String,
-    /// That key, sealed with the bramble's. The passphrase itself is not kept.
+    /// The derived key, sealed with the bramble's key. The passphrase itself is not stored.
     pub key: Sealed,
-    /// The last one that was saved.
+    /// The most recent backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<SavedBackup>,
 }

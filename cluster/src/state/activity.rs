@@ -10,7 +10,7 @@ use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
 /// The maximum number of events: several days of a quiet bramble, and typically about 120 KB in a snapshot.
 pub const MAX_EVENTS: usize = 400;
 
-/// How long the same event is not recorded again.
+/// The period during which a repeated event is not recorded.
 pub(crate) const QUIET: Duration = Duration::from_secs(600);
 
 /// An entry of the activity list.

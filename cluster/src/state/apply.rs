@@ -68,7 +68,7 @@ impl Limits {
 }
 
 impl Change<'_> {
-    /// Refuses users' changes once the bramble has ended: they would be lost.
+    /// Refuses users' changes once the bramble has dissolved, because they would be lost.
     fn checked(&mut self, action: Action) -> Result<(), Refusal> {
         match (self.actor, self.state.dissolved) {
             (Actor::User(_), Some(into)) => Err(Refusal::Dissolved(into)),

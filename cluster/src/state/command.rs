@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Action;
 
-/// One change of the state, as it goes into the log.
+/// One change to the state, as it is stored in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Command {
     /// When it was proposed, by the proposer's clock.
@@ -33,7 +33,7 @@ impl Versioned for Command {
 }
 
 impl Command {
-    /// A decision of the bramble itself at `at`.
+    /// Creates a command for a decision that the bramble made at `at`.
     pub fn by_bramble(at: Timestamp, action: impl Into<Action>) -> Self {
         Self {
             at,
@@ -42,7 +42,7 @@ impl Command {
         }
     }
 
-    /// A request of the user `name` at `at`.
+    /// Creates a command for a request that the user `name` made at `at`.
     pub fn by_user(name: &str, at: Timestamp, action: impl Into<Action>) -> Self {
         Self {
             at,
@@ -77,7 +77,7 @@ impl fmt::Display for Actor {
     }
 }
 
-/// Whether what a change is about must exist.
+/// Whether the target of a change must exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Expect {

@@ -105,10 +105,11 @@ impl Versioned for State {
     const NEWEST: u32 = 6;
     const EXACT: bool = true;
 
-    /// Earlier versions of this program refuse what they would overlook, and lose: 0.1 queued calls and the sleep setting, 0.3
-    /// also source code, what functions keep, the gateways' settings, namespaces, and what users may change in them, 0.4 also
-    /// orders to switch Pis off or drain them, updates, and backups to USB sticks, 0.5 also the portal's name, the time zone, the
-    /// projector's link, and HTTPS, 0.6 also shares, schedules without the cron topic, and the MQTT session.
+    /// Makes earlier versions refuse a state with data that they would ignore and then lose. For 0.1, that is queued
+    /// calls and the sleep setting. For 0.3 and earlier, it is source code, key-value data, gateway settings,
+    /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
+    /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
+    /// and earlier, it is shares, schedules without the cron topic, and the MQTT session.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -138,12 +139,12 @@ fn is_unused(queue: &Arc<Queue>) -> bool {
 }
 
 impl State {
-    /// Grows with every applied command: by one, and by more when a backup is restored, or the bramble recovered.
+    /// Increases by one with every applied command, and by more after a restore or a recovery.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Grows when the bramble is founded, recovered or restored; 0 before it is founded.
+    /// Increases when the bramble is founded, recovered or restored. It is 0 before the founding.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }

@@ -58,11 +58,11 @@ impl fmt::Display for Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
-    /// This bramble was founded before.
+    /// This bramble has already been founded.
     AlreadyFounded,
-    /// A function of this name exists.
+    /// A function with this name already exists.
     AlreadyExists(FunctionName),
-    /// No function of this name exists.
+    /// No function has this name.
     NoSuchFunction(FunctionName),
     /// Another node has this name.
     NameTaken(String),
@@ -72,11 +72,11 @@ pub enum Refusal {
     StillThere(String),
     /// No user has this name.
     NoSuchUser(String),
-    /// No image of this name was pushed.
+    /// No image with this name was pushed.
     NoSuchImage(String),
-    /// A secret of this name exists.
+    /// A secret with this name already exists.
     SecretExists(SecretName),
-    /// No secret of this name exists.
+    /// No secret has this name.
     NoSuchSecret(SecretName),
     /// The function runs an image and has no source code.
     NoSource(FunctionName),
@@ -89,23 +89,23 @@ pub enum Refusal {
         /// Its author.
         by: Actor,
     },
-    /// All functions' source code together would be longer than controllers keep.
+    /// The total size of all functions' source code would exceed what controllers store.
     NoRoomForSource,
-    /// A user of this name exists.
+    /// A user with this name already exists.
     UserExists(String),
     /// This user is the last admin.
     LastAdmin(String),
     /// This pupil would get rights that need a password.
     NeedsPassword(String),
-    /// A namespace of this name exists.
+    /// A namespace with this name already exists.
     NamespaceExists(String),
-    /// No namespace of this name exists.
+    /// No namespace has this name.
     NoSuchNamespace(String),
-    /// The namespace that every bramble has cannot be removed.
+    /// The default namespace cannot be removed.
     DefaultNamespace,
     /// The change would exceed a limit of the namespace.
     Quota(Message),
-    /// The function asks to reach more than its namespace allows.
+    /// The function requests more egress than its namespace allows.
     Egress {
         /// The requested egress.
         asked: Egress,
@@ -116,16 +116,16 @@ pub enum Refusal {
     LessonExists,
     /// No lesson has this code.
     NoSuchLesson,
-    /// A pupil of this name has joined the lesson.
+    /// A pupil with this name has already joined the lesson.
     AlreadyJoined(String),
-    /// There are as many of something as there can be.
+    /// The maximum number of some kind of object has been reached.
     TooMany {
         /// The kind of object, such as `users`. It identifies the limit between versions, so it is never reworded.
         what: String,
-        /// The most there can be.
+        /// The maximum number.
         most: u32,
     },
-    /// Secrets are sealed with another key than this one.
+    /// Secrets are sealed with a different key.
     AnotherKey,
     /// A user has modified this bramble, so it does not dissolve automatically.
     #[serde(rename = "has_work")]
@@ -134,7 +134,7 @@ pub enum Refusal {
     Dissolved(BrambleId),
     /// A precondition no longer holds, and the leader will plan again.
     Stale(Stale),
-    /// For a reason that only the leader's newer version knows.
+    /// A reason that only the leader's newer version recognises.
     #[serde(other)]
     Unknown,
 }

@@ -14,7 +14,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UpdateAction {
-    /// Bring another version of this program to all nodes, one after another.
+    /// Update all nodes to another version of Bramble, one at a time.
     ChangeUpdate {
         /// The change.
         change: UpdateChange,

@@ -36,11 +36,11 @@ use crate::{
     time::Moment,
 };
 
-/// How many nodes that have the file are named to one that needs it.
+/// The maximum number of nodes that are offered as sources for the update file.
 const MAX_HOLDERS: usize = 4;
 
-/// How long after the start of the node before a turn may wait for functions. If all replicas of one came together on the next node
-/// meanwhile, they are spread again after a quiet minute.
+/// How long a node's turn can wait for functions after the previous node has restarted. If all of a function's replicas
+/// have ended up on the next node, they are spread out again after a quiet minute.
 const SETTLE: Duration = Duration::from_secs(180);
 
 /// The replicated data about updates.
@@ -49,25 +49,25 @@ pub struct Updates {
     /// The latest update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest: Option<Update>,
-    /// The address that is asked for newer versions.
+    /// The URL that is checked for newer versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }
 
 impl State {
-    /// Updates of this program.
+    /// The data about updates of Bramble.
     pub fn updates(&self) -> &Updates {
         &self.updates
     }
 }
 
 impl Updates {
-    /// Whether there was never anything about updates.
+    /// Whether updates have never been used.
     pub(crate) fn is_unused(&self) -> bool {
         *self == Self::default()
     }
 
-    /// The latest update, unless it was stopped: nodes with an older version get this one.
+    /// Returns the latest update unless it was stopped. Nodes with an older version receive it.
     fn wanted(&self) -> Option<&Update> {
         self.latest.as_ref().filter(|update| update.stopped.is_none())
     }
@@ -76,13 +76,13 @@ impl Updates {
 /// One update of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// Its number: the revision at which it began.
+    /// Its number, which is the revision at which it started.
     pub number: u64,
     /// The version that nodes get.
     pub version: Version,
-    /// The node that was given the file.
+    /// The node that the file was uploaded to.
     pub source: NodeId,
-    /// The node whose turn it is, or was last.
+    /// The node that is updating, or was the last to do so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<NodeId>,
     /// The reason why the update stopped, as a sentence without a full stop.
@@ -93,37 +93,37 @@ pub struct Update {
     pub stopped_i18n: Option<MessageId>,
 }
 
-/// A change of what is replicated about updates.
+/// A change to the replicated data about updates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UpdateChange {
-    /// Bring a version to all nodes.
+    /// Start updating all nodes to a version.
     Start {
         /// The version.
         version: Version,
         /// The node that has the file.
         source: NodeId,
     },
-    /// Let a node have its turn.
+    /// Start updating one node.
     Turn {
         /// Number of the update.
         number: u64,
         /// The node.
         node: NodeId,
     },
-    /// Let no further node have its turn.
+    /// Stop updating further nodes.
     Stop {
         /// Number of the update.
         number: u64,
-        /// Why: a sentence without a full stop.
+        /// The reason, as a sentence without a full stop.
         reason: String,
         /// The message id of `reason`, for translation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason_i18n: Option<MessageId>,
     },
-    /// Set the address that is asked for newer versions.
+    /// Set the URL that is checked for newer versions.
     SetAddress {
-        /// The address; `None` forgets it.
+        /// The URL, or `None` to remove it.
         address: Option<String>,
     },
 }
@@ -145,11 +145,11 @@ impl UpdateChange {
 pub enum UpdateStep {
     /// Propose this change.
     Propose(UpdateChange),
-    /// Transfer leadership to this voter: the leader's own turn is next.
+    /// Transfer leadership to this voter, because the leader is next to update.
     HandOver(NodeId),
     /// Wait, for the reason in this sentence.
     Wait(Message),
-    /// Nothing: no update is under way, or all nodes that are up run its version.
+    /// Do nothing, because no update is in progress or all nodes that are up already run its version.
     Nothing,
 }
 
@@ -162,7 +162,7 @@ fn is_up(state: &State, id: NodeId) -> bool {
     state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
 }
 
-/// Whether a node is of a version before the first that updates itself.
+/// Whether a node runs a version that cannot update itself.
 fn is_too_old(node: &Node) -> bool {
     Release::of(&node.facts.version) < Release::V0_6
 }
@@ -186,7 +186,7 @@ fn progress(name: &str, report: &UpdateReport) -> Message {
     message!("updates.node-report", "{name} {report}", name, report)
 }
 
-/// The next step of the leader at `now`.
+/// Returns the leader's next step at `now`.
 pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment) -> UpdateStep {
     let Some(update) = state.updates().wanted() else {
         return UpdateStep::Nothing;
@@ -259,10 +259,10 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     UpdateStep::Propose(UpdateChange::Turn { number, node: id })
 }
 
-/// Whether it makes sense to bring `version` to all nodes.
+/// Checks whether all nodes can be updated to `version`.
 ///
 /// # Errors
-/// A sentence, if none of them would be newer afterwards, or one would be older.
+/// A message if no node would be upgraded, or one would be downgraded.
 pub fn check(state: &State, version: Version) -> Result<(), Message> {
     let nodes = state.nodes().values();
     let newest = nodes.max_by_key(|node| runs(node));
@@ -285,13 +285,13 @@ pub fn check(state: &State, version: Version) -> Result<(), Message> {
     }
 }
 
-/// Whether `version` is newer than what runs, and than what all nodes get anyway.
+/// Whether `version` is newer than both the running versions and any pending update.
 fn is_newer(state: &State, version: Version) -> bool {
     let wanted = state.updates().wanted();
     check(state, version).is_ok() && wanted.is_none_or(|update| update.version < version)
 }
 
-/// The newest version that a USB stick has for the bramble, and the node with the stick.
+/// Returns the newest update on any USB stick, and the node with that stick.
 pub fn on_stick(state: &State, reports: &Reports) -> Option<(Version, NodeId)> {
     let up = state.nodes().keys().filter(|id| is_up(state, **id));
     let found = up.filter_map(|id| Some((reports.update_on_stick(*id)?, *id)));
@@ -339,7 +339,7 @@ pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
     })
 }
 
-/// Versions of all nodes at `now`, how the latest update goes, and what a USB stick offers.
+/// Returns the versions of all nodes at `now`, the progress of the latest update, and any update on a USB stick.
 pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment) -> v1::Updates {
     let updates = state.updates();
     let next = step(state, reports, members, now);
@@ -371,7 +371,7 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
     }
 }
 
-/// How `update` goes, if `next` is next.
+/// Describes the progress of `update`, given its `next` step.
 fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> {
     let older = state
         .nodes()

@@ -11,7 +11,7 @@ fn version(text: &str) -> Version {
     text.parse().unwrap()
 }
 
-/// Pis of version 0.6.0, of which the first ones are controllers with a vote; the first one leads.
+/// Creates `nodes` Pis with version 0.6.0. The first `voters` of them are voting controllers, and Pi 1 is the leader.
 fn world(nodes: u128, voters: u128) -> (World, Membership) {
     let mut world = bramble();
     for number in 1..=nodes {
@@ -40,7 +40,7 @@ fn start(text: &str) -> Action {
     Action::Update(UpdateAction::ChangeUpdate { change })
 }
 
-/// Pi `number` runs another version from now on.
+/// Changes the version that Pi `number` runs.
 fn runs_now(world: World, number: u128, version: &str) -> World {
     let mut facts = world.state.node(pi(number)).unwrap().facts.clone();
     version.clone_into(&mut facts.version);
@@ -54,13 +54,13 @@ fn next(world: &World, members: &Membership) -> UpdateStep {
     next_at(world, members, 0)
 }
 
-/// The next step of a leader that began so many milliseconds ago.
+/// Returns the next step of a leader that was elected `ms` milliseconds ago.
 fn next_at(world: &World, members: &Membership, ms: u64) -> UpdateStep {
     let memory = LeaderMemory::new(&world.state, moment(0));
     step(&world.state, &memory.reports, members, moment(ms))
 }
 
-/// The next step after Pi `number` has reported this on the update.
+/// Returns the next step after Pi `number` has sent this update report.
 fn after(world: &World, members: &Membership, number: u128, words: &str, failed: bool) -> UpdateStep {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut request = report(&world.state, number);
@@ -200,7 +200,7 @@ fn what_is_older_than_what_runs_or_the_same_is_refused() {
     let world = runs_now(world, 1, "0.7.0");
     let check = |text| check(&world.state, version(text));
     assert!(check("0.6.9").unwrap_err().contains("choose a newer file"));
-    // One node has yet to get it.
+    // One node has not been updated yet.
     assert_eq!(check("0.7.0"), Ok(()));
     assert_eq!(check("0.8.0"), Ok(()));
     let world = runs_now(world, 2, "0.7.0");
@@ -220,7 +220,7 @@ fn the_next_node_waits_until_functions_are_ready_again_on_the_one_before_but_not
         panic!("nobody is waited for at first");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
-    // It was silent for long enough that its replica has to prove itself again.
+    // It was silent for so long that its replica must become ready again.
     let world = runs_now(world.down(2).up(2), 2, "0.7.0");
     let UpdateStep::Wait(words) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));

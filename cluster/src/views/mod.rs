@@ -30,7 +30,7 @@ pub use about::about;
 pub use source::{source, source_changes, source_version};
 pub use summary::function_summaries;
 
-/// Maximum number of events in a function's answer.
+/// The maximum number of events in the response about a function.
 const EVENTS_SHOWN: usize = 50;
 
 /// All functions of `namespace`, by name.
@@ -134,7 +134,7 @@ fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> M
     }
 }
 
-/// Replicas of the current version that are placed.
+/// Returns the number of placed replicas of the current version.
 fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
     let up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let placed = state.replicas_of(name).filter(|(_, replica)| {
@@ -143,7 +143,7 @@ fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
     count(placed.count())
 }
 
-/// Why one more replica cannot be placed, if one is missing: the reasons of every node.
+/// If a replica is missing and cannot be placed, returns each node's reason.
 fn unplaceable(
     state: &State,
     memory: &LeaderMemory,
@@ -156,7 +156,7 @@ fn unplaceable(
     let draft = Draft::from_reports(state, &memory.reports);
     let mut refusals = draft.refusals(PlacementRequest::of(function));
     if refusals.len() < state.nodes().len() {
-        // Some node has room: the next plan places it there.
+        // A node has room, so the next plan will place it there.
         refusals.clear();
     }
     refusals
@@ -183,7 +183,8 @@ fn refusals(
         .collect()
 }
 
-/// How long a replica has to have failed until invocations wait for it no longer: many that die once soon serve again.
+/// How long a replica must have been failing before calls stop waiting for it. Many replicas recover quickly from a
+/// single crash.
 const LASTING_FAILURE: Duration = Duration::from_secs(15);
 
 /// How long an update may take to stop replicas that are in its way.

@@ -25,7 +25,7 @@ pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> 
     })
 }
 
-/// One version of the source code of the function `name`, while it is kept.
+/// Returns one version of the source code of the function `name`, if it is still stored.
 pub fn source_version(state: &State, name: &FunctionName, version: u64) -> Option<v1::SavedSource> {
     let found = find(state, name, version)?;
     Some(v1::SavedSource {

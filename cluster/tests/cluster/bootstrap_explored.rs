@@ -1,5 +1,5 @@
-//! Explores founding exhaustively for few nodes: every order in which cards boot, announcements are heard and cables
-//! fail, up to a number of steps. A step is one second, with timings shortened accordingly.
+//! Explores founding exhaustively for a small number of nodes: every order in which nodes boot, announcements are heard
+//! and cables fail, up to a number of steps. A step is one second, with timings shortened accordingly.
 //!
 //! From every reachable state, the network is then left undisturbed, and exactly one bramble has to remain.
 
@@ -47,7 +47,7 @@ struct Scene {
     timings: BootstrapTimings,
     /// Steps in which events may happen.
     steps: u64,
-    /// The step at which all remaining cards boot.
+    /// The step at which all remaining nodes boot.
     all_booted_by: u64,
     /// Number of steps for which an announcement may stay unheard, by each listener separately.
     unheard: u64,
@@ -67,7 +67,7 @@ enum Life {
 struct World {
     at: u64,
     lives: Vec<Life>,
-    /// The last announcement that each node heard from each other, and for how long there has been one to hear.
+    /// The last announcement that each node heard from every other, and how long a newer one has been pending.
     heard: Vec<Vec<(Option<Standing>, u64)>>,
     /// Until when each node is cut off.
     cut_until: Vec<u64>,
@@ -79,7 +79,7 @@ struct World {
     dissolved: BTreeSet<BrambleId>,
 }
 
-/// Answers to "does this happen?", every combination once.
+/// Enumerates every combination of yes-or-no choices once.
 #[derive(Default)]
 struct Choices {
     made: Vec<bool>,
@@ -95,7 +95,7 @@ impl Choices {
         self.made[self.next - 1]
     }
 
-    /// Turns to the next combination; `false` after the last.
+    /// Advances to the next combination. Returns `false` after the last one.
     fn advance(&mut self) -> bool {
         self.made.truncate(self.next);
         self.next = 0;
@@ -172,7 +172,7 @@ impl World {
     fn boot(&mut self, node: usize, scene: &Scene) {
         let mut candidate = Bootstrap::new(id(node), scene.key, scene.timings);
         candidate.link(true, self.now());
-        // A program that starts has heard nothing, and the others have to hear it anew.
+        // A new process has heard nothing, and the others must discover it again.
         self.heard[node].fill((None, 0));
         self.lives[node] = Life::Candidate(Box::new(candidate));
     }
@@ -500,7 +500,7 @@ fn cables_that_fail_for_long_may_found_two_brambles_and_one_remains() {
     );
 }
 
-/// The explorer finds mistakes: here, a founder that does not wait for the others' votes.
+/// Checks that the explorer finds bugs, such as a founder that does not wait for the others' votes.
 #[test]
 fn an_impatient_founder_is_found_out() {
     let scene = Scene {

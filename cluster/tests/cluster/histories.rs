@@ -52,7 +52,7 @@ enum Event {
         node: u8,
         cordoned: bool,
     },
-    /// Drains a node, or has its machine go off.
+    /// Drains a node or shuts it down.
     Empty {
         node: u8,
         off: bool,
@@ -65,7 +65,7 @@ enum Event {
         mib: u32,
         min: Option<u32>,
     },
-    /// Deploys a function with source code, or only changes that.
+    /// Deploys a function with source code, or changes only its code.
     Write {
         function: u8,
         mib: Option<u32>,
@@ -78,16 +78,16 @@ enum Event {
     RemoveFunction {
         function: u8,
     },
-    /// Changes what functions may take and reach, in one of the two namespaces.
+    /// Changes the quota and egress of one of the two namespaces.
     Limit {
         function: u8,
         replicas: Option<u32>,
         mib: Option<u32>,
         egress: &'static str,
-        /// As earlier versions do it.
+        /// Whether to apply it immediately, as earlier versions do.
         at_once: bool,
     },
-    /// Pauses the lesson that the last function belongs to, or goes on with it.
+    /// Pauses or resumes the lesson that the last function belongs to.
     Pause {
         paused: bool,
     },
@@ -159,7 +159,7 @@ fn facts(node: u8, mib: u32) -> Box<NodeFacts> {
     })
 }
 
-/// The last one belongs to a pupil.
+/// The last function belongs to a pupil.
 fn namespace(function: u8) -> &'static str {
     if function == 3 { "zoe" } else { "openfaas-fn" }
 }
@@ -200,8 +200,8 @@ fn write(function: u8, mib: Option<u32>, text: u8) -> Action {
     })
 }
 
-/// The state that a plan was based on, compared with the state when the plan arrives, by other means than those of
-/// `apply`.
+/// A plan and the state that it was based on. That is compared with the state when the plan arrives, independently of
+/// the checks in `apply`.
 struct Planned {
     action: Action,
     state: State,
@@ -485,7 +485,7 @@ impl History {
         }
     }
 
-    /// Functions take more than their quota only where somebody lowered it, and then no more than before.
+    /// Checks that functions exceed their quota only if it was lowered, and then use no more than before.
     fn check_quotas(&self, before: &State) {
         for (name, namespace) in self.state.namespaces() {
             let (quota, was, is) = (namespace.quota, before.used(&name), self.state.used(&name));

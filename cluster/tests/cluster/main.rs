@@ -1,4 +1,4 @@
-//! Tests that only compute: what is stored, and whatever may happen to a bramble.
+//! Tests without I/O: stored formats, and simulated histories of a bramble.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,5 +1,5 @@
-//! Checks what a controller does with commands and states that a newer version wrote: it ignores a field that it does not
-//! know, and reads nothing else differently: either it understands the whole, or it asks for an update.
+//! Checks how a controller handles commands and states written by a newer version. It ignores unknown fields, and never
+//! misreads anything else: it either understands the whole value or asks for an update.
 
 use std::{fs, path::Path};
 
@@ -14,7 +14,7 @@ use crate::{
 
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
-/// Values of which a newer version may know more.
+/// Enum values to which a newer version may add variants.
 const OPEN: [(&str, &str); 12] = [
     ("command-admit-node", "/action/admit_node/facts/engine"),
     ("command-found", "/action"),
@@ -49,7 +49,7 @@ fn every_command_and_state_of_a_released_version_is_read_as_it_was_written() {
     }
 }
 
-/// Whether `way` leads to an object with fields: the message itself, a state, a command, or what belongs to its action.
+/// Whether `way` leads to an object with fields: the message itself, a state, a command, or the body of its action.
 fn has_fields(message: &Value, way: &str) -> bool {
     let is_object = message["body"].as_object().is_some_and(|body| body.len() > 1);
     let of_action = way

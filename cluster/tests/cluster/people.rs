@@ -1,5 +1,5 @@
-//! Random histories of users, namespaces and lessons: whatever admins and pupils do, somebody can administer the bramble, and
-//! nothing belongs to somebody or something that is gone.
+//! Random histories of users, namespaces and lessons. Whatever admins and pupils do, the bramble always has an admin,
+//! and nothing refers to anything that was removed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -114,7 +114,7 @@ fn admins(state: &State) -> usize {
         .count()
 }
 
-/// Nothing refers to a user, a namespace or a lesson that is not there.
+/// Checks that nothing refers to a user, namespace or lesson that does not exist.
 fn check(state: &State) {
     let namespaces: BTreeSet<String> = state.namespaces().into_keys().collect();
     let sessions = state.sessions().values().map(|session| &session.user);

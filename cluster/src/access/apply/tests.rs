@@ -60,7 +60,7 @@ fn world() -> World {
     })
 }
 
-/// The users who are signed in, in one way or the other.
+/// Returns the users who have a session, and those who have a token.
 fn signed_in(world: &World) -> (Vec<&str>, Vec<&str>) {
     let sessions = world.state.sessions().values();
     let tokens = world.state.tokens().values();

@@ -29,7 +29,7 @@ impl Change<'_> {
             .ok_or_else(|| Refusal::NoSuchNamespace(name.to_owned()))
     }
 
-    /// Refuses a function that asks to reach more than its namespace allows, or is in none.
+    /// Refuses a function that requests more egress than its namespace allows, or whose namespace does not exist.
     pub(crate) fn check_egress(&self, spec: &FunctionSpec) -> Result<(), Refusal> {
         let name = spec.name.namespace();
         self.check_namespace(name)?;
@@ -40,7 +40,7 @@ impl Change<'_> {
         }
     }
 
-    /// Replicas that reach something else from now on start again at once: their nodes get new orders.
+    /// Replicas whose egress changes restart immediately, because their nodes get new orders.
     pub(crate) fn put_namespace(
         &mut self,
         name: String,
@@ -53,8 +53,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Replicas that would reach something else belong to an older version from now on, which reaches what it did: the plan
-    /// replaces them one by one.
+    /// Replicas whose egress would change become an older version that retains the previous egress. The planner then
+    /// replaces them one at a time.
     pub(crate) fn change_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
         for (replica, (_, reached)) in self.save_namespace(name, namespace, Expect::Present)? {
             let Some(replica) = self.state.replica(replica) else {
@@ -75,7 +75,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns the replicas that were to reach something else before, with that.
+    /// Returns the replicas whose egress has changed, each with its previous egress.
     fn save_namespace(
         &mut self,
         name: String,
@@ -178,7 +178,7 @@ impl Change<'_> {
         self.state.namespaces.remove(name);
     }
 
-    /// Removes the pupil who owns a namespace. Whom an admin has given a password stays a user.
+    /// Removes the pupil who owns a namespace, unless an admin has given them a password.
     pub(crate) fn delete_pupil(&mut self, namespace: &str) {
         if self.state.users.get(namespace).is_some_and(User::is_pupil) {
             self.delete_user(namespace);

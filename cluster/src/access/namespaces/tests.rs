@@ -101,7 +101,7 @@ fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
     );
 }
 
-/// A namespace changes what its functions reach.
+/// Returns an action that changes the egress of the namespace `shop`.
 fn change(egress: &str) -> Action {
     Action::Access(AccessAction::ChangeNamespace {
         name: "shop".to_owned(),
@@ -118,7 +118,7 @@ fn replicas_that_are_to_reach_something_else_are_replaced_one_by_one() {
         .scaled("env.shop", 3)
         .settled()
         .does(change("internet"));
-    // How many of those that serve still reach everything.
+    // Counts the serving replicas whose egress is still unrestricted.
     let open = |world: &World| {
         let orders = (1..=3).flat_map(|number| desired(&world.state, pi(number)));
         let ready = orders.filter(|(id, _)| world.state.is_serving(world.state.replica(*id).unwrap()));

@@ -133,7 +133,7 @@ fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namesp
     assert_eq!(allowed(&world, &secret("key")), "ada dora omar");
     for name in ["payload-secret", "mqtt-broker", "mqtt-broker-ca"] {
         assert_eq!(allowed(&world, &secret(name)), "ada dora", "{name}");
-        // Its program could tell the value.
+        // A function could reveal the secret's value.
         let reads = |namespace: &str| deploy(&format!(r#"env.{namespace},"secrets":["{name}"]"#));
         assert_eq!(allowed(&world, &reads("openfaas-fn")), "ada dora", "{name}");
         assert_eq!(
@@ -189,7 +189,7 @@ fn everybody_ends_their_own_sessions_and_tokens_and_admins_those_of_all() {
 
 const CODE: &str = "silver-otter";
 
-/// The same with a lesson that zoe has joined.
+/// Like [`world`], with a lesson that zoe has joined.
 fn lesson() -> World {
     let lesson = Lesson {
         title: "Class 4b".to_owned(),

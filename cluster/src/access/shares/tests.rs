@@ -51,7 +51,7 @@ impl World {
         )
     }
 
-    /// Does what the leader does with a user's change.
+    /// Processes a user's change as the leader would.
     fn request(&mut self, action: Action) -> Result<(), Exhausted> {
         let Admission { action, .. } = admit(&self.state, &[], action)?;
         self.apply(action).into_result().unwrap();

@@ -79,12 +79,12 @@ impl<'a> Usage<'a> {
         used.copied().unwrap_or_default()
     }
 
-    /// Counts `amount` more for `namespace`, whether or not it fits.
+    /// Adds `amount` to the usage of `namespace`, whether or not it fits.
     pub fn add(&mut self, namespace: &str, amount: u64) {
         *self.used.entry(self.state.account(namespace)).or_default() += amount;
     }
 
-    /// Counts `amount` less for `namespace`.
+    /// Subtracts `amount` from the usage of `namespace`.
     pub fn release(&mut self, namespace: &str, amount: u64) {
         let used = self.used.entry(self.state.account(namespace)).or_default();
         *used = used.saturating_sub(amount);
@@ -107,7 +107,7 @@ impl<'a> Usage<'a> {
     /// Checks whether `namespace` may use `amount` more.
     ///
     /// # Errors
-    /// [`Exhausted`] with the limit that is in the way.
+    /// [`Exhausted`] with the limit that would be exceeded.
     pub fn check(&self, namespace: &str, amount: u64) -> Result<(), Exhausted> {
         if amount == 0 || amount <= self.room(namespace) {
             return Ok(());

@@ -353,7 +353,7 @@ fn later_actions() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// Nodes that are admitted before they report, and a card that is flashed anew.
+/// Nodes that are admitted before they report, and a reflashed card.
 fn newest_actions() -> Vec<(&'static str, Action)> {
     let newcomer = NodeId::from_number(3);
     let admit = Action::Node(NodeAction::AdmitNode {
@@ -397,7 +397,7 @@ fn with_devices() -> [Action; 3] {
     [found, admit, allow]
 }
 
-/// A bramble that a user has modified and given up.
+/// A bramble that a user has modified and then dissolved.
 fn ended() -> (State, Action) {
     let into = BrambleId::from_number(0x1122_3344);
     let dissolve = Action::Node(NodeAction::Dissolve { into, give_up: true });
@@ -411,7 +411,7 @@ fn ended() -> (State, Action) {
     (state, dissolve)
 }
 
-/// Calls that run later.
+/// Queued calls.
 fn queueing() -> Vec<(&'static str, Action)> {
     let call = |id: &str| QueuedCall::new(id.to_owned(), name());
     let queue = Action::Queue(QueueAction::QueueCalls {
@@ -433,7 +433,7 @@ fn queueing() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// A function that keeps something.
+/// A function that uses the key-value store.
 fn keeping() -> Vec<(&'static str, Action)> {
     let value = |text: &str| Some(Value::from(text.as_bytes()));
     let values = [("colour", value("red")), ("old", None), ("visits", value("17"))];
@@ -535,7 +535,7 @@ fn take_card_password() -> Action {
     })
 }
 
-/// A node that is emptied.
+/// A node that is drained and shut down.
 fn emptying() -> [(&'static str, Action); 2] {
     let power = Action::Node(NodeAction::Power {
         action: PowerAction::Shutdown,

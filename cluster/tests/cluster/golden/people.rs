@@ -119,7 +119,7 @@ fn going() -> Vec<(&'static str, Action)> {
         colour: 3,
     };
     vec![
-        // As they join in the portal, which is the same but for the session.
+        // This is how pupils join in the portal. It differs only in the session.
         (
             "join-lesson-session",
             Action::Lesson(LessonAction::JoinLesson {

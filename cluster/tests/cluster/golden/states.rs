@@ -1,4 +1,4 @@
-//! The state, as each capability leaves it.
+//! The state after each feature has been used.
 
 use api::{NodeId, Revision, Timestamp, versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};

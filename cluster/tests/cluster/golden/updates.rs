@@ -1,4 +1,4 @@
-//! Updates of this program.
+//! Updates of Bramble.
 
 use api::Timestamp;
 use cluster::{Command, Outcome, State, UpdateAction, updates::UpdateChange};
@@ -38,7 +38,7 @@ fn updates_are_written_as_they_always_were() {
             &Command::by_user("ada", AT, action.clone()),
         );
         let outcome = state.apply(Command::by_bramble(AT, action));
-        // There is no node whose turn it could be.
+        // The node for the turn does not exist.
         assert_eq!(
             matches!(outcome, Outcome::Applied(_)),
             kind != "turn",
