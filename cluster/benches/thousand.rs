@@ -105,7 +105,7 @@ impl Leader {
                 .count()
                 == FUNCTIONS * REPLICAS_EACH
         });
-        let seconds = seconds.expect("all replicas come back");
+        let seconds = seconds.expect("all replicas are serving again");
         println!(
             "{what:<24} {seconds:>3} rounds of reports, {:.2} s of computing",
             self.busy.as_secs_f64()

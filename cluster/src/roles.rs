@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_looks_and_a_deployer_deploys() {
+    fn a_viewer_can_view_and_a_deployer_can_deploy() {
         assert!(
             Role::Viewer.may(Permission::ViewFunctions) && !Role::Viewer.may(Permission::ChangeFunctions)
         );

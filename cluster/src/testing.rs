@@ -304,7 +304,7 @@ impl World {
                 assert!(matches!(outcome, Outcome::Applied(_)), "{action}: {outcome}");
             }
         }
-        panic!("the plan does not come to an end: {:?}", self.plan().actions);
+        panic!("planning does not terminate: {:?}", self.plan().actions);
     }
 
     /// Plans and applies once, for `function` alone.

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn who_uses_it_stays_signed_in_and_who_is_away_for_long_does_not() {
+    fn active_sessions_stay_valid_and_idle_ones_expire() {
         let world = open(world(), "away");
         let mut uses = Uses::new(hour(0));
         for now in 0..24 {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_knows_who_is_signed_in_and_reckons_from_when_it_began() {
+    fn a_new_leader_keeps_sessions_and_measures_idle_time_from_its_election() {
         let world = world();
         let mut uses = Uses::new(hour(100));
         assert_eq!(uses.make_room(&world.state, hour(107)), BTreeSet::new());
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_began_long_after_the_leader_is_not_idle() {
+    fn a_session_opened_long_after_the_election_is_not_idle() {
         let world = world();
         let mut uses = Uses::new(hour(0));
         uses.opened(id("token"), hour(50));
@@ -203,12 +203,12 @@ mod tests {
         assert_eq!(uses.user(&world.state, id("token"), hour(3)), Some("admin"));
         assert_eq!(uses.user(&world.state, id("1"), hour(2)), Some("admin"));
         let ended = uses.make_room(&world.state, hour(3));
-        assert_eq!(ended.len(), 1, "the longest unused one makes room");
+        assert_eq!(ended.len(), 1, "the least recently used session is evicted");
         assert!(!ended.contains(&id("token")) && !ended.contains(&id("1")));
     }
 
     #[test]
-    fn who_opens_sessions_without_end_signs_nobody_else_out() {
+    fn a_user_who_opens_many_sessions_does_not_sign_others_out() {
         let mut world = world().user("zoe", Role::Viewer, None);
         let mut uses = Uses::new(hour(0));
         for number in 1..MAX_SESSIONS {

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_counts_until_its_end() {
+    fn a_token_is_valid_until_it_expires() {
         let token = token(Some(30));
         assert_eq!(check(&token, at("2026-12-31T11:59:59Z")), Ok(()));
         assert_eq!(check(&token, at("2026-12-31T12:00:00Z")), Err(Unusable::Ended));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_not_set_opens_nothing() {
+    fn expiring_tokens_are_rejected_while_the_clock_is_not_set() {
         let long_ago = at("1970-01-01T00:01:00Z");
         assert_eq!(check(&token(Some(30)), long_ago), Err(Unusable::NoTime));
         assert_eq!(check(&token(None), long_ago), Ok(()));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_leader_may_have_a_clock_that_is_a_little_late() {
+    fn a_token_is_valid_on_a_leader_whose_clock_is_slightly_behind() {
         assert_eq!(check(&token(Some(30)), at("2026-12-01T11:00:00Z")), Ok(()));
     }
 }

@@ -116,7 +116,7 @@ fn restore(state: &State) -> Action {
 }
 
 #[test]
-fn a_fresh_bramble_has_everything_afterwards_and_its_own_admin() {
+fn a_restore_adds_everything_and_keeps_the_existing_admin() {
     let (full, fresh) = (full().state, bramble().current_node(1).does(admin("new hash")));
     assert!(is_fresh(&fresh.state) && !is_fresh(&full));
     let would = changes(&fresh.state, items(&full).iter());
@@ -157,7 +157,7 @@ fn versions_of_source_code_stay_in_order() {
 }
 
 #[test]
-fn what_is_there_stays_as_it_is_also_the_second_time() {
+fn a_restore_leaves_existing_items_unchanged_and_is_idempotent() {
     let full = full().state;
     let own = bramble().deployed(r#"dice,"image":"team/dice:1""#);
     let once = own.does(restore(&full));
@@ -166,14 +166,14 @@ fn what_is_there_stays_as_it_is_also_the_second_time() {
     assert_eq!(
         once.state.keys(&name("dice")),
         None,
-        "it belongs to the other one"
+        "the keys belong to the function in the backup"
     );
     let before = items(&once.state);
     assert_eq!(items(&once.does(restore(&full)).state), before);
 }
 
 #[test]
-fn queued_calls_come_back_with_their_functions_also_after_a_restore_that_was_cut_off() {
+fn queued_calls_are_restored_with_their_functions_even_after_an_interruption() {
     let full = full().state;
     let (revision, all) = (full.revision(), items(&full));
     let due = |world: &World| with_calls(&world.state, revision, all.iter());
@@ -189,7 +189,7 @@ fn queued_calls_come_back_with_their_functions_also_after_a_restore_that_was_cut
 }
 
 #[test]
-fn what_does_not_fit_is_refused_as_a_whole() {
+fn a_restore_that_does_not_fit_is_refused_entirely() {
     let user = |number: usize| Item::User {
         name: format!("user-{number}"),
         user: User {
@@ -212,7 +212,7 @@ fn what_does_not_fit_is_refused_as_a_whole() {
 }
 
 #[test]
-fn the_code_of_a_restored_lesson_opens_nobody_elses_namespace() {
+fn a_restored_lesson_gives_no_access_to_an_existing_namespace() {
     let own = bramble().namespace("zoe", Namespace::default());
     let restored = own.does(restore(&full().state));
     assert!(restored.state.namespace("zoe").unwrap().pupil.is_none());
@@ -220,7 +220,7 @@ fn the_code_of_a_restored_lesson_opens_nobody_elses_namespace() {
 }
 
 #[test]
-fn images_that_came_by_hand_are_named() {
+fn a_backup_lists_manually_pushed_images() {
     let found = |source: ImageSource| ImageFacts {
         source,
         problem: None,
@@ -238,7 +238,7 @@ fn images_that_came_by_hand_are_named() {
 }
 
 #[test]
-fn a_saved_backup_is_remembered_and_is_no_change() {
+fn saving_a_backup_is_recorded_without_changing_the_backed_up_items() {
     let full = full();
     let before = items(&full.state);
     let node = *full.state.nodes().keys().next().unwrap();

@@ -51,7 +51,7 @@ fn kept(world: &World, function: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn each_function_has_keys_of_its_own_until_it_is_removed() {
+fn each_function_has_its_own_keys_until_it_is_removed() {
     let mut world = world();
     let answers = make(
         &mut world,
@@ -66,7 +66,7 @@ fn each_function_has_keys_of_its_own_until_it_is_removed() {
 }
 
 #[test]
-fn a_condition_sees_what_was_written_a_moment_before() {
+fn a_condition_sees_earlier_writes_in_the_same_batch() {
     let mut world = world();
     let new = || Write {
         condition: Some(Condition::Absent),
@@ -87,7 +87,7 @@ fn a_condition_sees_what_was_written_a_moment_before() {
 }
 
 #[test]
-fn nothing_is_added_to_what_is_no_number_or_would_not_fit() {
+fn adding_to_a_non_integer_or_overflowing_is_refused() {
     let mut world = world();
     let writes = [
         put("a", "x", "seven"),
@@ -109,7 +109,7 @@ fn nothing_is_added_to_what_is_no_number_or_would_not_fit() {
 }
 
 #[test]
-fn what_changes_nothing_is_not_written() {
+fn unchanged_values_are_not_written() {
     let mut world = world();
     make(&mut world, &[put("a", "x", "1")]);
     let same = [
@@ -122,7 +122,7 @@ fn what_changes_nothing_is_not_written() {
 }
 
 #[test]
-fn a_plan_is_refused_once_somebody_else_has_written() {
+fn a_plan_is_refused_after_a_concurrent_write() {
     let mut world = world();
     let planned = |world: &World| {
         let writes = [add("a", "x", 1), add("b", "x", 1)];
@@ -143,7 +143,7 @@ fn a_plan_is_refused_once_somebody_else_has_written() {
 }
 
 #[test]
-fn who_writes_too_much_waits_and_nobody_else_does() {
+fn only_the_function_that_writes_too_much_is_rate_limited() {
     let mut allowances = Allowances::default();
     let state = world().build();
     let large = "x".repeat(MAX_VALUE);
@@ -156,7 +156,7 @@ fn who_writes_too_much_waits_and_nobody_else_does() {
     let at_once = (0..100).take_while(|_| write_at(0, "a").is_ok()).count();
     assert_eq!(at_once, 64, "4 MB");
     let Err(Refused::TooOften(wait)) = write_at(0, "a") else {
-        panic!("it may write on")
+        panic!("the write was not rate limited")
     };
     assert!(wait < Duration::from_secs(17), "{wait:?}");
     assert_eq!(write_at(0, "b"), Ok(None));
@@ -165,7 +165,7 @@ fn who_writes_too_much_waits_and_nobody_else_does() {
 }
 
 #[test]
-fn a_counter_may_be_written_all_day() {
+fn a_counter_can_be_updated_all_day() {
     let mut allowances = Allowances::default();
     let mut world = world();
     for ms in (0..3_600_000).step_by(200) {
@@ -194,7 +194,7 @@ fn writes() -> impl Strategy<Value = Vec<Write>> {
 
 proptest! {
     #[test]
-    fn no_function_ever_keeps_more_than_it_may(writes in writes(), together in 1..50_usize) {
+    fn no_function_ever_exceeds_its_storage_limit(writes in writes(), together in 1..50_usize) {
         let mut world = world();
         for writes in writes.chunks(together) {
             make(&mut world, writes);
@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn writes_that_are_gathered_have_the_same_answers_and_effects_as_one_by_one(writes in writes()) {
+    fn batched_writes_have_the_same_results_as_individual_writes(writes in writes()) {
         let (mut gathered, mut single) = (world(), world());
         let answers = make(&mut gathered, &writes);
         let one_by_one: Vec<_> = writes.iter().flat_map(|write| make(&mut single, std::slice::from_ref(write))).collect();

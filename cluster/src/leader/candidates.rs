@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_starts_is_not_gone_and_one_that_was_not_heard_yet_becomes_no_controller() {
+    fn a_starting_node_is_not_absent_and_an_unreported_node_is_not_eligible() {
         // Returns the second node's silence, `seconds` after a leader with uptime `up_for` was elected.
         let silent_for = |world: &World, up_for: u64, seconds: u64| {
             let mut memory = LeaderMemory::new(&world.state, moment(0));
@@ -164,7 +164,7 @@ mod tests {
             candidates[1].silent_for.as_secs()
         };
         let world = bramble().nodes(2);
-        assert_eq!(silent_for(&world, 90_000, 20), 20, "its plug was pulled");
+        assert_eq!(silent_for(&world, 90_000, 20), 20, "it was unplugged");
         assert_eq!(silent_for(&world, 30, 20), 0, "both were switched on");
         assert_eq!(silent_for(&world, 30, 70), 70);
 
@@ -176,12 +176,16 @@ mod tests {
         let number = world.state.updates().latest.as_ref().unwrap().number;
         let node = pi(2);
         let world = world.does(update(UpdateChange::Turn { number, node }));
-        assert_eq!(silent_for(&world, 90_000, 20), 0, "another version starts");
+        assert_eq!(
+            silent_for(&world, 90_000, 20),
+            0,
+            "it is restarting for an update"
+        );
         assert_eq!(silent_for(&world, 90_000, 70), 70);
     }
 
     #[test]
-    fn a_node_is_wired_where_a_cable_is_in_and_nobody_knows_where_it_tells_of_none() {
+    fn a_node_is_wired_if_a_cable_is_connected_and_unknown_if_it_reports_no_links() {
         let with = |links: &[Link]| {
             wired(&Sensors {
                 links: links.to_vec(),
@@ -200,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_throttled_for_a_moment_counts_as_such_for_ten_minutes() {
+    fn a_briefly_throttled_node_is_treated_as_throttled_for_ten_minutes() {
         let throttled = Sensors {
             throttled: Some(true),
             ..Sensors::default()
@@ -224,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_speed_of_a_card_is_what_was_measured() {
+    fn a_candidate_has_the_measured_latency_of_its_card() {
         let world = bramble().nodes(1);
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         let mut request = report(&world.state, 1);

@@ -114,22 +114,30 @@ mod tests {
     }
 
     #[test]
-    fn a_node_goes_off_when_others_have_taken_over_its_replicas() {
+    fn a_node_powers_off_once_others_have_taken_over_its_replicas() {
         let mut departures = Departures::default();
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = world.ordered_off(&[2]);
-        assert_eq!(turn(&world, &mut departures, 0), [], "another one is to start");
+        assert_eq!(turn(&world, &mut departures, 0), [], "a replacement is planned");
         let world = world.planned();
-        assert_eq!(turn(&world, &mut departures, 1), [], "it starts");
+        assert_eq!(
+            turn(&world, &mut departures, 1),
+            [],
+            "the replacement is starting"
+        );
         let world = world.reported(Phase::Ready).planned();
-        assert_eq!(turn(&world, &mut departures, 2), [], "the old one ends its calls");
+        assert_eq!(
+            turn(&world, &mut departures, 2),
+            [],
+            "the old replica is draining"
+        );
         let world = world.reported(Phase::Ready);
         assert_eq!(turn(&world, &mut departures, 3), [pi(2)]);
         assert_eq!(world.spread("env"), [(1, 2)]);
     }
 
     #[test]
-    fn a_replica_that_fits_nowhere_keeps_no_node_on() {
+    fn a_replica_that_fits_nowhere_else_does_not_delay_a_shutdown() {
         let large = r#"env,"requests":{"memory":"64Mi"}"#;
         let world = bramble().node(1, 10).node(2, 500).deployed(large).settled();
         let world = world.ordered_off(&[2]);
@@ -137,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn if_all_go_off_nothing_moves_and_the_controller_comes_last() {
+    fn if_all_nodes_power_off_nothing_moves_and_the_controller_goes_last() {
         let mut departures = Departures::default();
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let world = world.ordered_off(&[1, 2, 3]);
@@ -145,12 +153,12 @@ mod tests {
         assert_eq!(turn(&world, &mut departures, 0), [pi(2), pi(3)]);
         let world = world.down(2).down(3);
         assert_eq!(world.plan().actions, []);
-        assert_eq!(turn(&world, &mut departures, 4), [], "they may still be there");
+        assert_eq!(turn(&world, &mut departures, 4), [], "the others may still be on");
         assert_eq!(turn(&world, &mut departures, 5), [pi(1)]);
     }
 
     #[test]
-    fn a_controller_goes_off_when_it_is_none_any_more_and_after_five_minutes_in_any_case() {
+    fn a_controller_powers_off_once_it_is_demoted_or_after_five_minutes() {
         let mut departures = Departures::default();
         let world = bramble().nodes(2).ordered_off(&[1]);
         assert_eq!(turn(&world, &mut departures, 0), []);

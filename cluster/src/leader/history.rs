@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn while_nobody_listened_there_is_a_gap_and_no_zero() {
+    fn time_without_this_leader_leaves_a_gap_instead_of_zeros() {
         let (world, mut memory) = deployed();
         pass(&world, &mut memory, 0..11);
         // Another node was the leader twice: first for a long time, then briefly.

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_stream_has_its_rate_and_silence_has_none() {
+    fn a_steady_stream_has_a_constant_rate_and_silence_has_zero() {
         let mut rates = Rates::default();
         assert!(rates.rate(&env()) == 0.0);
         for second in 0..20 {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_invocations_are_load_as_well() {
+    fn failed_calls_count_towards_the_rate() {
         let mut rates = Rates::default();
         for second in 0..10 {
             let mut counters = counted(0);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_invocations_ever_have_their_rate_too() {
+    fn the_very_first_calls_count_towards_the_rate() {
         let mut rates = Rates::default();
         rates.record(node(1), 1, &[], at(0));
         // These calls finish between two samples, and the next sample includes them all.
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_before_anybody_listened_is_no_rate() {
+    fn calls_counted_before_the_first_report_do_not_affect_the_rate() {
         let mut rates = Rates::default();
         rates.record(node(1), 1, &counted(1_000_000), at(0));
         rates.record(node(2), 1, &counted(5_000), at(1000));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn looking_often_keeps_little() {
+    fn frequent_reports_store_few_samples() {
         let mut rates = Rates::default();
         (0..100_000).for_each(|ms| rates.record(node(1), 1, &[], at(ms)));
         assert!(rates.looks.len() <= 8, "{}", rates.looks.len());

@@ -125,26 +125,26 @@ mod tests {
     }
 
     #[test]
-    fn a_function_has_used_what_its_replicas_have_since_the_leader_began() {
+    fn usage_is_accumulated_from_the_start_of_the_leaders_term() {
         let world = bramble().nodes(1).deployed("env").settled();
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         hear(&world, &mut memory, 0, None);
         hear(&world, &mut memory, 1, Some(90_000));
-        assert_eq!(used_ms(&memory), 0, "that was before");
+        assert_eq!(used_ms(&memory), 0, "earlier usage is excluded");
         hear(&world, &mut memory, 2, Some(90_500));
         hear(&world, &mut memory, 3, Some(90_500));
         assert_eq!(used_ms(&memory), 500);
         hear(&world, &mut memory, 4, Some(40));
-        assert_eq!(used_ms(&memory), 540, "it was started again");
+        assert_eq!(used_ms(&memory), 540, "it was restarted");
         let world = world.scaled("env", 2).settled();
         hear(&world, &mut memory, 5, Some(40));
-        assert_eq!(used_ms(&memory), 580, "the start of a new one counts");
+        assert_eq!(used_ms(&memory), 580, "a new replica's start-up is included");
         let gigabyte_seconds = memory.usage.of(&name("env")).gigabyte_seconds;
         assert!((gigabyte_seconds - 0.3).abs() < 1e-9, "{gigabyte_seconds}");
     }
 
     #[test]
-    fn replicas_of_a_node_that_is_out_of_reach_use_nothing_that_is_known() {
+    fn replicas_on_an_unreachable_node_have_no_known_usage() {
         let world = bramble().nodes(1).deployed("env").scaled("env", 2).settled();
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         hear(&world, &mut memory, 0, Some(0));

@@ -55,7 +55,7 @@ fn pause(paused: bool) -> Action {
 }
 
 #[test]
-fn a_pupil_has_a_namespace_with_the_quota_of_the_lesson_and_changes_things_only_there() {
+fn a_pupil_gets_a_namespace_with_the_lessons_quota_and_no_access_elsewhere() {
     let world = lesson();
     let namespace = world.state.namespace("zoe").unwrap();
     assert_eq!(namespace.quota.memory, Some(Memory::from_mib(256)));
@@ -77,7 +77,7 @@ fn a_pupil_has_a_namespace_with_the_quota_of_the_lesson_and_changes_things_only_
 }
 
 #[test]
-fn nobody_joins_under_a_name_that_somebody_else_has() {
+fn a_pupil_cannot_join_under_a_name_that_is_taken() {
     let mut world = lesson()
         .user("mia", Role::Viewer, None)
         .namespace("shop", Namespace::default());
@@ -95,11 +95,11 @@ fn nobody_joins_under_a_name_that_somebody_else_has() {
     };
     let world = world.deployed("dice.zoe").does(remove).does(join("zoe", "Zoë"));
     let found = world.state.function(&name("dice.zoe"));
-    assert!(found.is_some(), "whose user was removed finds all again");
+    assert!(found.is_some(), "a pupil who rejoins still has their work");
 }
 
 #[test]
-fn a_paused_lesson_has_no_replicas_and_wakes_for_nobody() {
+fn functions_of_a_paused_lesson_have_no_replicas_and_do_not_wake() {
     let world = lesson().deployed("dice.zoe").deployed("env").settled();
     assert_eq!(world.spread("dice.zoe"), [(1, 1)]);
     let world = world.does(pause(true)).settled().waiting("dice.zoe", 1);
@@ -142,7 +142,7 @@ fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
 }
 
 #[test]
-fn a_lesson_ends_and_its_work_stays_or_goes() {
+fn ending_a_lesson_keeps_or_removes_its_work() {
     for keep in [true, false] {
         let code = CODE.to_owned();
         let world = lesson()
@@ -159,7 +159,7 @@ fn a_lesson_ends_and_its_work_stays_or_goes() {
 }
 
 #[test]
-fn a_pupil_who_was_given_a_password_is_a_user_also_when_the_lesson_ends() {
+fn a_pupil_with_a_password_remains_a_user_after_the_lesson_ends() {
     for keep in [true, false] {
         let code = CODE.to_owned();
         let world = lesson().user("zoe", Role::Deployer, Some("zoe"));
@@ -170,7 +170,7 @@ fn a_pupil_who_was_given_a_password_is_a_user_also_when_the_lesson_ends() {
 }
 
 #[test]
-fn a_namespace_keeps_its_age_and_its_owner_when_it_is_changed() {
+fn changing_a_namespace_keeps_its_creation_time_and_owner() {
     let world = lesson();
     let before = world.state.namespace("zoe").unwrap();
     let world = world.namespace("zoe", Namespace::default());

@@ -308,7 +308,7 @@ impl Bootstrap {
     }
 
     fn join(&mut self, node: NodeId, vote: bool, now: Moment) -> Decision {
-        let seen = self.seen.get_mut(&node).expect("chosen among those seen");
+        let seen = self.seen.get_mut(&node).expect("the node was chosen from `seen`");
         seen.asking = true;
         seen.asked_for = vote;
         if vote {

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blip_of_ten_seconds_writes_that_the_node_went_and_came_and_where_its_replicas_go() {
+    fn a_ten_second_outage_writes_only_down_up_and_the_new_placement() {
         let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         assert_eq!(written_in_a_blip(busy(), 4500), []);
 
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_asleep_itself_accuses_nobody() {
+    fn a_leader_that_was_paused_marks_no_node_as_down() {
         let state = bramble().nodes(1).build();
         let mut liveness = Liveness::new(at(0));
         look(&mut liveness, &state, 0, 1_000, &[pi(1)]);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_card_stalls_goes_on_counting_the_silence_of_others() {
+    fn a_leader_with_a_stalled_card_still_measures_the_silence_of_others() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
         liveness.record_contact(pi(2), at(0));

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_nodes_have_one_name_whatever_they_call_themselves() {
+    fn node_names_are_unique_whatever_the_nodes_report() {
         let (one, other) = (pi(0x1234 << 112), pi(0xabcd << 112));
         let mut world = admitted(bramble(), one, "pi-4b-7f2a");
         world = admitted(world, other, "pi-4b-7f2a");
@@ -86,7 +86,7 @@ mod tests {
             assert_eq!(
                 world.state.name_for(pi(8), other),
                 "node-0008",
-                "{other} leads elsewhere"
+                "{other} resolves elsewhere"
             );
         }
         // Both keep reporting the same name. That changes nothing, and neither does the name becoming free.
@@ -96,12 +96,12 @@ mod tests {
         assert_eq!(
             world.state.name_for(other, "window"),
             "window",
-            "its card says another one"
+            "its card sets a different name"
         );
     }
 
     #[test]
-    fn of_two_that_came_at_the_same_moment_one_keeps_the_name() {
+    fn one_of_two_simultaneously_admitted_nodes_keeps_the_name() {
         let mut world = bramble();
         for id in [pi(1), pi(2)] {
             world = world.does(NodeAction::AdmitNode {

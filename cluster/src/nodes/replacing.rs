@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_with_the_same_board_is_what_a_new_one_seems_to_be() {
+    fn a_new_node_matches_an_offline_node_with_the_same_serial_number() {
         let world = with_serial(with_serial(bramble(), 1, "10000000aa"), 2, "10000000bb").node(3, 700);
         assert_eq!(formerly(&world, 9, Some("10000000bb")), None, "it is up");
         let world = world.down(2).down(3);
@@ -54,7 +54,7 @@ mod tests {
         assert_eq!(
             formerly(&world, 9, None),
             None,
-            "machines without serial numbers are not alike"
+            "machines without serial numbers never match"
         );
         let world = with_serial(world, 4, "10000000bb").down(4);
         assert_eq!(
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_card_is_not_what_the_old_one_was_before() {
+    fn the_old_node_is_not_matched_to_its_own_replacement() {
         // The new node was admitted, and the old one is not marked down yet.
         let mut new = facts(3, 924);
         new.serial = Some("10000000bb".to_owned());
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_said_of_a_node_holds_for_the_one_that_takes_its_place() {
+    fn a_replacement_node_inherits_the_settings_of_the_old_one() {
         let preference = NodeAction::SetControllerPreference {
             id: pi(2),
             preference: ControllerPreference::Pinned,
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_takes_the_place_of_a_node_that_is_up() {
+    fn a_node_that_is_up_cannot_be_replaced() {
         let mut world = bramble().nodes(2);
         for old in [pi(1), pi(2)] {
             let outcome = world.apply(NodeAction::ReplaceNode { id: pi(2), old });

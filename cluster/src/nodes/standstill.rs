@@ -175,8 +175,8 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_leader_is_no_standstill_and_a_lost_majority_is_one_at_once() {
-        assert_eq!(seen(|ms| ms != 5_000, true), None, "one look means nothing");
+    fn an_election_is_not_a_standstill_but_a_lost_majority_is() {
+        assert_eq!(seen(|ms| ms != 5_000, true), None, "a single poll is not enough");
         assert_eq!(seen(|ms| ms < 5_000, true), Some(5_250));
         assert_eq!(
             seen(|ms| !(5_000..9_000).contains(&ms), false),
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_was_asleep_itself_sees_no_standstill() {
+    fn a_controller_that_was_paused_does_not_report_a_standstill() {
         let mut watch = StandstillWatch::new(moment(0));
         assert_eq!(watch.look(false, true, moment(60_000)), None);
         assert_eq!(watch.look(false, true, moment(60_250)), None);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn too_few_are_there_where_half_of_the_voters_are_silent_the_old_ones_or_the_new_ones() {
+    fn quorum_is_lost_if_half_of_the_old_or_new_voters_are_silent() {
         let members = |voters: &[u128], before: Option<&[u128]>| Membership {
             voters: voters.iter().copied().map(pi).collect(),
             voters_before: before.map(|before| before.iter().copied().map(pi).collect()),
@@ -212,12 +212,16 @@ mod tests {
         assert_eq!(of(&three, &[2, 4]), (1, false), "the fourth has no vote");
         assert_eq!(of(&three, &[2, 3]), (2, true));
         assert_eq!(of(&members(&[1, 2], None), &[2]), (1, true));
-        assert_eq!(of(&members(&[], None), &[1]), (0, false), "nobody votes yet");
+        assert_eq!(
+            of(&members(&[], None), &[1]),
+            (0, false),
+            "there are no voters yet"
+        );
         assert_eq!(of(&members(&[1], Some(&[1, 2, 3])), &[2, 3]), (2, true));
     }
 
     #[test]
-    fn people_are_told_what_is_so_who_is_missed_and_after_a_minute_the_last_resort() {
+    fn the_message_lists_missing_nodes_and_suggests_recovery_after_a_minute() {
         let told = |too_few, missed: &[&str], seconds| {
             let missed = missed.iter().map(|name| (*name).to_owned()).collect();
             Standstill::new(too_few, missed, Duration::from_secs(seconds)).to_string()
@@ -234,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_is_silent_is_shown_as_up_and_nobody_as_the_leader() {
+    fn silent_nodes_are_shown_as_down_and_no_leader_is_shown() {
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let state = Arc::new(world.state);
         let silence = |id| Duration::from_millis(if id == pi(3) { 3_000 } else { 2_999 });
@@ -264,7 +268,7 @@ mod tests {
         assert_eq!(
             summary.status,
             v1::FunctionPhase::Waiting,
-            "nobody could start one"
+            "no replica can start without a leader"
         );
         assert!(Arc::ptr_eq(&state, &state.as_seen(&BTreeSet::new(), true)));
     }

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_keeps_its_share_of_every_size_of_board() {
+    fn memory_is_reserved_for_the_system_on_every_board_size() {
         assert_eq!(memory_for_replicas(429), Memory::from_mib(279));
         assert_eq!(memory_for_replicas(924), Memory::from_mib(724));
         assert_eq!(memory_for_replicas(1850), Memory::from_mib(1594));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_that_is_smaller_than_the_reserve_has_nothing_and_not_less() {
+    fn a_board_smaller_than_the_reserve_has_zero_capacity() {
         assert_eq!(memory_for_replicas(100), Memory::ZERO);
     }
 }

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn free_memory_does_not_tell_of_a_replica_that_has_not_started_however_long_it_waits() {
+    fn a_replica_that_has_not_started_stays_unmeasured_however_long_it_waits() {
         let world = bramble()
             .node(1, 100)
             .deployed(&env(64))
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_counts_on_free_memory_only_once_that_tells_of_the_newest_replicas() {
+    fn an_update_relies_on_free_memory_only_once_it_reflects_the_newest_replicas() {
         for (later_mib, then) in [(120, (1, 0)), (56, (0, 1))] {
             let world = bramble()
                 .node(1, 100)

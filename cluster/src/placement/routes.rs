@@ -82,7 +82,7 @@ mod tests {
     };
 
     #[test]
-    fn a_limit_is_that_of_each_replicas_own_version() {
+    fn each_replica_has_the_concurrency_limit_of_its_own_version() {
         let limited = |most: u32| format!(r#"env,"envVars":{{"max_inflight":"{most}"}}"#);
         let world = bramble()
             .nodes(2)
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_has_the_time_of_the_version_that_allows_most() {
+    fn a_call_gets_the_longest_timeout_of_any_serving_version() {
         let timed = |limit: &str| format!(r#"env,"envVars":{{"exec_timeout":"{limit}"}}"#);
         let limit = |world: &crate::testing::World| routes(&world.state).functions[&name("env")].limit_s;
         let world = bramble().nodes(2).deployed(&timed("10m")).settled();
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn gateways_hear_at_once_of_other_settings_and_that_a_function_is_public_no_longer() {
+    fn routes_change_immediately_with_settings_or_when_a_function_becomes_private() {
         let world = bramble()
             .nodes(1)
             .deployed(r#"hook,"labels":{"bramble.public":"true"}"#)

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_sleeps_once_nobody_has_called_it_for_as_long_as_its_label_says() {
+    fn a_function_sleeps_after_the_idle_time_in_its_label() {
         let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
         assert_eq!(decide(&mut idle, &world, 299, 1, false), None);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn it_makes_room_for_others_earlier() {
+    fn a_function_sleeps_earlier_if_others_need_its_memory() {
         let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         let reason = decide(&mut idle, &world, 60, 1, true).unwrap();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_without_the_label_sleeps_where_the_bramble_lets_it() {
+    fn a_function_without_the_label_follows_the_sleep_setting() {
         let set = SettingsAction::SetSleep { after_s: Some(60) };
         let (mut idle, world) = (Idle::default(), deployed("env").does(set.clone()));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_without_the_label_stays_as_one_that_works() {
+    fn unlabelled_and_busy_functions_stay_awake() {
         let (mut idle, world) = (Idle::default(), deployed("env"));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
@@ -182,7 +182,7 @@ mod tests {
         for seconds in [0, 1_000_000] {
             let calls = [(name("env"), calls)].into();
             let actions = idle.decide(&world.state, &calls, false, moment(seconds * 1000));
-            assert!(actions.is_empty(), "a long call is never cut");
+            assert!(actions.is_empty(), "a long call is never interrupted");
         }
     }
 }

@@ -60,7 +60,7 @@ impl Leader {
 }
 
 #[test]
-fn calls_run_in_their_order_and_each_function_has_a_line_of_its_own() {
+fn calls_run_in_order_and_each_function_has_its_own_queue() {
     let mut leader = Leader::new(bramble().does(queued(&["slow", "slow", "quick"])));
     assert_eq!(leader.next(), [2, 0], "one each, since no replica serves yet");
     assert!(leader.next().is_empty());
@@ -74,7 +74,11 @@ fn calls_run_in_their_order_and_each_function_has_a_line_of_its_own() {
     assert_eq!(leader.next(), [3]);
     leader.answer(3, FINE);
     assert_eq!(leader.world.state.queue().calls().count(), 0);
-    assert_eq!(leader.world.state.queue().files().count(), 0, "the files can go");
+    assert_eq!(
+        leader.world.state.queue().files().count(),
+        0,
+        "the files can be deleted"
+    );
 }
 
 #[test]
@@ -88,7 +92,7 @@ fn four_calls_run_at_once_for_each_replica() {
 }
 
 #[test]
-fn the_queue_is_full_of_many_calls_or_of_long_ones() {
+fn the_queue_is_limited_by_both_count_and_size() {
     let has_room =
         |world: &World, resource| Usage::of(&world.state, resource).check("openfaas-fn", 1).is_ok();
     let full = bramble().does(queued(&vec!["env"; 10_000]));
@@ -108,7 +112,7 @@ fn the_queue_is_full_of_many_calls_or_of_long_ones() {
 }
 
 #[test]
-fn a_call_that_fails_is_tried_again_after_longer_and_longer_pauses_and_then_kept() {
+fn a_failing_call_is_retried_with_backoff_and_then_becomes_a_dead_letter() {
     let mut leader = Leader::new(bramble().does(queued(&["env"])));
     let mut pauses = Vec::new();
     loop {
@@ -136,13 +140,13 @@ fn a_call_that_fails_is_tried_again_after_longer_and_longer_pauses_and_then_kept
     assert!(call.failed.is_some());
 
     leader.world.apply(QueueAction::RetryCalls { calls: [0].into() });
-    assert_eq!(leader.next(), [0], "a user wants it");
+    assert_eq!(leader.next(), [0], "a user retried it");
     leader.answer(0, FINE);
     assert_eq!(leader.world.state.queue().calls().count(), 0);
 }
 
 #[test]
-fn a_new_leader_starts_again_what_was_under_way_and_nothing_that_was_done() {
+fn a_new_leader_restarts_running_calls_but_not_finished_ones() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b", "c"])));
     assert_eq!(leader.next(), [0, 1, 2]);
     leader.answer(1, FINE);
@@ -151,7 +155,7 @@ fn a_new_leader_starts_again_what_was_under_way_and_nothing_that_was_done() {
 }
 
 #[test]
-fn a_deleted_call_does_not_run_and_one_that_runs_ends_without_a_trace() {
+fn a_deleted_call_is_neither_started_nor_retried() {
     let mut leader = Leader::new(bramble().does(queued(&["env", "env"])));
     assert_eq!(leader.next(), [0]);
     let (done, failed) = ([0, 1].into(), BTreeMap::new());
@@ -182,7 +186,7 @@ fn the_calls_of_a_function_are_counted() {
 }
 
 #[test]
-fn annotations_say_which_failures_are_tried_again_and_how() {
+fn annotations_set_the_retry_policy() {
     let spec = spec(
         r#"env,"annotations":{"com.openfaas.retry.attempts":"3","com.openfaas.retry.codes":"418, 500",
             "com.openfaas.retry.min_wait":"1s","com.openfaas.retry.max_wait":"1m"}"#,
@@ -243,7 +247,7 @@ fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
 }
 
 #[test]
-fn a_call_of_a_function_that_does_not_exist_is_given_up_after_half_a_minute() {
+fn a_call_to_a_missing_function_fails_permanently_after_half_a_minute() {
     let mut leader = Leader::new(bramble().does(queued(&["gone"])));
     assert_eq!(leader.next(), [0]);
     let unknown = Answer {
@@ -266,7 +270,7 @@ fn a_call_of_a_function_that_does_not_exist_is_given_up_after_half_a_minute() {
 }
 
 #[test]
-fn results_that_nobody_takes_stop_only_their_own_function() {
+fn undelivered_results_block_only_their_own_function() {
     for (hanging, bytes, most) in [("env", 0, 64), ("env", 4 << 20, 8), ("env.ada", 0, 4)] {
         let world = bramble().class(&["ada", "ben"]).does(queued(&vec![hanging; 200]));
         let mut leader = Leader::new(world);

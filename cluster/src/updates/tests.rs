@@ -75,7 +75,7 @@ fn after(world: &World, members: &Membership, number: u128, words: &str, failed:
 }
 
 #[test]
-fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last() {
+fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
     let (mut world, mut members) = world(5, 3);
     let mut turns = Vec::new();
     loop {
@@ -101,7 +101,7 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
                 world = runs_now(world, number, "0.7.0");
             }
             UpdateStep::HandOver(successor) => {
-                assert_eq!(turns, [4, 5, 2, 3], "all others were first");
+                assert_eq!(turns, [4, 5, 2, 3], "all other nodes went first");
                 members.leader = successor;
             }
             UpdateStep::Wait(words) => panic!("{words}"),
@@ -112,7 +112,7 @@ fn nodes_have_their_turn_one_after_another_controllers_later_and_the_leader_last
 }
 
 #[test]
-fn the_only_controller_updates_itself_without_an_heir() {
+fn the_only_controller_updates_without_a_handover() {
     let (world, members) = world(2, 1);
     let world = runs_now(world, 2, "0.7.0");
     let UpdateStep::Propose(UpdateChange::Turn { node, .. }) = next(&world, &members) else {
@@ -122,18 +122,18 @@ fn the_only_controller_updates_itself_without_an_heir() {
 }
 
 #[test]
-fn the_first_node_that_goes_back_ends_the_update_and_its_reason_is_told() {
+fn the_first_rollback_stops_the_update_and_its_reason_is_shown() {
     let (world, members) = world(3, 1);
     let UpdateStep::Propose(turn) = next(&world, &members) else {
-        panic!("a node has its turn");
+        panic!("expected a node's turn");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     let UpdateStep::Wait(words) = after(&world, &members, 2, "fetches the file", false) else {
-        panic!("it goes on");
+        panic!("expected the update to continue");
     };
     assert!(words.ends_with(" fetches the file."), "{words}");
     let UpdateStep::Propose(stop) = after(&world, &members, 2, "went back to 0.6.0", true) else {
-        panic!("it is over");
+        panic!("expected the update to stop");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: stop });
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
@@ -155,7 +155,7 @@ fn the_first_node_that_goes_back_ends_the_update_and_its_reason_is_told() {
 }
 
 #[test]
-fn a_controller_restarts_only_while_a_majority_stays() {
+fn a_controller_restarts_only_if_a_majority_stays_up() {
     let (world, members) = world(3, 3);
     let world = world.down(3);
     let UpdateStep::Wait(words) = next(&world, &members) else {
@@ -166,7 +166,7 @@ fn a_controller_restarts_only_while_a_majority_stays() {
 }
 
 #[test]
-fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
+fn an_offline_node_is_updated_when_it_returns() {
     let (world, members) = world(2, 1);
     let world = runs_now(world.down(2), 1, "0.7.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
@@ -182,7 +182,7 @@ fn a_node_that_was_off_or_is_new_gets_the_version_when_it_is_there() {
 }
 
 #[test]
-fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
+fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
     let (world, members) = world(2, 1);
     let world = runs_now(runs_now(world, 1, "0.7.0"), 2, "0.1.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
@@ -195,7 +195,7 @@ fn a_version_that_cannot_update_itself_is_left_alone_and_named() {
 }
 
 #[test]
-fn what_is_older_than_what_runs_or_the_same_is_refused() {
+fn an_older_or_identical_version_is_refused() {
     let (world, _) = world(2, 1);
     let world = runs_now(world, 1, "0.7.0");
     let check = |text| check(&world.state, version(text));
@@ -212,12 +212,12 @@ fn what_is_older_than_what_runs_or_the_same_is_refused() {
 }
 
 #[test]
-fn the_next_node_waits_until_functions_are_ready_again_on_the_one_before_but_not_for_ever() {
+fn the_next_node_waits_a_limited_time_for_functions_to_be_ready_again() {
     let (world, members) = world(2, 1);
     let world = world.deployed("env").scaled("env", 2).deployed("alone").settled();
     assert_eq!(world.spread("env"), [(1, 1), (2, 1)]);
     let UpdateStep::Propose(turn) = next(&world, &members) else {
-        panic!("nobody is waited for at first");
+        panic!("the first node does not wait");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     // It was silent for so long that its replica must become ready again.
@@ -242,14 +242,14 @@ fn with_stick(world: &World, memory: &mut LeaderMemory, version: Option<&str>) -
 }
 
 #[test]
-fn a_newer_version_on_a_usb_stick_is_offered_and_told_once() {
+fn a_newer_version_on_a_usb_stick_is_offered_and_announced_once() {
     let (world, members) = world(2, 1);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(with_stick(&world, &mut memory, None), []);
     assert_eq!(
         with_stick(&world, &mut memory, Some("0.7.0")),
         [],
-        "all get it anyway"
+        "this version is already being installed"
     );
     assert_eq!(on_stick(&world.state, &memory.reports), None);
 
@@ -274,5 +274,9 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_told_once() {
         Some((version("0.8.0"), pi(2)))
     );
     with_stick(&world, &mut memory, None);
-    assert_eq!(on_stick(&world.state, &memory.reports), None, "it was taken out");
+    assert_eq!(
+        on_stick(&world.state, &memory.reports),
+        None,
+        "the stick was removed"
+    );
 }

@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_is_told_with_its_revision_its_processor_and_both_sizes_of_its_memory() {
+    fn board_facts_include_the_revision_processor_and_both_memory_sizes() {
         let facts = told(|node| {
             node.board = "Raspberry Pi 3 Model B Plus".to_owned();
             node.serial = Some("00000000abcdef12".to_owned());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn power_and_speed_are_told_with_when_they_were_last_bad() {
+    fn power_and_speed_facts_include_the_last_problem() {
         let power = |now, ago_s, before| {
             let facts = told(|node| {
                 node.sensors = Some(Sensors {
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_card_is_told_with_who_made_it_and_what_was_written_to_it() {
+    fn card_facts_include_the_manufacturer_and_data_written() {
         let facts = told(|node| {
             node.sensors = Some(Sensors {
                 card: Some(Card {
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_of_which_nothing_was_heard_is_told_by_what_it_is() {
+    fn a_node_without_reports_shows_only_static_facts() {
         let facts = told(|node| node.sensors = None);
         assert!(words(&facts, "Board").is_some() && words(&facts, "Image platforms").is_some());
         assert_eq!(words(&facts, "Power supply"), None);
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn sockets_and_radios_are_told_with_how_good_they_are() {
+    fn network_facts_include_speed_and_signal_strength() {
         let of = |up, wireless, speed_mbit, signal_dbm| {
             link(&Link {
                 name: "eth0".to_owned(),

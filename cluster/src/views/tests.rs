@@ -31,7 +31,7 @@ fn heard(world: &World) -> LeaderMemory {
 }
 
 #[test]
-fn a_function_says_how_many_are_wanted_ready_and_how_often_it_was_invoked() {
+fn a_function_shows_its_desired_and_ready_replicas_and_its_call_count() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -53,7 +53,7 @@ fn a_function_says_how_many_are_wanted_ready_and_how_often_it_was_invoked() {
 }
 
 #[test]
-fn what_cannot_be_placed_is_explained_node_by_node() {
+fn unplaced_replicas_are_explained_for_each_node() {
     let world = bramble()
         .node(1, 100)
         .node(2, 700)
@@ -79,7 +79,7 @@ fn what_cannot_be_placed_is_explained_node_by_node() {
 }
 
 #[test]
-fn where_all_nodes_lack_memory_that_is_said_once() {
+fn a_lack_of_memory_on_all_nodes_is_reported_once() {
     let world = bramble().node(1, 100).node(2, 90).deployed("env");
     let world = world.scaled("env", 3).settled();
     let view = function(&world.state, &heard(&world), &name("env")).unwrap();
@@ -91,7 +91,7 @@ fn where_all_nodes_lack_memory_that_is_said_once() {
 }
 
 #[test]
-fn nothing_is_refused_where_all_have_a_place() {
+fn there_are_no_refusals_if_all_replicas_are_placed() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let view = function(&world.state, &heard(&world), &name("env")).unwrap();
     assert_eq!(view.refusals, []);
@@ -101,7 +101,7 @@ fn nothing_is_refused_where_all_have_a_place() {
 }
 
 #[test]
-fn a_function_says_what_its_replicas_use_together() {
+fn a_function_shows_the_total_usage_of_its_replicas() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let memory = heard(&world);
     let exactly = FunctionUsage::new(Cpu::from_millis(114), Memory::from_bytes(40_000_000));
@@ -111,7 +111,7 @@ fn a_function_says_what_its_replicas_use_together() {
     let summary = function_summaries(&world.state, &memory).remove(0);
     assert_eq!(summary.function.usage, Some(roughly));
     let status = function_status(&world.state, &memory, &name("env")).unwrap();
-    assert_eq!(status.usage, None, "only who asks is told");
+    assert_eq!(status.usage, None, "usage is included only on request");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_bramble_without_nodes_says_so() {
 }
 
 #[test]
-fn nodes_show_what_they_are_and_how_they_are() {
+fn nodes_show_their_facts_and_status() {
     let world = bramble()
         .nodes(3)
         .deployed("env")
@@ -191,7 +191,7 @@ fn nodes_show_what_they_are_and_how_they_are() {
 }
 
 #[test]
-fn a_node_without_which_nothing_could_be_changed_is_to_be_kept_on() {
+fn a_node_that_is_needed_for_quorum_is_marked_keep_on() {
     let needed = |world: &World, voters: &[u128]| -> Vec<bool> {
         let mut memory = heard(world);
         memory.note_voters(&Membership {
@@ -205,7 +205,7 @@ fn a_node_without_which_nothing_could_be_changed_is_to_be_kept_on() {
         nodes.iter().map(|node| node.keep_on).collect()
     };
     let alone = bramble().nodes(1);
-    assert_eq!(needed(&alone, &[1]), [false], "this goes without saying");
+    assert_eq!(needed(&alone, &[1]), [false], "a single node is not marked");
     assert_eq!(needed(&bramble().nodes(2), &[1]), [true, false]);
     assert_eq!(needed(&bramble().nodes(3), &[1, 2, 3]), [false; 3]);
     let one_off = bramble().nodes(3).down(3);
@@ -222,7 +222,7 @@ fn the_newest_event_comes_first() {
 }
 
 #[test]
-fn a_summary_says_in_a_word_how_a_function_stands() {
+fn a_summary_shows_the_phase_of_a_function() {
     use v1::FunctionPhase::{PartlyReady, Ready, ScaledToZero, Waiting};
     let summary = |world: &World| function_summaries(&world.state, &heard(world)).remove(0);
 
@@ -246,7 +246,7 @@ fn a_summary_says_in_a_word_how_a_function_stands() {
 }
 
 #[test]
-fn why_names_what_is_wrong_and_what_would_help() {
+fn why_names_the_problem_and_a_fix() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -263,7 +263,7 @@ fn why_names_what_is_wrong_and_what_would_help() {
 }
 
 #[test]
-fn why_tells_what_the_bramble_scaled_a_function_for_until_a_user_does() {
+fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
     let tells = |world: &World, words: &str| {
         let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
         why.iter().any(|why| why.ends_with(words))
@@ -295,17 +295,17 @@ fn problem_of_env(world: &World) -> Option<String> {
 }
 
 #[test]
-fn a_function_whose_only_node_is_unplugged_has_a_problem_and_one_that_is_about_to_run_has_none() {
+fn an_unplugged_only_node_is_a_problem_but_a_starting_replica_is_not() {
     let only_there = r#"env,"constraints":["kubernetes.io/hostname=pi-3b-plus-0002"]"#;
     let world = bramble().nodes(2).deployed(only_there).planned();
-    assert_eq!(problem_of_env(&world), None, "it starts");
+    assert_eq!(problem_of_env(&world), None, "it is starting");
     let world = world.reported(Phase::Ready).down(2).planned();
     let words = problem_of_env(&world).unwrap();
     assert!(
         words.contains("pi-3b-plus-0002: unplugged or unreachable"),
         "{words}"
     );
-    assert_eq!(problem_of_env(&world.up(2)), None, "it starts again");
+    assert_eq!(problem_of_env(&world.up(2)), None, "it is starting again");
 
     let world = bramble().nodes(2).deployed("env").settled().down(1);
     assert_eq!(problem_of_env(&world), None, "the other node takes it");
@@ -326,7 +326,7 @@ fn a_function_without_room_has_a_problem_unless_others_are_leaving() {
 }
 
 #[test]
-fn a_function_whose_image_is_nowhere_has_a_problem_and_one_that_is_looked_up_has_none() {
+fn a_missing_image_is_a_problem_but_a_pending_lookup_is_not() {
     let world = bramble().nodes(2).deployed(r#"env,"image":"team/hello:1""#);
     assert_eq!(problem_of_env(&world), None, "it may be found");
     let world = world.image_missing("env", "no registry has it");
@@ -338,7 +338,7 @@ fn a_function_whose_image_is_nowhere_has_a_problem_and_one_that_is_looked_up_has
 }
 
 #[test]
-fn events_name_their_function_and_their_node_as_it_is_called_now() {
+fn events_show_their_function_and_the_current_name_of_their_node() {
     let placed = |world: &World| {
         let mut all = events(&world.state).into_iter();
         let event = all.find(|event| event.text.contains("was placed")).unwrap();

@@ -275,7 +275,7 @@ impl World {
                 }
             }
         }
-        panic!("node {node} never comes to rest: {self:?}");
+        panic!("node {node} never settles: {self:?}");
     }
 
     fn knock(&mut self, node: usize, door: usize, vote: bool, scene: &Scene) -> Result<BrambleId, Answer> {
@@ -502,7 +502,7 @@ fn cables_that_fail_for_long_may_found_two_brambles_and_one_remains() {
 
 /// Checks that the explorer finds bugs, such as a founder that does not wait for the others' votes.
 #[test]
-fn an_impatient_founder_is_found_out() {
+fn the_explorer_detects_an_impatient_founder() {
     let scene = Scene {
         steps: 9,
         all_booted_by: 3,

@@ -375,7 +375,7 @@ impl History {
         let was = self.state.clone();
         let outcome = self.apply(planned.action.clone());
         match outcome {
-            Outcome::Applied(_) => assert!(!outdated, "a stale plan was carried out: {}", planned.action),
+            Outcome::Applied(_) => assert!(!outdated, "a stale plan was applied: {}", planned.action),
             Outcome::Refused(Refusal::Stale(Stale::Node(id))) => {
                 // To a plan, a node that went down and came back is a different one, though it looks the same.
                 let epoch = |state: &State| state.node(id).map(|node| node.epoch);
@@ -427,7 +427,7 @@ impl History {
         self.log.push(command.clone());
         let outcome = self.state.apply(command.clone());
         match &outcome {
-            Outcome::Refused(_) => assert_eq!(self.state, before, "what is refused changes nothing"),
+            Outcome::Refused(_) => assert_eq!(self.state, before, "a refused command changes nothing"),
             Outcome::Applied(revision) => {
                 assert_eq!(revision.0, before.revision().0 + 1);
                 assert_eq!(*revision, self.state.revision());
@@ -447,10 +447,13 @@ impl History {
             return;
         }
         for id in nodes {
-            let node = self.state.node(id).expect("placed on a node that is there");
+            let node = self
+                .state
+                .node(id)
+                .expect("replicas are placed only on existing nodes");
             assert!(
                 node.phase == NodePhase::Up && !node.cordoned && !node.is_emptied(),
-                "placed on a node that takes nothing"
+                "placed on a node that accepts no replicas"
             );
             self.check_capacity(id);
         }
@@ -462,7 +465,10 @@ impl History {
             .get(&id)
             .copied()
             .unwrap_or_default();
-        assert!(asked.fits(room), "{id} has {room:?} and is asked for {asked:?}");
+        assert!(
+            asked.fits(room),
+            "{id} has {room:?}, but its replicas request {asked:?}"
+        );
     }
 
     /// Checks that a node's generation grows exactly when its desired set changes, and the route revision at least
@@ -473,7 +479,7 @@ impl History {
             if was.is_some() && desired(before, *id) == desired(&self.state, *id) {
                 assert_eq!(was, is, "the same set has the same generation");
             } else {
-                assert!(is > was, "another set has a later generation");
+                assert!(is > was, "a changed set has a later generation");
             }
         }
         let (mut was, is) = (routes(before), routes(&self.state));
@@ -481,7 +487,7 @@ impl History {
         if was.revision != is.revision {
             was.revision = is.revision;
         } else {
-            assert_eq!(was, is, "other routes have a later revision");
+            assert_eq!(was, is, "changed routes have a later revision");
         }
     }
 
@@ -491,11 +497,11 @@ impl History {
             let (quota, was, is) = (namespace.quota, before.used(&name), self.state.used(&name));
             assert!(
                 quota.replicas.is_none() || is.replicas <= quota.replicas.max(was.replicas),
-                "{name} may have {quota:?}, had {was:?} and has {is:?}"
+                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
             );
             assert!(
                 quota.memory.is_none() || is.memory <= quota.memory.max(was.memory),
-                "{name} may have {quota:?}, had {was:?} and has {is:?}"
+                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
             );
         }
     }
@@ -513,7 +519,7 @@ impl History {
                 .and_then(|f| f.spec_of(replica.version));
             assert!(
                 known.is_some() || replica.is_draining(),
-                "{id} is wanted and nobody knows what it runs"
+                "{id} is desired but has no spec"
             );
         }
     }
@@ -530,7 +536,7 @@ impl History {
                 assert!(matches!(outcome, Outcome::Applied(_)), "{action}: {outcome}");
             }
         }
-        panic!("the plan does not come to an end: {:?}", self.plan(None));
+        panic!("planning does not terminate: {:?}", self.plan(None));
     }
 
     /// Plans, and lets every node that is up follow its orders, until nothing changes.
@@ -592,7 +598,7 @@ impl History {
 
 proptest! {
     #[test]
-    fn whatever_happens_every_step_keeps_its_promises_and_the_bramble_settles(
+    fn every_history_preserves_the_invariants_and_settles(
         events in proptest::collection::vec(events(), 1..80)
     ) {
         let mut history = History::new();
@@ -605,7 +611,7 @@ proptest! {
     }
 
     #[test]
-    fn the_log_gives_the_same_state_again_also_from_a_snapshot_on(
+    fn replaying_the_log_gives_the_same_state_even_from_a_snapshot(
         events in proptest::collection::vec(events(), 1..60), cut in any::<prop::sample::Index>()
     ) {
         let mut history = History::new();

@@ -99,7 +99,7 @@ fn last_event_id(state: &State) -> Value {
 }
 
 #[test]
-fn a_noted_event_keeps_its_id() {
+fn a_recorded_event_keeps_its_id() {
     let notes = [
         Action::from(NodeAction::note_attempt(reason())),
         BackupAction::note(reason(), None, false).into(),

@@ -38,7 +38,7 @@ pub(crate) fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
         Some("command") => read_back::<Command>(message),
         Some("outcome") => read_back::<Outcome>(message),
         Some("state") => read_back::<State>(message),
-        _ => panic!("of what type is {name}?"),
+        _ => panic!("unknown type of message: {name}"),
     }
 }
 
@@ -59,7 +59,7 @@ fn has_fields(message: &Value, way: &str) -> bool {
 }
 
 #[test]
-fn an_unknown_field_changes_nothing_and_with_an_unknown_entry_the_whole_is_refused() {
+fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
     for (name, message) in messages(RELEASED) {
         for way in containers(&message) {
             let mut newer = message.clone();
@@ -158,7 +158,7 @@ const NEW: [&str; 59] = [
     clippy::disallowed_methods,
     reason = "the golden files are read as they are in the folder"
 )]
-fn nothing_new_is_replicated_that_controllers_of_a_released_version_do_not_know() {
+fn replicated_data_unknown_to_a_release_is_listed_as_new() {
     let released = messages(RELEASED);
     for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")).unwrap() {
         let file = file.unwrap().path();
@@ -171,7 +171,7 @@ fn nothing_new_is_replicated_that_controllers_of_a_released_version_do_not_know(
 }
 
 #[test]
-fn a_command_that_is_refused_for_an_unknown_reason_is_refused_all_the_same() {
+fn a_refusal_for_an_unknown_reason_is_still_a_refusal() {
     for unknown in unknown_values() {
         let answer = json!({"v": 1, "body": {"refused": unknown}});
         let known = json!({"v": 1, "body": {"refused": "unknown"}});

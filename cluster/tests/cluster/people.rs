@@ -135,7 +135,7 @@ fn check(state: &State) {
 
 proptest! {
     #[test]
-    fn the_last_admin_stays_and_what_is_gone_leaves_nothing_behind(
+    fn the_last_admin_remains_and_removals_leave_no_references(
         actions in proptest::collection::vec(actions(), 1..80)
     ) {
         let mut state = State::default();
@@ -143,7 +143,7 @@ proptest! {
             let before = state.clone();
             let outcome = state.apply(Command::by_bramble(Timestamp::default(), action));
             if matches!(outcome, Outcome::Refused(_)) {
-                prop_assert_eq!(&state, &before, "what is refused changes nothing");
+                prop_assert_eq!(&state, &before, "a refused command changes nothing");
             }
             prop_assert!(admins(&before) == 0 || admins(&state) > 0);
             check(&state);

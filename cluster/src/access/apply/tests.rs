@@ -74,7 +74,7 @@ fn signed_in(world: &World) -> (Vec<&str>, Vec<&str>) {
 }
 
 #[test]
-fn another_password_ends_sessions_and_tokens_and_another_role_does_not() {
+fn changing_a_password_revokes_sessions_and_tokens_but_changing_a_role_does_not() {
     let both = || vec!["ada", "vera"];
     let world = world().does(save("vera", "hash", Role::Deployer));
     assert_eq!(signed_in(&world), (both(), both()));
@@ -85,7 +85,7 @@ fn another_password_ends_sessions_and_tokens_and_another_role_does_not() {
 }
 
 #[test]
-fn who_is_removed_is_signed_out_everywhere() {
+fn a_removed_user_is_signed_out_everywhere() {
     let mut world = world().does(remove("vera"));
     assert_eq!(signed_in(&world), (vec!["ada"], vec!["ada"]));
     let missing = Refusal::NoSuchUser("vera".to_owned());
@@ -95,7 +95,7 @@ fn who_is_removed_is_signed_out_everywhere() {
 }
 
 #[test]
-fn the_last_admin_stays() {
+fn the_last_admin_cannot_be_removed_or_demoted() {
     let mut world = world();
     let last = Refusal::LastAdmin("ada".to_owned());
     for action in [remove("ada"), save("ada", "hash", Role::Deployer)] {
@@ -106,7 +106,7 @@ fn the_last_admin_stays() {
 }
 
 #[test]
-fn who_has_no_password_gets_no_rights_that_the_rest_of_the_class_lacks() {
+fn a_user_without_a_password_gets_no_more_rights_than_a_pupil() {
     let mut world = world();
     for role in [Role::Admin, Role::Deployer] {
         let needs = Refusal::NeedsPassword("ben".to_owned());
@@ -117,7 +117,7 @@ fn who_has_no_password_gets_no_rights_that_the_rest_of_the_class_lacks() {
 }
 
 #[test]
-fn who_changes_their_own_password_keeps_the_role_that_they_have_by_now() {
+fn changing_your_own_password_keeps_your_current_role() {
     let mut world = world();
     let late = Command::by_user("vera", Timestamp::default(), save("vera", "new", Role::Admin));
     assert!(matches!(world.state.apply(late), Outcome::Applied(_)));
@@ -126,7 +126,7 @@ fn who_changes_their_own_password_keeps_the_role_that_they_have_by_now() {
 }
 
 #[test]
-fn a_user_is_created_or_changed_as_it_was_meant() {
+fn saving_a_user_checks_whether_it_should_exist() {
     let mut world = world();
     let expecting = |name: &str, expect: Expect| match save(name, "hash", Role::Viewer) {
         Action::Access(AccessAction::SaveUser { name, user, .. }) => {
@@ -145,7 +145,7 @@ fn a_user_is_created_or_changed_as_it_was_meant() {
 }
 
 #[test]
-fn only_a_deployer_is_limited_to_namespaces_and_these_exist() {
+fn only_deployers_are_limited_to_namespaces_and_those_must_exist() {
     let limited = |role: Role, namespace: &str| {
         let user = User {
             password_hash: "hash".to_owned(),
@@ -192,7 +192,7 @@ fn users_and_their_tokens_do_not_grow_without_bound() {
 }
 
 #[test]
-fn the_code_for_the_first_visit_is_gone_once_somebody_can_sign_in() {
+fn the_first_visit_code_is_removed_once_a_user_exists() {
     let code = || {
         Action::Access(AccessAction::PutFirstVisitCode {
             code: "k7q2-m9fd".to_owned(),
@@ -207,11 +207,15 @@ fn the_code_for_the_first_visit_is_gone_once_somebody_can_sign_in() {
     });
     assert_eq!(world.state.first_visit_code(), None);
     world = world.does(code());
-    assert_eq!(world.state.first_visit_code(), None, "and does not come back");
+    assert_eq!(
+        world.state.first_visit_code(),
+        None,
+        "the code is not stored again"
+    );
 }
 
 #[test]
-fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
+fn sessions_are_limited_and_end_when_the_password_changes() {
     let admin = |hash: &str| {
         Action::Access(AccessAction::PutUser {
             name: "admin".to_owned(),
@@ -234,7 +238,7 @@ fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
     assert_eq!(world.state.sessions().len(), MAX_SESSIONS);
     assert!(
         !world.state.sessions().contains_key(&session(0)),
-        "the first one made room"
+        "the oldest session was evicted"
     );
     assert!(world.state.sessions().contains_key(&session(MAX_SESSIONS)));
     assert_eq!(
@@ -246,7 +250,7 @@ fn sessions_do_not_grow_without_bound_and_end_with_their_password() {
 }
 
 #[test]
-fn a_password_on_a_card_counts_once_also_after_somebody_chose_another_one() {
+fn a_card_password_works_only_once_even_after_the_password_was_changed() {
     let hash = |world: &World| world.state.users()["admin"].password_hash.clone();
     let take = |hash: &str| {
         Action::Access(AccessAction::TakeCardPassword {
@@ -281,6 +285,6 @@ fn a_password_on_a_card_counts_once_also_after_somebody_chose_another_one() {
     assert_eq!(
         hash(&world),
         "another on the card",
-        "not only the last one is remembered"
+        "earlier passwords are remembered too"
     );
 }

@@ -22,7 +22,7 @@ fn put_secret(namespace: &str) -> Action {
 }
 
 #[test]
-fn a_namespace_goes_with_all_that_is_in_it_and_all_that_was_allowed_there() {
+fn removing_a_namespace_removes_its_contents_and_permissions() {
     let mut world = bramble()
         .namespace("shop", Namespace::default())
         .user("vera", Role::Deployer, Some("shop"))
@@ -71,9 +71,9 @@ fn ordered(world: &World, node: NodeId) -> Option<String> {
 const ASKS: &str = r#"env.shop,"annotations":{"bramble.egress":"192.168.1.20"}"#;
 
 #[test]
-fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
+fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
     let world = bramble().current_node(1).deployed("env").settled();
-    assert_eq!(ordered(&world, pi(1)), None, "everything, as always");
+    assert_eq!(ordered(&world, pi(1)), None, "egress is unrestricted by default");
 
     let mut world = bramble().current_node(1).namespace("shop", Namespace::default());
     let (spec, expect) = (spec(ASKS), Expect::Any);
@@ -91,13 +91,17 @@ fn a_function_reaches_what_it_asks_for_as_far_as_its_namespace_allows() {
     assert_eq!(ordered(&world, pi(1)).unwrap(), "192.168.1.20");
     let generation = world.state.generation(pi(1));
     let world = world.namespace("shop", reaching("none", "lan"));
-    assert_eq!(world.state.generation(pi(1)), generation, "it is the same for it");
+    assert_eq!(
+        world.state.generation(pi(1)),
+        generation,
+        "its egress is unchanged"
+    );
     let world = world.namespace("shop", reaching("internet", "none"));
     assert!(world.state.generation(pi(1)) > generation);
     assert_eq!(
         ordered(&world, pi(1)).unwrap(),
         "none",
-        "it was allowed no longer"
+        "its egress is no longer allowed"
     );
 }
 
@@ -110,7 +114,7 @@ fn change(egress: &str) -> Action {
 }
 
 #[test]
-fn replicas_that_are_to_reach_something_else_are_replaced_one_by_one() {
+fn replicas_whose_egress_changes_are_replaced_one_at_a_time() {
     let mut world = (1..=3)
         .fold(bramble(), World::current_node)
         .namespace("shop", reaching("internet,lan", "internet,lan"))
@@ -141,7 +145,7 @@ fn replicas_that_are_to_reach_something_else_are_replaced_one_by_one() {
 }
 
 #[test]
-fn whoever_reaches_too_much_leaves_also_if_the_next_version_fails() {
+fn replicas_with_forbidden_egress_are_drained_even_if_the_new_version_fails() {
     for (before, after, left) in [("internet,lan", "internet", 0), ("internet", "internet,lan", 1)] {
         let world = bramble()
             .current_node(1)
@@ -161,7 +165,7 @@ fn whoever_reaches_too_much_leaves_also_if_the_next_version_fails() {
 }
 
 #[test]
-fn a_node_that_cannot_limit_what_functions_reach_runs_none_of_such_a_namespace() {
+fn a_node_that_cannot_enforce_egress_runs_no_restricted_functions() {
     let world = bramble()
         .nodes(1)
         .namespace("shop", Namespace::default())

@@ -58,7 +58,7 @@ fn id(token: &str) -> SessionId {
 }
 
 #[test]
-fn each_change_is_open_to_some_and_closed_to_others() {
+fn each_action_is_allowed_only_for_the_right_users() {
     let call = |function: &str| QueuedCall::new(function.to_owned(), name(function));
     let world = world().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
@@ -121,7 +121,7 @@ fn each_change_is_open_to_some_and_closed_to_others() {
 }
 
 #[test]
-fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namespace() {
+fn a_deployer_limited_to_one_namespace_cannot_use_global_secrets() {
     let secret = |name: &str| {
         Action::Function(FunctionAction::PutSecret {
             name: SecretName::new("openfaas-fn", name),
@@ -139,13 +139,13 @@ fn secrets_that_count_for_the_whole_bramble_are_closed_to_who_changes_one_namesp
         assert_eq!(
             allowed(&world, &reads("shop")),
             "ada dora vera",
-            "it is another one"
+            "this is a different secret"
         );
     }
 }
 
 #[test]
-fn everybody_ends_their_own_sessions_and_tokens_and_admins_those_of_all() {
+fn users_revoke_their_own_sessions_and_tokens_and_admins_revoke_any() {
     let token = |user: &str, text: &str| {
         Action::Access(AccessAction::PutToken {
             id: id(text),
@@ -215,7 +215,7 @@ fn lesson() -> World {
 }
 
 #[test]
-fn pupils_change_nothing_while_their_lesson_is_paused_and_their_teacher_does() {
+fn only_pupils_are_blocked_from_making_changes_while_a_lesson_is_paused() {
     let world = lesson();
     assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora zoe");
     let world = world.does(LessonAction::PauseLesson {
@@ -228,7 +228,7 @@ fn pupils_change_nothing_while_their_lesson_is_paused_and_their_teacher_does() {
 }
 
 #[test]
-fn what_others_would_meet_of_a_lesson_is_up_to_the_teacher() {
+fn only_the_teacher_can_grant_public_access_devices_or_topics() {
     for (function, words) in [
         (
             r#"lamp.zoe,"labels":{"bramble.public":"true"}"#,
@@ -248,7 +248,7 @@ fn what_others_would_meet_of_a_lesson_is_up_to_the_teacher() {
         assert_eq!(
             allowed(&world, &deploy(function)),
             "ada dora zoe",
-            "it was so before: {function}"
+            "the teacher already set this: {function}"
         );
     }
     let bell = r#"bell.zoe,"annotations":{"topic":"cron-function","schedule":"@every 10s"}"#;

@@ -34,7 +34,7 @@ fn refused(world: &mut World, function: &str) -> Option<String> {
 }
 
 #[test]
-fn a_limit_that_is_reached_is_told_with_what_is_wanted_and_who_can_help() {
+fn a_quota_refusal_names_the_limit_the_amount_needed_and_who_can_help() {
     for (quota, words) in [
         (
             Quota {
@@ -72,13 +72,13 @@ fn a_limit_that_is_reached_is_told_with_what_is_wanted_and_who_can_help() {
             "{told}"
         );
         assert!(told.ends_with("ask an admin for a larger quota"), "{told}");
-        assert_eq!(refused(&mut world, "one.shop"), None, "it is there already");
-        assert_eq!(refused(&mut world, "two"), None, "it is elsewhere");
+        assert_eq!(refused(&mut world, "one.shop"), None, "it already exists");
+        assert_eq!(refused(&mut world, "two"), None, "it is in another namespace");
     }
 }
 
 #[test]
-fn whoever_requests_nothing_takes_something() {
+fn zero_requests_are_charged_the_minimum() {
     let quota = Quota {
         memory: Some(Memory::from_mib(32)),
         cpu: Some(Cpu::from_millis(20)),
@@ -96,7 +96,7 @@ fn whoever_requests_nothing_takes_something() {
 }
 
 #[test]
-fn whoever_may_take_much_memory_requests_it_and_nobody_takes_a_whole_pi() {
+fn a_memory_quota_sets_a_default_limit_and_requests_high_limits_in_full() {
     let quota = Quota {
         memory: Some(Memory::from_mib(256)),
         ..NONE
@@ -121,7 +121,7 @@ fn whoever_may_take_much_memory_requests_it_and_nobody_takes_a_whole_pi() {
             .state
             .counted(Action::Function(FunctionAction::PutFunction { spec, expect }))
         else {
-            panic!("it is another action");
+            panic!("the kind of action has changed");
         };
         let limit = spec.memory_limit().map(mib);
         assert_eq!((limit, mib(spec.memory_request())), expected, "{function}");
@@ -129,7 +129,7 @@ fn whoever_may_take_much_memory_requests_it_and_nobody_takes_a_whole_pi() {
 }
 
 #[test]
-fn what_is_there_when_a_quota_is_lowered_may_stay_and_shrink_and_not_grow() {
+fn usage_above_a_lowered_quota_can_stay_or_shrink_but_not_grow() {
     let replicas = |most| Quota {
         replicas: Some(most),
         ..NONE
@@ -147,7 +147,7 @@ fn what_is_there_when_a_quota_is_lowered_may_stay_and_shrink_and_not_grow() {
 }
 
 #[test]
-fn a_function_that_sleeps_is_not_woken_beyond_the_quota_and_calls_learn_why() {
+fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
     let quota = Quota {
         replicas: Some(1),
         ..NONE

@@ -131,7 +131,7 @@ fn a_full_pool_leaves_a_reserve_and_does_not_touch_the_default_namespace() {
 }
 
 #[test]
-fn entries_of_a_release_replay_beyond_a_share_and_their_data_crowds_nobody_out() {
+fn old_log_entries_replay_beyond_a_share_without_crowding_others_out() {
     let mut world = bramble()
         .class(&["ada", "ben"])
         .does(secret("ada", "huge", 20 * MIB));
@@ -142,7 +142,7 @@ fn entries_of_a_release_replay_beyond_a_share_and_their_data_crowds_nobody_out()
 }
 
 #[test]
-fn changes_that_are_not_applied_yet_count() {
+fn pending_changes_count_towards_a_share() {
     let world = bramble().class(&["ada"]);
     let first = admit(&world.state, &[], secret("ada", "a", 300 * KIB)).unwrap();
     admit(&world.state, &first.claims, secret("ada", "b", 300 * KIB)).unwrap_err();
@@ -271,7 +271,7 @@ fn one_pupils_keys_leave_room_for_the_others() {
 }
 
 #[test]
-fn calls_for_namespaces_that_do_not_exist_have_one_share_together() {
+fn calls_to_unknown_namespaces_have_a_single_share() {
     let call = |number| QueuedCall::new(String::new(), name(&format!("env.nowhere-{number}")));
     let world = bramble().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),

@@ -20,7 +20,7 @@ fn min_max(min: u32, max: u32) -> String {
 }
 
 #[test]
-fn a_function_is_created_only_where_there_is_none_and_updated_only_where_there_is_one() {
+fn create_requires_a_new_name_and_update_requires_an_existing_function() {
     let mut world = bramble();
     let missing = Outcome::Refused(Refusal::NoSuchFunction(name("env")));
     assert_eq!(world.apply(put("env", Expect::Present)), missing);
@@ -36,7 +36,7 @@ fn a_function_is_created_only_where_there_is_none_and_updated_only_where_there_i
 }
 
 #[test]
-fn an_update_replaces_labels_and_environment_whole() {
+fn an_update_replaces_all_labels_and_environment_variables() {
     let world = bramble()
         .deployed(r#"env,"envVars":{"A":"1"},"labels":{"x":"y"}"#)
         .deployed("env");
@@ -63,7 +63,7 @@ fn scaling_stays_within_the_labels_and_zero_is_allowed() {
 }
 
 #[test]
-fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
+fn a_late_scaling_decision_does_not_override_a_user() {
     let decided = |world: &World, replicas| {
         let function = world.state.function(&name("env")).unwrap();
         Action::Placement(PlacementAction::Rescale {
@@ -89,7 +89,7 @@ fn a_late_decision_of_the_bramble_does_not_undo_what_a_user_has_set() {
 }
 
 #[test]
-fn a_function_that_is_removed_and_deployed_again_has_another_version() {
+fn a_removed_and_redeployed_function_has_a_new_version() {
     let world = bramble().deployed("env");
     let first = world.state.function(&name("env")).unwrap().version;
     let world = world
@@ -99,7 +99,7 @@ fn a_function_that_is_removed_and_deployed_again_has_another_version() {
 }
 
 #[test]
-fn removing_a_function_drains_its_replicas_until_their_nodes_let_go() {
+fn removing_a_function_drains_its_replicas_until_they_are_reported_gone() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -117,7 +117,7 @@ fn removing_a_function_drains_its_replicas_until_their_nodes_let_go() {
 }
 
 #[test]
-fn users_are_kept_and_totals_only_for_functions_that_exist() {
+fn users_are_stored_and_totals_are_kept_only_for_existing_functions() {
     let world = bramble().deployed("env").does(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: "$argon2id$…".to_owned(),

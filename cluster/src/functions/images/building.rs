@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn each_platform_is_built_for_where_it_is_at_home() {
+    fn each_platform_is_built_on_a_native_node() {
         let world = two_kinds();
         let memory = heard(
             &world,
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_holds_the_base_goes_before_one_with_more_memory() {
+    fn a_node_with_the_base_image_is_preferred_to_one_with_more_memory() {
         let world = bramble().nodes(3);
         let base: &[&str] = &["python:3"];
         let memory = heard(
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_of_an_earlier_version_builds_only_where_there_is_no_other() {
+    fn an_outdated_node_builds_only_as_a_last_resort() {
         let new = |facts: &mut api::NodeFacts| "0.6.0".clone_into(&mut facts.version);
         let world = bramble().nodes(1).node_with(2, 900, new);
         let memory = heard(&world, &[(1, 900, ROOM, &[]), (2, 100, ROOM, &[])]);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_can_build_the_cure_is_named() {
+    fn the_error_suggests_a_fix_if_no_node_can_build() {
         let world = two_kinds();
         let full = heard(&world, &[(1, 100, ROOM, &[]), (3, 100, 0, &[])]);
         let words = chosen(&world, &full, &[], &[]).unwrap_err();
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_build_replaces_what_the_name_stood_for_on_every_platform() {
+    fn a_build_replaces_the_previous_image_on_every_platform() {
         let world = two_kinds();
         let facts = built(
             &world.state,

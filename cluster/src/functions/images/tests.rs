@@ -41,7 +41,7 @@ fn found(meaning: Meaning) -> ImageFacts {
 }
 
 #[test]
-fn what_was_built_on_a_node_is_used_and_no_registry_is_asked() {
+fn a_locally_built_image_is_used_without_querying_a_registry() {
     let world = bramble().nodes(2);
     let memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])]), (2, vec![])]);
     let facts = found(meaning(
@@ -56,7 +56,7 @@ fn what_was_built_on_a_node_is_used_and_no_registry_is_asked() {
 }
 
 #[test]
-fn of_two_builds_of_one_name_the_newer_is_meant() {
+fn the_newer_of_two_builds_with_the_same_name_wins() {
     let world = bramble().nodes(2);
     let (old, new) = (held(9, 100, &["hello:1"]), held(1, 200, &["hello:1"]));
     let memory = heard(&world, &[(1, vec![old]), (2, vec![new])]);
@@ -67,7 +67,7 @@ fn of_two_builds_of_one_name_the_newer_is_meant() {
 }
 
 #[test]
-fn what_came_from_a_registry_is_asked_for_again_and_serves_if_nobody_answers() {
+fn a_registry_image_is_looked_up_again_with_the_fetched_copy_as_fallback() {
     let world = bramble().nodes(1);
     let image = fetched(held(1, 0, &["ghcr.io/x/y:latest"]), "ghcr.io/x/y@sha256:list");
     let memory = heard(&world, &[(1, vec![image])]);
@@ -84,7 +84,7 @@ fn what_came_from_a_registry_is_asked_for_again_and_serves_if_nobody_answers() {
 }
 
 #[test]
-fn a_new_leader_knows_that_it_may_be_too_early() {
+fn a_lookup_is_marked_as_early_until_all_nodes_have_reported_their_images() {
     let world = bramble().nodes(2);
     let memory = heard(&world, &[(1, vec![])]);
     let early = |memory: &LeaderMemory| match meaning(&world.state, &memory.reports, "ghcr.io/x/y", at()) {
@@ -97,7 +97,7 @@ fn a_new_leader_knows_that_it_may_be_too_early() {
 }
 
 #[test]
-fn what_was_sent_to_the_bramble_goes_before_everything_else() {
+fn a_pushed_image_takes_precedence() {
     let world = bramble().nodes(2);
     let sent = held(5, 1, &["team/hello:1"]);
     let facts = pushed(&world.state, "team/hello:1", &sent, pi(2), at());
@@ -124,7 +124,7 @@ fn what_was_sent_to_the_bramble_goes_before_everything_else() {
 }
 
 #[test]
-fn what_was_built_on_a_node_after_an_image_was_sent_is_meant_by_their_name() {
+fn a_build_after_a_push_takes_over_the_name() {
     let sent = HeldImage {
         brought: Some(ImageOrigin::Pushed),
         ..held(5, 1, &["hello:1"])
@@ -157,7 +157,7 @@ fn what_was_built_on_a_node_after_an_image_was_sent_is_meant_by_their_name() {
 }
 
 #[test]
-fn a_node_that_is_asked_again_is_believed() {
+fn a_refreshed_image_list_replaces_the_previous_one() {
     let world = bramble().nodes(1);
     let mut memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])])]);
     let news = api::images::Holdings {
@@ -173,7 +173,7 @@ fn a_node_that_is_asked_again_is_believed() {
 }
 
 #[test]
-fn an_image_sent_for_another_platform_is_added_to_the_name() {
+fn an_image_pushed_for_another_platform_is_added_to_the_name() {
     let world = bramble().nodes(1);
     let arm64 = pushed(&world.state, "hello:1", &held(1, 0, &[]), pi(1), at());
     let world = world.does(FunctionAction::PutImage {
@@ -195,7 +195,7 @@ fn an_image_sent_for_another_platform_is_added_to_the_name() {
 }
 
 #[test]
-fn holders_are_told_by_content_where_their_engines_call_it_differently() {
+fn holders_are_matched_by_content_if_their_image_ids_differ() {
     let world = bramble()
         .nodes(3)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -231,7 +231,7 @@ fn holders_are_told_by_content_where_their_engines_call_it_differently() {
 }
 
 #[test]
-fn what_a_node_found_out_is_pinned_so_that_copies_outlive_the_first_holder() {
+fn learned_image_facts_are_pinned_so_that_copies_outlive_the_first_holder() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -262,7 +262,7 @@ fn what_a_node_found_out_is_pinned_so_that_copies_outlive_the_first_holder() {
 }
 
 #[test]
-fn orders_name_the_holders_of_what_a_node_lacks_and_nothing_else() {
+fn orders_list_holders_only_for_images_that_the_node_lacks() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -285,7 +285,7 @@ fn orders_name_the_holders_of_what_a_node_lacks_and_nothing_else() {
 }
 
 #[test]
-fn holdings_are_remembered_until_other_ones_come() {
+fn holdings_are_remembered_until_new_ones_are_reported() {
     let world = bramble().nodes(1);
     let mut memory = heard(&world, &[(1, vec![held(1, 0, &[])])]);
     let mut request = report(&world.state, 1);
@@ -296,7 +296,7 @@ fn holdings_are_remembered_until_other_ones_come() {
 }
 
 #[test]
-fn a_redeployment_looks_the_image_up_anew_and_older_replicas_keep_theirs() {
+fn a_redeployment_looks_the_image_up_again_and_older_replicas_keep_theirs() {
     let figlet = r#"figlet,"image":"ghcr.io/x/figlet""#;
     let world = bramble()
         .nodes(1)
@@ -311,9 +311,13 @@ fn a_redeployment_looks_the_image_up_anew_and_older_replicas_keep_theirs() {
     assert_eq!(older.digest, "sha256:figlet");
     assert!(
         used(&world.state).ids.contains("sha256:figlet"),
-        "what still runs is still used"
+        "the image of a running replica is still in use"
     );
-    assert_eq!(world.serving_versions("figlet").len(), 1, "and serves on");
+    assert_eq!(
+        world.serving_versions("figlet").len(),
+        1,
+        "the old replica keeps serving"
+    );
     let world = world.planned();
     assert_eq!(
         world.serving_versions("figlet").len(),
@@ -323,7 +327,7 @@ fn a_redeployment_looks_the_image_up_anew_and_older_replicas_keep_theirs() {
 }
 
 #[test]
-fn a_late_answer_is_not_pinned_to_another_version_nor_over_what_was_found() {
+fn a_late_lookup_overwrites_neither_a_newer_version_nor_a_pinned_image() {
     let figlet = r#"figlet,"image":"ghcr.io/x/figlet""#;
     let world = bramble().nodes(1).deployed(figlet);
     let version = world.state.function(&name("figlet")).unwrap().version;
@@ -383,7 +387,7 @@ fn the_list_shows_names_holders_and_users() {
 }
 
 #[test]
-fn an_image_goes_where_there_is_the_most_room_and_nowhere_where_there_is_none() {
+fn an_image_goes_to_the_node_with_the_most_space_or_is_refused_if_none_has_enough() {
     let world = bramble().nodes(2);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (number, free) in [(1, 1_000_000_000), (2, 2_000_000_000)] {
@@ -402,7 +406,7 @@ fn an_image_goes_where_there_is_the_most_room_and_nowhere_where_there_is_none() 
 }
 
 #[test]
-fn a_function_uses_what_its_image_meant_when_it_was_deployed() {
+fn a_function_uses_the_image_that_was_pinned_at_deployment() {
     let put = |world: World, facts: &ImageFacts| {
         world.does(FunctionAction::PutImage {
             name: "team/hello:1".to_owned(),

@@ -15,7 +15,7 @@ fn put_secret(name: &str, expect: Expect) -> Action {
 }
 
 #[test]
-fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of_new_values() {
+fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
     let deployed = r#"env,"secrets":["api-key"]"#;
     let mut world = bramble().nodes(2);
     let put = |expect| {
@@ -62,7 +62,7 @@ fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of
             .into_result()
             .is_ok()
     );
-    assert!(world.state.generation(home) > before, "the node is to be told");
+    assert!(world.state.generation(home) > before, "the node must be notified");
     assert!(told(&world.state)["api-key"] > version);
     let before = world.state.generation(home);
     assert!(
@@ -71,7 +71,11 @@ fn a_function_is_deployed_only_with_secrets_that_exist_and_its_nodes_are_told_of
             .into_result()
             .is_ok()
     );
-    assert_eq!(world.state.generation(home), before, "it is none of its business");
+    assert_eq!(
+        world.state.generation(home),
+        before,
+        "the node does not use this secret"
+    );
     let removed = world.apply(FunctionAction::RemoveSecret {
         name: missing.clone(),
     });
@@ -102,7 +106,7 @@ fn the_brambles_key_is_given_to_several_controllers_but_never_replaced() {
 }
 
 #[test]
-fn the_last_key_is_never_forgotten_whoever_leaves() {
+fn the_last_copy_of_the_key_is_never_deleted() {
     let key = |node: u128| {
         Action::Function(FunctionAction::PutKey {
             node: pi(node),

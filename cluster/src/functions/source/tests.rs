@@ -71,7 +71,7 @@ fn given(state: &State) -> Option<&str> {
 }
 
 #[test]
-fn replicas_stay_when_only_the_code_changes_and_their_nodes_are_told() {
+fn a_code_change_notifies_nodes_without_replacing_replicas() {
     let mut world = running();
     let (before, version, first) = (
         replicas(&world),
@@ -93,12 +93,12 @@ fn replicas_stay_when_only_the_code_changes_and_their_nodes_are_told() {
 
     let told = world.state.generation(pi(1));
     world = world.does(deploy("", "three")).does(change("three", None));
-    assert_eq!(world.state.generation(pi(1)), told, "it is what they have");
+    assert_eq!(world.state.generation(pi(1)), told, "the code is unchanged");
     assert_eq!(function(&world).sources().count(), 3);
 }
 
 #[test]
-fn with_another_spec_old_replicas_keep_their_code_until_new_ones_replace_them() {
+fn after_a_spec_change_old_replicas_keep_their_code_until_they_are_replaced() {
     let mut world = running();
     let before = replicas(&world);
     world = world.does(deploy(r#","envVars":{"A":"1"}"#, "two"));
@@ -113,7 +113,7 @@ fn with_another_spec_old_replicas_keep_their_code_until_new_ones_replace_them() 
 }
 
 #[test]
-fn from_code_to_an_image_and_back_replicas_are_replaced_and_versions_are_kept() {
+fn switching_between_code_and_an_image_replaces_replicas_and_keeps_versions() {
     let mut world = running();
     world = world.deployed("hello");
     assert_eq!(given(&world.state), Some("one"), "until the image runs");
@@ -130,7 +130,7 @@ fn from_code_to_an_image_and_back_replicas_are_replaced_and_versions_are_kept() 
 }
 
 #[test]
-fn of_two_who_write_at_once_the_second_is_told_and_nothing_is_lost() {
+fn the_second_of_two_concurrent_edits_is_refused_and_nothing_is_lost() {
     let mut world = running();
     let seen = Some(current(&world).version);
     let mut save = |who: &str, text: &str, based_on| {
@@ -158,7 +158,7 @@ fn of_two_who_write_at_once_the_second_is_told_and_nothing_is_lost() {
 }
 
 #[test]
-fn the_newest_versions_are_kept_as_far_as_they_fit() {
+fn the_newest_versions_are_kept_up_to_the_limits() {
     let mut world = running();
     for number in 0..30 {
         world = world.does(change(&number.to_string(), None));
@@ -174,7 +174,7 @@ fn the_newest_versions_are_kept_as_far_as_they_fit() {
 }
 
 #[test]
-fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() {
+fn total_source_code_is_limited_but_existing_functions_can_still_be_edited() {
     let mut world = bramble();
     let long = "x".repeat(200_000);
     let write = |function: usize, number: usize| {
@@ -195,7 +195,7 @@ fn all_source_code_together_has_an_end_and_what_is_there_can_still_be_changed() 
         "{refusal}"
     );
     let last = world.state.functions().len() - 1;
-    assert_eq!(last, 16, "the one that is refused is a new one");
+    assert_eq!(last, 16, "the refused function is a new one");
     for function in [0, last] {
         assert!(world.apply(write(function, 5)).into_result().is_ok());
     }
@@ -217,7 +217,7 @@ fn a_runtime_without_code_is_recognised() {
 }
 
 #[test]
-fn a_node_with_an_older_program_runs_no_source_code_and_says_so() {
+fn an_outdated_node_runs_no_source_code_and_reports_why() {
     let world = bramble().nodes(1).does(deploy("", "one")).planned();
     assert!(world.state.replicas().is_empty());
     let memory = LeaderMemory::new(&world.state, moment(0));
@@ -226,7 +226,7 @@ fn a_node_with_an_older_program_runs_no_source_code_and_says_so() {
 }
 
 #[test]
-fn versions_are_listed_with_what_changed() {
+fn versions_are_listed_with_their_changes() {
     let mut world = running();
     world = world
         .does(change("two\n", None))
@@ -265,7 +265,7 @@ fn versions_are_listed_with_what_changed() {
 }
 
 #[test]
-fn changes_are_told_file_by_file() {
+fn changes_are_shown_file_by_file() {
     let before = source(&[
         ("gone.txt", "bye\n"),
         ("handler.py", "a\nb\n"),

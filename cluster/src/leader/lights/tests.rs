@@ -68,7 +68,7 @@ fn idle_nodes_show_whether_they_are_the_leader() {
 }
 
 #[test]
-fn a_replica_on_its_way_is_shown_on_its_node_alone() {
+fn a_starting_replica_is_shown_only_on_its_own_node() {
     let world = bramble().nodes(2).deployed("env").planned();
     let saying: Vec<LightSignal> = [1, 2].map(|number| said(&world, &[], number)).into();
     assert_eq!(
@@ -97,7 +97,7 @@ fn power_matters_more_than_heat_and_heat_more_than_the_card() {
 }
 
 #[test]
-fn who_answers_calls_works_and_the_calls_are_shared_out() {
+fn nodes_that_serve_calls_show_as_working_and_split_the_rate() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -117,7 +117,7 @@ fn who_answers_calls_works_and_the_calls_are_shared_out() {
 }
 
 #[test]
-fn identify_lasts_until_its_time_and_wins_over_everything() {
+fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
     let until = NOON.wall.after(Duration::from_secs(60));
     let world = bramble().nodes(2).does(NodeAction::Identify {
         id: pi(2),
@@ -138,7 +138,7 @@ fn identify_lasts_until_its_time_and_wins_over_everything() {
 }
 
 #[test]
-fn a_leader_that_nobody_follows_says_that_all_are_cut_off() {
+fn a_leader_without_followers_shows_all_nodes_as_cut_off() {
     let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     let mut memory = heard(&world, 0, &[]);
     memory.standstill = true;
@@ -149,7 +149,7 @@ fn a_leader_that_nobody_follows_says_that_all_are_cut_off() {
 }
 
 #[test]
-fn a_clock_that_was_far_behind_makes_no_identify_endless() {
+fn identify_does_not_last_indefinitely_if_the_clock_is_far_behind() {
     let world = bramble().nodes(1).does(NodeAction::Identify {
         id: pi(1),
         until: Some(NOON.wall.after(LONGEST_IDENTIFY * 2)),
@@ -158,7 +158,7 @@ fn a_clock_that_was_far_behind_makes_no_identify_endless() {
 }
 
 #[test]
-fn lights_are_as_bright_as_somebody_wants_and_dark_in_quiet_hours() {
+fn lights_use_the_configured_brightness_and_are_off_in_quiet_hours() {
     let world = bramble().nodes(1).does(SettingsAction::SetLights {
         settings: LightSettings {
             brightness: 80,

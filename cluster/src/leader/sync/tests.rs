@@ -23,13 +23,13 @@ fn one(actions: Result<Vec<Action>, NotAdmitted>) -> Action {
 }
 
 #[test]
-fn an_idle_node_has_nothing_written() {
+fn an_idle_node_causes_no_writes() {
     let world = bramble().nodes(2).deployed("env").settled();
     assert_eq!(hears(&world, 1, &report(&world.state, 1)), Ok(vec![]));
 }
 
 #[test]
-fn a_node_of_this_bramble_that_is_not_known_is_taken_in() {
+fn an_unknown_node_with_a_valid_certificate_is_admitted() {
     let world = bramble();
     let action = one(hears(&world, 7, &report(&world.state, 7)));
     assert_eq!(
@@ -44,7 +44,7 @@ fn a_node_of_this_bramble_that_is_not_known_is_taken_in() {
     assert_eq!(
         answer(&world.state, pi(7), &report(&world.state, 7)),
         None,
-        "it hangs until it is in"
+        "the request is held until admission"
     );
 }
 
@@ -55,7 +55,7 @@ fn a_removed_node_stays_out() {
 }
 
 #[test]
-fn a_node_that_is_heard_again_is_up_again() {
+fn a_node_that_reports_again_is_marked_as_up() {
     let world = bramble().nodes(2).down(2);
     let action = one(hears(&world, 2, &report(&world.state, 2)));
     assert_eq!(
@@ -68,7 +68,7 @@ fn a_node_that_is_heard_again_is_up_again() {
 }
 
 #[test]
-fn a_node_that_changed_is_written_once() {
+fn changed_facts_are_written_once() {
     let world = bramble().nodes(1);
     let mut request = report(&world.state, 1);
     request.facts.version = "0.2.0".to_owned();
@@ -78,7 +78,7 @@ fn a_node_that_changed_is_written_once() {
 }
 
 #[test]
-fn another_phase_is_written_and_other_words_are_not() {
+fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
     let world = bramble().nodes(1).deployed("env").planned();
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
@@ -92,18 +92,18 @@ fn another_phase_is_written_and_other_words_are_not() {
 }
 
 #[test]
-fn a_replica_that_is_not_there_any_more_serves_no_longer() {
+fn a_missing_replica_stops_serving() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = Some(BTreeMap::new());
     let news = one(hears(&world, 1, &request));
     let world = world.does(news);
     assert!(world.serving_versions("env").is_empty());
-    assert_eq!(world.state.replicas().len(), 1, "it is still wanted there");
+    assert_eq!(world.state.replicas().len(), 1, "it is still desired there");
 }
 
 #[test]
-fn nothing_is_concluded_from_an_agent_that_has_not_looked() {
+fn a_report_without_a_replica_list_changes_nothing() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = None;
@@ -111,7 +111,7 @@ fn nothing_is_concluded_from_an_agent_that_has_not_looked() {
 }
 
 #[test]
-fn a_draining_replica_is_gone_only_when_an_up_to_date_agent_has_it_no_more() {
+fn a_draining_replica_is_removed_only_when_an_up_to_date_agent_omits_it() {
     let before = bramble().nodes(1).deployed("env").settled();
     let mut late = report(&before.state, 1);
     late.replicas = Some(BTreeMap::new());
@@ -119,7 +119,7 @@ fn a_draining_replica_is_gone_only_when_an_up_to_date_agent_has_it_no_more() {
     assert_eq!(
         hears(&world, 1, &late),
         Ok(vec![]),
-        "it may not know yet that it should stop it"
+        "the agent may not have the order yet"
     );
     late.generation = None;
     assert_eq!(hears(&world, 1, &late), Ok(vec![]), "nor after a restart");
@@ -136,7 +136,7 @@ fn a_draining_replica_is_gone_only_when_an_up_to_date_agent_has_it_no_more() {
 }
 
 #[test]
-fn strays_are_passed_over() {
+fn stray_replicas_are_ignored() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
@@ -146,7 +146,7 @@ fn strays_are_passed_over() {
 }
 
 #[test]
-fn restarts_and_late_messages_of_ended_processes_are_counted_once() {
+fn restarts_and_late_reports_from_old_processes_are_counted_once() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut says = |incarnation: u64, ended: u64| {
@@ -157,8 +157,8 @@ fn restarts_and_late_messages_of_ended_processes_are_counted_once() {
         memory.totals.total(&world.state, &name("env"))
     };
     assert_eq!(says(70, 10), 10);
-    assert_eq!(says(31, 4), 14, "another process of the node");
-    assert_eq!(says(70, 9), 14, "a late message of the first");
+    assert_eq!(says(31, 4), 14, "a different process on the node");
+    assert_eq!(says(70, 9), 14, "a late report from the first process");
     assert_eq!(says(31, 5), 15);
     assert_eq!(says(99, 1), 16);
     assert_eq!(says(50, 1), 17);
@@ -180,7 +180,7 @@ fn waiting_invocations_are_added_up_over_nodes_that_are_up() {
 }
 
 #[test]
-fn an_invocation_that_was_served_wakes_a_function_no_more() {
+fn a_served_call_no_longer_wakes_a_function() {
     let mut world = bramble().nodes(1).deployed("env").settled();
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut request = report(&world.state, 1);
@@ -196,7 +196,7 @@ fn an_invocation_that_was_served_wakes_a_function_no_more() {
 }
 
 #[test]
-fn an_agent_that_knows_all_hangs_and_is_told_little_when_its_time_is_up() {
+fn an_up_to_date_agent_is_held_and_then_gets_only_a_heartbeat() {
     let world = bramble().nodes(1).deployed("env").settled();
     let request = report(&world.state, 1);
     assert_eq!(answer(&world.state, pi(1), &request), None);
@@ -205,7 +205,7 @@ fn an_agent_that_knows_all_hangs_and_is_told_little_when_its_time_is_up() {
 }
 
 #[test]
-fn an_agent_that_has_just_begun_is_told_everything() {
+fn a_newly_started_agent_receives_everything() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     (request.generation, request.routes) = (None, None);
@@ -266,7 +266,7 @@ fn invoked(state: &State, number: u128, incarnation: u64, ended: u64) -> SyncReq
 }
 
 #[test]
-fn a_new_leader_hears_of_any_node_what_the_last_one_counted() {
+fn a_new_leader_recovers_the_totals_from_any_node() {
     let world = bramble().nodes(3).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let total = |memory: &LeaderMemory| memory.totals.total(&world.state, &name("env"));
@@ -285,11 +285,11 @@ fn a_new_leader_hears_of_any_node_what_the_last_one_counted() {
         assert_eq!(total(&next), 116);
     }
     next.renew(&world.state, moment(2));
-    assert_eq!(total(&next), 116, "elected again, it has forgotten nothing");
+    assert_eq!(total(&next), 116, "the totals survive a re-election");
 }
 
 #[test]
-fn a_new_function_of_an_old_name_begins_at_zero() {
+fn a_new_function_with_an_old_name_starts_at_zero() {
     let world = bramble().nodes(1).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let before = invoked(&world.state, 1, 1, 100);
@@ -324,7 +324,7 @@ fn a_new_function_of_an_old_name_begins_at_zero() {
 }
 
 #[test]
-fn totals_go_on_from_what_an_earlier_version_kept() {
+fn totals_continue_from_the_checkpoint_of_an_earlier_version() {
     let mut world = bramble().nodes(1).deployed("env");
     let mut kept = FunctionTotals {
         base: 1_000,
@@ -362,7 +362,7 @@ fn totals_survive_restarts_of_processes_and_leaders() {
     assert_eq!(
         memory.totals.due(&world.state, moment(1_000)),
         None,
-        "not so soon"
+        "not due yet"
     );
     let ten_minutes = Moment::new(Duration::from_secs(601));
     let checkpoint = memory.totals.due(&world.state, ten_minutes).unwrap();
@@ -381,7 +381,7 @@ fn totals_survive_restarts_of_processes_and_leaders() {
 }
 
 #[test]
-fn nodes_hear_at_once_which_replicas_may_sleep() {
+fn nodes_are_notified_immediately_of_which_replicas_may_sleep() {
     let opts_out = r#"busy,"labels":{"com.openfaas.scale.zero":"false"}"#;
     let world = bramble().nodes(1).deployed("env").deployed(opts_out).settled();
     let may_sleep = |world: &World| -> Vec<String> {
@@ -401,14 +401,14 @@ fn nodes_hear_at_once_which_replicas_may_sleep() {
 }
 
 #[test]
-fn a_node_is_told_to_go_off_when_its_turn_has_come_and_its_next_start_ends_the_order() {
+fn a_node_gets_its_power_order_in_turn_and_its_next_start_clears_it() {
     let world = bramble().nodes(1).ordered_off(&[1]);
     let request = report(&world.state, 1);
     let told = |world: &World, request: &SyncRequest| orders_now(&world.state, pi(1), request).unwrap().power;
     assert_eq!(told(&world, &request), None);
     let world = world.down(1);
     assert_eq!(told(&world, &request), Some(PowerAction::Shutdown));
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]), "it does not count as up");
+    assert_eq!(hears(&world, 1, &request), Ok(vec![]), "it is not marked as up");
 
     let again = SyncRequest {
         incarnation: 2,
@@ -426,7 +426,7 @@ fn a_node_is_told_to_go_off_when_its_turn_has_come_and_its_next_start_ends_the_o
 }
 
 #[test]
-fn an_order_does_not_outlive_the_program_that_it_was_for() {
+fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
     let world = bramble().nodes(1).ordered_off(&[1]);
     let again = SyncRequest {
         incarnation: 2,

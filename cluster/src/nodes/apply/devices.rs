@@ -48,7 +48,7 @@ mod tests {
     const BLINK: &str = r#"blink,"annotations":{"bramble.devices":"gpio,i2c"}"#;
 
     #[test]
-    fn nothing_is_allowed_until_somebody_does_and_the_activity_says_who() {
+    fn devices_are_denied_by_default_and_changes_record_their_author() {
         let mut world = bramble().node(1, 700);
         assert!(world.state.node(pi(1)).unwrap().devices_allowed.is_empty());
         let allow = |devices: &str| {
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn allowing_what_is_allowed_changes_nothing_else_makes_plans_stale_and_orders_new() {
+    fn only_a_real_device_change_advances_the_epoch_and_generation() {
         let world = bramble().node(1, 700).allowed(1, "gpio");
         let of = |world: &crate::testing::World| {
             let node = world.state.node(pi(1)).unwrap();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_told_to_give_what_was_asked_for_and_allowed_and_nothing_else() {
+    fn a_replica_gets_only_devices_that_are_both_requested_and_allowed() {
         let world = bramble()
             .node_with(1, 924, |facts| facts.devices = "gpio,i2c,spi".parse().unwrap())
             .allowed(1, "gpio,i2c,spi")
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_a_new_card_may_give_what_it_could_before() {
+    fn a_reflashed_node_keeps_its_device_permissions() {
         let world = bramble()
             .nodes(3)
             .allowed(2, "gpio")

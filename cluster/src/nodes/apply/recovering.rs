@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn all_stay_members_with_their_replicas_and_follow_the_new_epoch() {
+    fn all_nodes_keep_their_membership_and_replicas_in_the_new_epoch() {
         let before = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let (nodes, replicas) = (before.state.nodes().len(), before.state.replicas().clone());
         let older = before.state.clone();
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_the_lost_ones_gave_is_given_to_nothing_else() {
+    fn versions_assigned_by_lost_controllers_are_not_reused() {
         let copy = bramble().nodes(1).deployed("env");
         let mut lost = bramble();
         lost.state = copy.state.clone();
@@ -139,16 +139,20 @@ mod tests {
     }
 
     #[test]
-    fn of_two_copies_that_are_recovered_at_once_one_goes_on() {
+    fn one_of_two_simultaneous_recoveries_wins() {
         let epoch = |luck| recovered(bramble().nodes(2), 1, luck).state.epoch();
         assert!(epoch(7) > epoch(3) && epoch(0) > 1);
     }
 
     #[test]
-    fn the_key_of_all_secrets_stays_with_whoever_has_it() {
+    fn other_key_copies_are_dropped_only_if_the_recovering_node_has_one() {
         let keys = |world: &World| world.state.keyring().keys.keys().copied().collect::<Vec<_>>();
         let world = || bramble().nodes(3).does(key_of(1)).does(key_of(2));
         assert_eq!(keys(&recovered(world(), 2, 0)), [pi(2)]);
-        assert_eq!(keys(&recovered(world(), 3, 0)), [pi(1), pi(2)], "it has none yet");
+        assert_eq!(
+            keys(&recovered(world(), 3, 0)),
+            [pi(1), pi(2)],
+            "it has no key yet"
+        );
     }
 }

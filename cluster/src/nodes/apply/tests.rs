@@ -19,7 +19,7 @@ fn a_bramble_is_founded_once() {
 }
 
 #[test]
-fn what_a_lost_node_said_counts_no_longer() {
+fn the_phases_reported_by_a_lost_node_are_discarded() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -42,7 +42,7 @@ fn what_a_lost_node_said_counts_no_longer() {
 }
 
 #[test]
-fn a_removed_node_takes_its_replicas_along_and_is_remembered() {
+fn a_removed_node_loses_its_replicas_and_is_remembered() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -54,7 +54,7 @@ fn a_removed_node_takes_its_replicas_along_and_is_remembered() {
 }
 
 #[test]
-fn facts_that_matter_for_placing_make_plans_stale_and_others_do_not() {
+fn only_facts_that_affect_placement_make_plans_stale() {
     let world = bramble().nodes(1);
     let epoch = world.state.node(pi(1)).unwrap().epoch;
     let with = |change: fn(&mut api::NodeFacts)| {
@@ -75,7 +75,7 @@ fn facts_that_matter_for_placing_make_plans_stale_and_others_do_not() {
 }
 
 #[test]
-fn a_node_that_comes_and_goes_says_so_each_time() {
+fn every_outage_of_a_node_is_recorded() {
     let mut world = bramble().nodes(2);
     for _ in 0..3 {
         world = world.down(2);
@@ -92,7 +92,7 @@ fn a_node_that_comes_and_goes_says_so_each_time() {
 }
 
 #[test]
-fn a_given_name_stays_whatever_the_node_calls_itself_and_no_two_are_the_same() {
+fn a_name_set_by_a_user_is_unique_and_overrides_the_reported_name() {
     let mut world = bramble().node_with(1, 1024, |_| {}).node_with(2, 1024, |_| {});
     let name_it = |node: u128, name: &str| {
         Action::Node(NodeAction::NameNode {
@@ -112,7 +112,7 @@ fn a_given_name_stays_whatever_the_node_calls_itself_and_no_two_are_the_same() {
 }
 
 #[test]
-fn a_node_that_was_refused_stays_out_until_somebody_admits_it() {
+fn a_refused_node_stays_out_until_it_is_admitted() {
     let refuse = NodeAction::RefuseNode {
         id: pi(9),
         name: "pi-4b-0009".to_owned(),
@@ -134,7 +134,7 @@ fn a_node_that_was_refused_stays_out_until_somebody_admits_it() {
 }
 
 #[test]
-fn a_node_that_is_let_in_takes_nothing_before_it_is_heard() {
+fn an_admitted_node_gets_no_replicas_until_it_reports() {
     let world = bramble().node(1, 724).does(NodeAction::AdmitNode {
         id: pi(2),
         facts: Box::new(facts(2, 924)),
@@ -144,15 +144,19 @@ fn a_node_that_is_let_in_takes_nothing_before_it_is_heard() {
     let world = world
         .deployed(r#"env,"labels":{"com.openfaas.scale.min":"2"}"#)
         .planned();
-    assert_eq!(world.spread("env"), [(1, 2)], "none where nobody may be");
+    assert_eq!(
+        world.spread("env"),
+        [(1, 2)],
+        "none on a node that has not reported"
+    );
     let told = |world: &World| world.state.activity().count();
     let before = told(&world);
     let world = world.up(2);
     assert_eq!(world.state.node(pi(2)).unwrap().phase, NodePhase::Up);
-    assert_eq!(told(&world), before, "that it joined was said");
+    assert_eq!(told(&world), before, "the join was already recorded");
     let world = world.down(2);
     assert!(
         !world.state.node(pi(2)).unwrap().awaited,
-        "from then on it is like any other"
+        "it is no longer awaited"
     );
 }

@@ -157,7 +157,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn plugs_may_be_pulled_every_half_minute_in_any_order_until_one_pi_is_left(
+    fn pis_can_be_unplugged_every_half_minute_in_any_order_until_one_is_left(
         order in order(),
         election in 500_u64..3_000,
         learning in 250_u64..6_000,
@@ -167,7 +167,7 @@ proptest! {
         for node in first {
             table.pull(*node);
             table.pass(5_000);
-            prop_assert!(table.is_led(), "{node} was one too many: {:?}", table.membership);
+            prop_assert!(table.is_led(), "unplugging {node} broke quorum: {:?}", table.membership);
             table.pass(25_000);
         }
         // With two Pis left, one is the only voter.
@@ -194,7 +194,7 @@ proptest! {
     }
 
     #[test]
-    fn with_cards_that_take_long_only_the_one_that_decides_alone_is_missed(
+    fn with_slow_cards_only_losing_the_sole_voter_breaks_quorum(
         order in order(),
         learning in 250_u64..90_000,
     ) {

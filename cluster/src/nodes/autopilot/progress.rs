@@ -74,7 +74,7 @@ mod tests {
     use crate::testing::{moment, pi};
 
     #[test]
-    fn a_controller_is_stuck_while_it_lacks_entries_and_takes_neither_entries_nor_pieces() {
+    fn a_lagging_controller_is_stuck_if_it_receives_neither_entries_nor_pieces() {
         let mut progress = Progress::default();
         let mut is_stuck = |second: u64, at: Option<(u64, u64)>| {
             let position = |(entry, pieces)| {
@@ -90,7 +90,7 @@ mod tests {
         assert!(is_stuck(30, Some((5, 0))));
         assert!(!is_stuck(31, Some((5, 1))));
         assert!(!is_stuck(70, Some((6, 1))));
-        assert!(!is_stuck(500, None), "it has everything, or is off");
+        assert!(!is_stuck(500, None), "it has caught up or is off");
         assert!(!is_stuck(501, Some((6, 1))));
     }
 }

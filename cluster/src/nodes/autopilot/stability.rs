@@ -111,7 +111,7 @@ impl Hours {
 }
 
 #[test]
-fn of_three_nodes_of_which_one_went_one_is_left_to_decide_and_nothing_more_happens_for_hours() {
+fn losing_one_of_three_nodes_leaves_one_voter_and_a_stable_membership() {
     let mut hours = Hours::settled(3);
     hours.unplug(3);
     hours.pass(GONE.as_secs() - 1);
@@ -135,13 +135,13 @@ fn of_three_nodes_of_which_one_went_one_is_left_to_decide_and_nothing_more_happe
     assert_eq!(
         hours.steps.len(),
         2,
-        "one learns, and all vote: {:?}",
+        "one learner is added, then all vote: {:?}",
         hours.steps
     );
 }
 
 #[test]
-fn a_node_more_or_less_at_the_border_does_not_make_controllers_come_and_go() {
+fn a_flapping_node_at_the_threshold_does_not_keep_changing_the_controllers() {
     let mut hours = Hours::settled(9);
     let come_and_go = |hours: &mut Hours, away: u64, times: u64| {
         for _ in 0..times {
@@ -152,7 +152,7 @@ fn a_node_more_or_less_at_the_border_does_not_make_controllers_come_and_go() {
         }
     };
     come_and_go(&mut hours, GONE.as_secs() - 1, 60);
-    assert_eq!(hours.steps, [], "it never was away for long");
+    assert_eq!(hours.steps, [], "it was never away for long");
     // After each absence, it must stay up for longer before it is eligible.
     come_and_go(&mut hours, 100, 60);
     let ends = hours.steps.last().unwrap().0;
@@ -167,17 +167,17 @@ fn a_node_more_or_less_at_the_border_does_not_make_controllers_come_and_go() {
         hours.forget_silence();
         hours.pass(240);
     }
-    assert_eq!(hours.steps, [], "nobody came");
+    assert_eq!(hours.steps, [], "no node has joined");
 }
 
 #[test]
-fn one_that_never_learns_everything_makes_way_for_another_and_is_tried_again_more_and_more_seldom() {
+fn a_learner_that_never_catches_up_is_replaced_and_retried_with_backoff() {
     let mut hours = Hours::of(4).without_broken(&[2]);
     hours.pass(LEARNING.as_secs() + 10);
     assert_eq!(hours.membership.voters, ids(&[1, 3, 4]));
     hours.steps.clear();
     hours.pass(3600);
-    assert_eq!(hours.steps, [], "who is not needed is not tried again");
+    assert_eq!(hours.steps, [], "a node that is not needed is not retried");
 
     // Now there is no node to take its place.
     let mut hours = Hours::of(3).without_broken(&[2]);
@@ -187,11 +187,15 @@ fn one_that_never_learns_everything_makes_way_for_another_and_is_tried_again_mor
     assert!((6..=32).contains(&tries), "{tries} times in a day");
     hours.broken.clear();
     hours.pass(2 * 3600);
-    assert_eq!(hours.membership.voters, ids(&[1, 2, 3]), "in the end it works");
+    assert_eq!(
+        hours.membership.voters,
+        ids(&[1, 2, 3]),
+        "it eventually becomes a voter"
+    );
 }
 
 #[test]
-fn a_slow_learner_keeps_its_turn_while_it_makes_progress_but_not_for_ever() {
+fn a_slow_learner_gets_more_time_while_it_makes_progress_up_to_a_limit() {
     let mut hours = Hours::of(4).without_broken(&[2]);
     let learn = |hours: &mut Hours, minutes: u64| {
         for _ in 0..minutes {
@@ -208,7 +212,7 @@ fn a_slow_learner_keeps_its_turn_while_it_makes_progress_but_not_for_ever() {
 }
 
 #[test]
-fn three_vote_within_seconds_after_one_partition_and_later_after_each_further_one() {
+fn three_voters_return_within_seconds_after_one_partition_and_later_after_repeats() {
     let mut hours = Hours::settled(4);
     let mut waits = Vec::new();
     for _ in 0..4 {
@@ -229,7 +233,7 @@ fn three_vote_within_seconds_after_one_partition_and_later_after_each_further_on
 }
 
 #[test]
-fn one_that_never_learns_does_not_keep_others_from_being_replaced() {
+fn a_stuck_learner_does_not_block_the_replacement_of_other_controllers() {
     let mut hours = Hours::settled(5).without_broken(&[4]);
     hours.unplug(2);
     hours.pass(GONE.as_secs() + LEARNING.as_secs() + 10);
@@ -238,7 +242,7 @@ fn one_that_never_learns_does_not_keep_others_from_being_replaced() {
 }
 
 #[test]
-fn an_even_number_that_may_vote_is_told_apart_by_who_learns_already_and_not_by_the_weather() {
+fn an_even_set_keeps_its_existing_learners_despite_temporary_conditions() {
     let mut all: Vec<ControllerCandidate> = (1..=4).map(node).collect();
     let mut membership = alone();
     for _ in 0..40 {
@@ -274,7 +278,7 @@ proptest! {
 
     /// No change is proposed unless a node joins or leaves permanently.
     #[test]
-    fn what_passes_moves_no_controller(
+    fn temporary_conditions_never_move_a_controller(
         count in 1_u8..12,
         gone in prop::collection::vec(2_u8..12, 0..3),
         weather in prop::collection::vec((1_u8..12, passing(), 1_u64..GONE.as_secs()), 1..40),

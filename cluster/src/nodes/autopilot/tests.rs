@@ -64,14 +64,14 @@ pub(super) fn carry_out(membership: &mut Membership, step: &MembershipStep) {
             for id in voters {
                 assert!(
                     membership.voters.contains(id) || membership.learners.remove(id),
-                    "it learned before"
+                    "a new voter must have been a learner"
                 );
             }
             membership.voters.clone_from(voters);
             membership.voters_before = None;
             assert!(
                 voters.contains(&membership.leader),
-                "a leader never leaves as such"
+                "a leader must hand over before it is removed"
             );
         }
         MembershipStep::Remove(id) => assert!(membership.learners.remove(id)),
@@ -100,7 +100,7 @@ pub(super) fn settle(candidates: &[ControllerCandidate], membership: &mut Member
         }
         carry_out(membership, &next);
     }
-    panic!("it never comes to rest: {membership:?}");
+    panic!("the membership never settles: {membership:?}");
 }
 
 #[test]
@@ -109,12 +109,12 @@ fn there_are_one_three_or_five_controllers_as_nodes_are_added() {
     for (count, controllers) in [(1, 1), (2, 1), (3, 3), (4, 3), (8, 3), (9, 5), (96, 5)] {
         settle(&nodes(count), &mut membership, None);
         assert_eq!(membership.voters.len(), controllers, "{count} nodes");
-        assert_eq!(membership.leader, id(1), "who leads, goes on");
+        assert_eq!(membership.leader, id(1), "the leader stays the same");
     }
 }
 
 #[test]
-fn somebody_may_want_another_number() {
+fn a_user_can_set_the_number_of_controllers() {
     let mut membership = alone();
     settle(&nodes(4), &mut membership, Some(1));
     assert_eq!(membership.voters, ids(&[1]));
@@ -124,14 +124,14 @@ fn somebody_may_want_another_number() {
     assert_eq!(
         membership.voters.len(),
         3,
-        "as many as there are nodes for, and odd"
+        "the largest odd number that the nodes allow"
     );
     settle(&nodes(4), &mut membership, Some(1));
     assert_eq!(membership.voters, ids(&[1]));
 }
 
 #[test]
-fn the_best_are_chosen() {
+fn the_best_candidates_are_chosen() {
     let mut candidates = nodes(8);
     candidates[1].throttled = true;
     candidates[2].wired = Some(false);
@@ -157,7 +157,7 @@ fn chosen_by_cards(p99_ms: [Option<u64>; 4]) -> BTreeSet<NodeId> {
 }
 
 #[test]
-fn the_slower_of_two_cards_is_left_out_though_neither_is_called_slow_and_noise_does_not_count() {
+fn faster_cards_are_preferred_and_small_differences_are_ignored() {
     assert_eq!(
         chosen_by_cards([Some(120), Some(30), Some(5), Some(9)]),
         ids(&[1, 4, 5])
@@ -170,17 +170,17 @@ fn the_slower_of_two_cards_is_left_out_though_neither_is_called_slow_and_noise_d
         [Some(11), Some(12), Some(5), Some(9)],
         [Some(9), Some(5), Some(12), Some(7)],
     ] {
-        assert_eq!(chosen_by_cards(noise), ids(&[1, 2, 3]), "all are swift");
+        assert_eq!(chosen_by_cards(noise), ids(&[1, 2, 3]), "all cards are fast");
     }
     assert_eq!(
         chosen_by_cards([Some(190), None, Some(60), Some(10)]),
         ids(&[1, 3, 5]),
-        "one that was not measured is an ordinary one"
+        "an unmeasured card is treated as average"
     );
 }
 
 #[test]
-fn a_controller_that_works_stays_one_however_good_another_node_is() {
+fn a_working_controller_is_not_replaced_by_a_better_node() {
     let mut candidates = nodes(5);
     candidates[4].memory = Memory::from_mib(8192);
     assert_eq!(step(&candidates, &three(), None), MembershipStep::Nothing);
@@ -189,7 +189,7 @@ fn a_controller_that_works_stays_one_however_good_another_node_is() {
 }
 
 #[test]
-fn one_that_is_away_for_a_moment_stays_and_one_that_is_gone_is_replaced() {
+fn a_controller_is_replaced_after_a_long_absence_but_not_a_brief_one() {
     let mut candidates = nodes(5);
     candidates[1].up = false;
     candidates[1].silent_for = GONE / 2;
@@ -202,7 +202,7 @@ fn one_that_is_away_for_a_moment_stays_and_one_that_is_gone_is_replaced() {
 }
 
 #[test]
-fn a_controller_that_fails_makes_way_where_there_is_somebody_to_take_its_place() {
+fn a_failing_controller_is_replaced_if_another_node_is_available() {
     let mut candidates = nodes(4);
     candidates[1].fails = true;
     let mut membership = three();
@@ -213,17 +213,17 @@ fn a_controller_that_fails_makes_way_where_there_is_somebody_to_take_its_place()
 }
 
 #[test]
-fn without_another_node_one_that_is_gone_is_not_waited_for() {
+fn voters_shrink_if_a_lost_controller_has_no_replacement() {
     let mut candidates = nodes(3);
     candidates[2].up = false;
     candidates[2].silent_for = GONE;
     let mut membership = three();
     settle(&candidates, &mut membership, None);
-    assert_eq!(membership.voters, ids(&[1]), "of two nodes one decides");
+    assert_eq!(membership.voters, ids(&[1]), "two nodes have one voter");
 }
 
 #[test]
-fn beside_a_single_voter_another_node_keeps_a_copy() {
+fn a_single_voter_has_a_learner_that_holds_a_copy() {
     let mut membership = alone();
     let mut candidates = nodes(2);
     settle(&candidates, &mut membership, None);
@@ -235,7 +235,7 @@ fn beside_a_single_voter_another_node_keeps_a_copy() {
     assert_eq!(
         step(&candidates, &membership, None),
         MembershipStep::Nothing,
-        "it goes on when it is back"
+        "it resumes when it is back"
     );
     candidates[1] = node(2);
 
@@ -254,7 +254,7 @@ fn beside_a_single_voter_another_node_keeps_a_copy() {
 }
 
 #[test]
-fn while_a_new_voter_learns_for_long_fewer_vote_so_that_the_next_plug_may_be_pulled() {
+fn voters_shrink_while_a_replacement_is_slow_to_catch_up() {
     let mut candidates = nodes(4);
     (candidates[2].up, candidates[2].silent_for) = (false, GONE);
     let mut membership = three();
@@ -268,7 +268,11 @@ fn while_a_new_voter_learns_for_long_fewer_vote_so_that_the_next_plug_may_be_pul
     assert_eq!(next, MembershipStep::SetVoters(ids(&[1])));
     carry_out(&mut membership, &next);
     let next = step(&candidates, &membership, None);
-    assert_eq!(next, MembershipStep::AddLearner(id(2)), "it goes on as a learner");
+    assert_eq!(
+        next,
+        MembershipStep::AddLearner(id(2)),
+        "it continues as a learner"
+    );
     carry_out(&mut membership, &next);
     assert_eq!(step(&candidates, &membership, None), MembershipStep::Nothing);
     membership.caught_up.insert(id(4));
@@ -292,7 +296,7 @@ fn while_a_new_voter_learns_for_long_fewer_vote_so_that_the_next_plug_may_be_pul
 }
 
 #[test]
-fn somebody_may_pin_or_exclude_nodes_even_the_one_that_leads() {
+fn a_user_can_pin_or_exclude_nodes_including_the_leader() {
     let mut candidates = nodes(6);
     candidates[5].preference = ControllerPreference::Pinned;
     candidates[0].preference = ControllerPreference::Excluded;
@@ -302,14 +306,11 @@ fn somebody_may_pin_or_exclude_nodes_even_the_one_that_leads() {
     assert_eq!(membership.voters.len(), 3);
     let mut membership = alone();
     settle(&candidates, &mut membership, None);
-    assert!(
-        !membership.voters.contains(&id(1)),
-        "the only one hands over, too"
-    );
+    assert!(!membership.voters.contains(&id(1)), "a sole voter hands over too");
 }
 
 #[test]
-fn nodes_are_a_majority_only_if_every_set_that_can_decide_includes_one_of_them() {
+fn nodes_are_a_majority_only_if_they_overlap_every_quorum() {
     let mut membership = Membership {
         learners: ids(&[4]),
         ..three()
@@ -319,11 +320,14 @@ fn nodes_are_a_majority_only_if_every_set_that_can_decide_includes_one_of_them()
     membership.voters_before = Some(ids(&[1]));
     assert!(!membership.is_majority(&ids(&[2, 3])));
     membership.voters = BTreeSet::new();
-    assert!(!membership.is_majority(&ids(&[1])), "before anything is known");
+    assert!(
+        !membership.is_majority(&ids(&[1])),
+        "the membership is not known yet"
+    );
 }
 
 #[test]
-fn voters_are_not_changed_before_the_new_ones_have_everything() {
+fn voters_change_only_after_the_new_ones_have_caught_up() {
     let mut membership = alone();
     let candidates = nodes(3);
     for _ in 0..2 {
@@ -340,7 +344,7 @@ fn voters_are_not_changed_before_the_new_ones_have_everything() {
 }
 
 #[test]
-fn a_change_of_voters_that_was_cut_off_is_finished_by_whoever_leads_then() {
+fn the_next_leader_finishes_an_interrupted_change_of_voters() {
     for (before, voters, leader) in [
         (&[1][..], &[1, 2, 3][..], 1),
         (&[1, 2, 3], &[1], 1),
@@ -389,7 +393,7 @@ proptest! {
                 continue;
             }
             for round in 0..40 {
-                prop_assert!(round < 39, "it never comes to rest");
+                prop_assert!(round < 39, "the membership never settles");
                 let next = step(&candidates, &membership, None);
                 if next == MembershipStep::Nothing {
                     break;

@@ -75,7 +75,7 @@ fn a_node_without_a_link_does_nothing() {
 }
 
 #[test]
-fn a_node_that_is_alone_founds_after_a_long_look_that_begins_when_its_link_is_up() {
+fn a_lone_node_founds_after_a_long_wait_that_starts_when_its_link_is_up() {
     let mut node = Bootstrap::new(id(5), Some(KEY), BootstrapTimings::usual());
     node.link(true, at(30));
     assert_eq!(node.decide(at(89)).step, BootstrapStep::Sleep);
@@ -90,7 +90,7 @@ fn a_node_that_is_alone_founds_after_a_long_look_that_begins_when_its_link_is_up
 }
 
 #[test]
-fn a_bramble_of_the_same_key_is_joined_at_once() {
+fn a_bramble_with_the_same_key_is_joined_immediately() {
     let mut node = five(Some(KEY));
     node.sighted(&member(9, 1, Some(KEY), Role::Node), at(1));
     node.sighted(&member(7, 1, Some(KEY), Role::Leader(3)), at(1));
@@ -98,14 +98,14 @@ fn a_bramble_of_the_same_key_is_joined_at_once() {
     assert_eq!(
         node.decide(at(1)).step,
         BootstrapStep::Sleep,
-        "one door at a time"
+        "one join request at a time"
     );
     node.answered(id(7), &Answer::Unreachable, at(2));
     assert!(joins(&node.decide(at(2)).step, 9));
 }
 
 #[test]
-fn brambles_of_other_keys_and_keyless_ones_are_none_of_a_keyed_nodes_business() {
+fn a_node_with_a_key_ignores_brambles_with_another_key_or_none() {
     let mut node = five(Some(KEY));
     node.sighted(&member(1, 1, Some(OTHER_KEY), Role::Leader(1)), at(1));
     node.sighted(&member(2, 2, None, Role::Leader(1)), at(1));
@@ -116,7 +116,7 @@ fn brambles_of_other_keys_and_keyless_ones_are_none_of_a_keyed_nodes_business() 
 }
 
 #[test]
-fn the_lowest_founds_once_the_others_have_knocked() {
+fn the_lowest_id_founds_once_the_others_have_voted() {
     let mut node = five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(4));
     node.sighted(&candidate(7, Some(KEY)), at(5));
@@ -127,7 +127,7 @@ fn the_lowest_founds_once_the_others_have_knocked() {
 }
 
 #[test]
-fn a_founder_with_the_votes_of_most_waits_some_time_for_the_rest() {
+fn a_founder_with_a_majority_waits_a_while_for_the_remaining_votes() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(8, Some(KEY)), at(2));
     for second in 2..=30 {
@@ -139,7 +139,7 @@ fn a_founder_with_the_votes_of_most_waits_some_time_for_the_rest() {
 }
 
 #[test]
-fn whoever_is_not_the_lowest_knocks_at_the_lowest_again_and_again() {
+fn other_candidates_repeatedly_send_join_requests_to_the_lowest_id() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(3, Some(KEY)), at(1));
     node.sighted(&candidate(2, Some(KEY)), at(1));
@@ -151,7 +151,7 @@ fn whoever_is_not_the_lowest_knocks_at_the_lowest_again_and_again() {
 }
 
 #[test]
-fn a_vote_is_taken_back_before_it_is_given_to_another() {
+fn a_vote_is_withdrawn_before_it_goes_to_another_candidate() {
     let mut node = five(Some(KEY));
     let votes = |step| match step {
         BootstrapStep::Join { node, vote, .. } => (node, vote),
@@ -167,7 +167,7 @@ fn a_vote_is_taken_back_before_it_is_given_to_another() {
 }
 
 #[test]
-fn a_vote_that_was_taken_back_counts_no_longer() {
+fn a_withdrawn_vote_is_not_counted() {
     let mut node = five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(8));
     node.join_requested(&candidate(6, Some(KEY)), false, at(9));
@@ -175,7 +175,7 @@ fn a_vote_that_was_taken_back_counts_no_longer() {
 }
 
 #[test]
-fn a_candidate_that_stays_out_of_reach_is_passed_over() {
+fn an_unreachable_candidate_is_eventually_ignored() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(2, Some(KEY)), at(0));
     for second in (0..=10).step_by(2) {
@@ -187,7 +187,7 @@ fn a_candidate_that_stays_out_of_reach_is_passed_over() {
 }
 
 #[test]
-fn whoever_had_our_vote_may_have_founded_on_it_and_is_waited_for_longer() {
+fn a_candidate_that_had_our_vote_gets_a_longer_timeout() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(2, Some(KEY)), at(0));
     assert!(joins(&node.decide(at(0)).step, 2));
@@ -222,12 +222,12 @@ fn a_founder_that_loses_its_voters_waits_in_case_it_was_cut_off() {
     assert_eq!(
         node.decide(at(63)).step,
         BootstrapStep::Found,
-        "a minute after the last knock"
+        "a minute after the last join request"
     );
 }
 
 #[test]
-fn someone_who_does_not_prove_the_key_holds_nobody_up() {
+fn a_candidate_that_fails_to_prove_the_key_causes_no_delay() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(1, Some(KEY)), at(1));
     assert!(joins(&node.decide(at(1)).step, 1));
@@ -237,7 +237,7 @@ fn someone_who_does_not_prove_the_key_holds_nobody_up() {
 }
 
 #[test]
-fn a_stream_of_invented_candidates_holds_up_the_founding_only_so_long() {
+fn forged_candidates_delay_the_founding_only_for_a_limited_time() {
     let mut node = five(Some(KEY));
     let mut founded = None;
     for second in 0..600 {
@@ -264,7 +264,7 @@ fn a_stream_of_invented_candidates_holds_up_the_founding_only_so_long() {
 }
 
 #[test]
-fn a_bramble_that_answers_nobody_any_more_is_given_up() {
+fn an_unresponsive_bramble_is_eventually_ignored() {
     let mut node = five(Some(KEY));
     node.sighted(&member(9, 1, Some(KEY), Role::Leader(1)), at(0));
     let mut second = 0;
@@ -281,7 +281,7 @@ fn a_bramble_that_answers_nobody_any_more_is_given_up() {
 }
 
 #[test]
-fn a_member_that_runs_no_controller_says_who_does() {
+fn a_member_without_a_controller_redirects_to_one() {
     let mut node = five(Some(KEY));
     node.sighted(&member(9, 1, Some(KEY), Role::Node), at(1));
     assert!(joins(&node.decide(at(1)).step, 9));
@@ -293,13 +293,13 @@ fn a_member_that_runs_no_controller_says_who_does() {
         ..
     } = node.decide(at(1)).step
     else {
-        panic!("nowhere to go");
+        panic!("expected a join request");
     };
     assert_eq!((door, addresses), (id(8), vec![address]));
 }
 
 #[test]
-fn a_node_without_a_key_waits_at_every_bramble_in_sight() {
+fn a_node_without_a_key_waits_at_every_visible_bramble() {
     let mut node = five(None);
     node.sighted(&member(1, 1, Some(KEY), Role::Leader(1)), at(1));
     node.sighted(&member(2, 2, None, Role::Leader(1)), at(1));
@@ -310,7 +310,7 @@ fn a_node_without_a_key_waits_at_every_bramble_in_sight() {
     let at_both = BootstrapStep::Wait {
         at: [bramble(1), bramble(2)].into(),
     };
-    assert_eq!(node.decide(at(500)).step, at_both, "and founds nothing");
+    assert_eq!(node.decide(at(500)).step, at_both, "it does not found a bramble");
     node.answered(id(1), &Answer::Unreachable, at(501));
     assert_eq!(
         node.decide(at(501)).step,
@@ -320,7 +320,7 @@ fn a_node_without_a_key_waits_at_every_bramble_in_sight() {
     );
     assert!(
         joins(&node.decide(at(510)).step, 1),
-        "it knocks again where the line broke"
+        "it retries after the connection is lost"
     );
 }
 
@@ -331,7 +331,7 @@ fn keyless_nodes_found_if_all_are_keyless() {
     assert_eq!(
         node.decide(at(10)).step,
         BootstrapStep::Sleep,
-        "someone new is in sight"
+        "a new candidate has just appeared"
     );
     assert_eq!(node.decide(at(11)).step, BootstrapStep::Found);
 }
@@ -348,7 +348,7 @@ fn a_keyless_node_leaves_founding_to_those_with_a_key() {
 }
 
 #[test]
-fn what_strangers_invent_is_remembered_only_so_far() {
+fn the_number_of_remembered_forged_candidates_is_limited() {
     let mut node = five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(1));
     for invented in 0..10_000 {
@@ -357,7 +357,10 @@ fn what_strangers_invent_is_remembered_only_so_far() {
         node.sighted(&sighting, at(2));
     }
     assert!(node.seen.len() <= MAX_IN_SIGHT);
-    assert!(node.seen.contains_key(&id(6)), "whoever proved something stays");
+    assert!(
+        node.seen.contains_key(&id(6)),
+        "verified candidates are not evicted"
+    );
 }
 
 mod when_brambles_meet {
@@ -385,14 +388,14 @@ mod when_brambles_meet {
     }
 
     #[test]
-    fn the_one_without_work_dissolves_into_the_other() {
+    fn an_unmodified_bramble_dissolves_into_a_modified_one() {
         let (used, unused) = (in_sight(2, Some(KEY), true), in_sight(1, Some(KEY), false));
         assert_eq!(meet(unused, used), Meeting::Dissolve);
         assert_eq!(meet(used, unused), Meeting::TheyDissolve);
     }
 
     #[test]
-    fn two_with_work_ask_and_two_with_different_keys_never_meet() {
+    fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
         let one = in_sight(1, Some(KEY), true);
         assert_eq!(meet(one, in_sight(2, Some(KEY), true)), Meeting::Ask);
         assert_eq!(meet(one, in_sight(2, Some(OTHER_KEY), false)), Meeting::Unrelated);
@@ -400,7 +403,7 @@ mod when_brambles_meet {
     }
 
     #[test]
-    fn work_is_never_dissolved_and_both_sides_agree() {
+    fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
         for ours in all() {
             for theirs in all().into_iter().filter(|theirs| theirs.bramble != ours.bramble) {
                 let (here, there) = (meet(ours, theirs), meet(theirs, ours));
@@ -419,7 +422,7 @@ mod when_brambles_meet {
     }
 
     #[test]
-    fn a_node_that_was_not_told_goes_over_after_a_long_silence_and_never_from_work() {
+    fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified() {
         let timings = BootstrapTimings::usual();
         let silence = timings.orphan_timeout;
         let theirs = in_sight(2, Some(KEY), true);
@@ -450,7 +453,7 @@ mod when_brambles_meet {
     }
 
     #[test]
-    fn no_circle_of_brambles_dissolves_into_each_other() {
+    fn brambles_never_dissolve_in_a_cycle() {
         let into = |one, other| meet(one, other) == Meeting::Dissolve;
         for a in all() {
             for b in all() {

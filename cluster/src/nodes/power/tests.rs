@@ -7,17 +7,17 @@ use crate::{
 };
 
 #[test]
-fn a_leader_that_the_others_left_alone_goes_off_all_the_same() {
+fn a_leader_that_has_lost_quorum_still_powers_off() {
     let world = bramble().nodes(3).ordered_off(&[1, 2, 3]);
     let overdue_order = |world: &World, start| overdue_order(&world.state, pi(1), Some(start));
     assert_eq!(overdue_order(&world, 1), Some(PowerAction::Shutdown));
     assert_eq!(overdue_order(&world, 2), None, "it was switched on again");
     let world = bramble().nodes(3).ordered_off(&[1, 2]);
-    assert_eq!(overdue_order(&world, 1), None, "the third one is to take over");
+    assert_eq!(overdue_order(&world, 1), None, "the third node will take over");
 }
 
 #[test]
-fn a_node_that_is_to_go_off_gives_up_its_controller_if_another_one_stays() {
+fn a_node_that_is_powering_off_gives_up_its_controller_if_another_stays_on() {
     let preferences = |world: &World| -> Vec<ControllerPreference> {
         let memory = LeaderMemory::new(&world.state, moment(0));
         let membership = Membership {
@@ -38,7 +38,7 @@ fn a_node_that_is_to_go_off_gives_up_its_controller_if_another_one_stays() {
 }
 
 #[test]
-fn only_nodes_that_report_and_understand_it_are_told_to_go_off() {
+fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
     let world = bramble().current_node(1).current_node(2).node(3, 724).down(3);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let hears = |memory: &mut LeaderMemory, number| {
@@ -70,7 +70,7 @@ fn only_nodes_that_report_and_understand_it_are_told_to_go_off() {
 }
 
 #[test]
-fn an_order_is_taken_back_by_uncordoning_the_node() {
+fn uncordoning_cancels_a_power_order() {
     let uncordon = NodeAction::Cordon {
         id: pi(2),
         cordoned: false,

@@ -19,7 +19,7 @@ fn a_draining_replica_never_comes_back() {
 }
 
 #[test]
-fn a_node_speaks_only_for_its_own_replicas() {
+fn a_node_reports_only_on_its_own_replicas() {
     let world = bramble().nodes(2).deployed("env").planned();
     let before = world.state.replicas().clone();
     let world = world.does(changed(1, 2, Phase::Ready));
@@ -27,7 +27,7 @@ fn a_node_speaks_only_for_its_own_replicas() {
 }
 
 #[test]
-fn a_node_cannot_let_go_of_a_replica_that_is_wanted() {
+fn a_node_cannot_drop_a_desired_replica() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -41,7 +41,7 @@ fn a_node_cannot_let_go_of_a_replica_that_is_wanted() {
 }
 
 #[test]
-fn the_generation_of_a_node_changes_exactly_with_what_it_should_run() {
+fn the_generation_of_a_node_changes_only_when_its_desired_set_does() {
     let world = bramble().nodes(2).deployed("env").planned();
     let generation = |world: &World| world.state.generation(pi(1)).unwrap().number;
     let placed = generation(&world);

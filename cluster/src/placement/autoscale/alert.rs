@@ -27,7 +27,7 @@ mod tests {
     use crate::testing::{bramble, name};
 
     #[test]
-    fn each_alert_adds_a_part_of_the_maximum_until_it_ends() {
+    fn each_alert_adds_a_percentage_of_the_maximum_until_it_is_resolved() {
         let after = |labels: &str, wanted: u32, fires: bool| {
             let world = bramble().deployed(&format!(r#"env,"labels":{{{labels}}}"#));
             let env = world.state.function(&name("env")).unwrap();

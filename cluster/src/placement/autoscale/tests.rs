@@ -83,7 +83,7 @@ impl Scaled {
 }
 
 #[test]
-fn a_decision_has_a_word() {
+fn scaling_decisions_are_classified() {
     let mut world = bramble().nodes(1).deployed("env");
     for (replicas, word) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
         let action = Action::Placement(PlacementAction::scale(name("env"), replicas, ""));
@@ -93,7 +93,7 @@ fn a_decision_has_a_word() {
 }
 
 #[test]
-fn replicas_follow_the_load_up_at_once_and_down_after_a_quiet_while() {
+fn replicas_scale_up_immediately_and_down_after_a_quiet_period() {
     let mut env = Scaled::deployed("env");
     assert_eq!(env.under(1, 2.0, 60).replicas(), 1);
     assert_eq!(env.under(10, 2.0, 2).replicas(), 4);
@@ -110,7 +110,7 @@ fn replicas_follow_the_load_up_at_once_and_down_after_a_quiet_while() {
 }
 
 #[test]
-fn a_single_moment_is_no_load() {
+fn a_single_spike_does_not_trigger_scaling() {
     let mut env = Scaled::deployed("env");
     assert_eq!(env.under(100, 0.0, 1).under(0, 0.0, 1).replicas(), 1);
 }
@@ -125,15 +125,19 @@ fn a_number_set_by_a_user_holds_until_the_load_needs_more() {
 }
 
 #[test]
-fn no_more_replicas_are_wanted_than_fit_and_the_event_says_so() {
+fn scaling_is_limited_by_capacity_and_the_event_says_so() {
     let mut env = Scaled::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
-    assert_eq!(env.under(1000, 0.0, 10).replicas(), 7, "one place is left");
+    assert_eq!(
+        env.under(1000, 0.0, 10).replicas(),
+        7,
+        "room for one replica is left"
+    );
     let event = env.last_event();
     assert!(event.contains("; the Pis only have room for 7."), "{event}");
 }
 
 #[test]
-fn no_more_replicas_are_wanted_than_the_quota_leaves_and_the_event_says_so() {
+fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
     let mut env = Scaled::deployed("env");
     let world = std::mem::replace(&mut env.world, bramble());
     let before = world.state.namespace("openfaas-fn").unwrap();
@@ -145,7 +149,7 @@ fn no_more_replicas_are_wanted_than_the_quota_leaves_and_the_event_says_so() {
         ..(*before).clone()
     };
     env.world = world.namespace("openfaas-fn", namespace);
-    assert_eq!(env.under(100, 0.0, 10).replicas(), 3, "of 64 MiB each");
+    assert_eq!(env.under(100, 0.0, 10).replicas(), 3, "each requests 64 MiB");
     let event = env.last_event();
     assert!(
         event.ends_with("; the namespace's quota only allows 3."),
@@ -154,12 +158,12 @@ fn no_more_replicas_are_wanted_than_the_quota_leaves_and_the_event_says_so() {
 }
 
 #[test]
-fn a_function_that_never_gets_ready_is_not_copied_and_an_update_keeps_the_replicas_that_the_load_needs() {
+fn an_update_keeps_the_needed_replicas_but_does_not_scale_up_until_it_is_ready() {
     let mut env = Scaled::deployed("env");
     assert_eq!(env.under(24, 0.0, 2).replicas(), 8);
     let world = std::mem::replace(&mut env.world, bramble());
     env.world = world.deployed(r#"env,"labels":{"com.openfaas.scale.min":"1"}"#);
-    assert_eq!(env.replicas(), 1, "as the label says");
+    assert_eq!(env.replicas(), 1, "the label sets the number");
     let loads = [(
         name("env"),
         Load {
@@ -169,11 +173,15 @@ fn a_function_that_never_gets_ready_is_not_copied_and_an_update_keeps_the_replic
     )]
     .into();
     let now = moment(env.seconds * 1000 + 10);
-    assert!(env.autoscaler.is_due(&env.world.state, now), "at once");
+    assert!(env.autoscaler.is_due(&env.world.state, now), "due immediately");
     for action in env.autoscaler.decide(Draft::new(&env.world.state), &loads, now) {
         env.world.apply(action);
     }
-    assert_eq!(env.replicas(), 8, "as many as serve, until the new version does");
+    assert_eq!(
+        env.replicas(),
+        8,
+        "limited to the serving replicas until the new version is ready"
+    );
 }
 
 #[test]
@@ -242,7 +250,7 @@ proptest! {
     }
 
     #[test]
-    fn under_a_constant_load_with_noise_the_number_comes_to_rest(
+    fn scaling_stabilises_under_a_constant_load_with_noise(
         load in 0_u32..40,
         noise in proptest::collection::vec(0_u32..3, 100),
     ) {
@@ -259,7 +267,7 @@ proptest! {
     }
 
     #[test]
-    fn with_constant_work_for_processors_the_number_comes_to_rest(work in 0_u32..8_000) {
+    fn scaling_stabilises_under_a_constant_cpu_load(work in 0_u32..8_000) {
         let labels = r#"env,"labels":{"com.openfaas.scale.type":"cpu","com.openfaas.scale.target":"500"}"#;
         let (mut env, mut measured) = (Scaled::deployed(labels), BTreeMap::new());
         env.working(work, 60, &mut measured);

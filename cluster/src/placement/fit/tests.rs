@@ -42,7 +42,7 @@ fn spread(room: &Room) -> Vec<usize> {
 }
 
 #[test]
-fn as_many_fit_on_each_node_as_the_planner_then_places() {
+fn the_predicted_capacity_matches_what_the_planner_places() {
     for requests in [
         r#"{"memory":"64Mi"}"#,
         r#"{"memory":"300Mi"}"#,
@@ -85,7 +85,7 @@ fn every_node_without_room_says_why() {
 }
 
 #[test]
-fn a_function_that_is_replaced_gives_its_room_back_and_a_new_one_of_its_name_does_not() {
+fn a_redeployment_frees_its_capacity_but_a_new_function_with_that_name_does_not() {
     let world = admin()
         .nodes(1)
         .deployed(r#"env,"requests":{"memory":"500Mi"}"#)
@@ -102,7 +102,7 @@ fn a_function_that_is_replaced_gives_its_room_back_and_a_new_one_of_its_name_doe
 }
 
 #[test]
-fn each_function_of_a_question_takes_room_from_the_next() {
+fn each_function_in_a_request_reduces_the_room_for_the_next() {
     let world = admin().nodes(2);
     let question = json!({"functions": [sized("a", 500), sized("b", 500), sized("c", 500)]});
     let all = answers(&world, "admin", question).into_iter();
@@ -113,7 +113,7 @@ fn each_function_of_a_question_takes_room_from_the_next() {
 }
 
 #[test]
-fn quota_labels_and_permissions_count() {
+fn quotas_labels_and_permissions_apply() {
     let quota = Quota {
         functions: Some(1),
         replicas: Some(3),
@@ -185,7 +185,7 @@ fn an_image_suits_every_node_until_it_is_known() {
 }
 
 #[test]
-fn a_free_name_is_offered_that_is_like_the_typed_one() {
+fn a_similar_available_name_is_suggested() {
     let long = "a".repeat(63);
     let world = admin()
         .nodes(1)
@@ -210,5 +210,9 @@ fn a_free_name_is_offered_that_is_like_the_typed_one() {
         "admin",
         json!({"functions": [sized("Pigs", 64), sized("pigs", 64)]}),
     );
-    assert_eq!(both[1].name, NameIs::Free, "an offer takes no name");
+    assert_eq!(
+        both[1].name,
+        NameIs::Free,
+        "a suggestion does not reserve the name"
+    );
 }

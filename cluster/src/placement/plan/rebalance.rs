@@ -208,7 +208,7 @@ mod tests {
                 world = world.reported(Phase::Ready);
             }
         }
-        panic!("the moves do not come to an end");
+        panic!("rebalancing does not terminate");
     }
 
     /// Takes Pi `number` offline, and brings it back.
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_came_back_relieves_full_ones_and_small_differences_stay() {
+    fn a_returning_node_relieves_full_nodes_but_small_imbalances_remain() {
         let many = |count: u32| {
             let world = (0..count).fold(bramble().nodes(3), |world, number| {
                 world.deployed(&format!("f{number}")).settled()
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_waits_for_a_quiet_minute_and_one_that_fails_is_not_made_again() {
+    fn a_move_waits_for_a_quiet_minute_and_is_not_repeated_if_it_fails() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = back(world, 2);
         let mut rebalancer = Rebalancer::default();
@@ -263,7 +263,11 @@ mod tests {
             plan(&world.state, &observed).actions
         };
         assert_eq!(rebalancer.moving(), Some(&name("env")));
-        assert_eq!(next_plan(&world, &rebalancer), [], "it may start");
+        assert_eq!(
+            next_plan(&world, &rebalancer),
+            [],
+            "the new replica has time to start"
+        );
 
         let world = world.reported(Phase::Failing);
         let actions = next_plan(&world, &rebalancer);
@@ -282,7 +286,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
 
         #[test]
-        fn whatever_the_nodes_and_functions_the_moves_come_to_an_end(
+        fn rebalancing_always_terminates(
             nodes in proptest::collection::vec(300_u32..2000, 2..6),
             functions in proptest::collection::vec((20_u32..200, 1_u32..6), 1..8),
             lost in any::<prop::sample::Index>(),

@@ -36,13 +36,13 @@ fn a_function_spreads_over_all_nodes() {
 }
 
 #[test]
-fn nothing_is_planned_where_all_is_as_wanted() {
+fn nothing_is_planned_in_the_desired_state() {
     let world = bramble().nodes(3).deployed("env").scaled("env", 4).settled();
     assert_eq!(world.plan(), Plan::default());
 }
 
 #[test]
-fn the_first_plan_of_a_leader_says_that_it_leads() {
+fn the_first_plan_of_a_leader_records_its_leadership() {
     let world = bramble().nodes(2);
     assert_eq!(
         world.plan().actions,
@@ -51,7 +51,7 @@ fn the_first_plan_of_a_leader_says_that_it_leads() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_with_every_nodes_reason() {
+fn a_replica_that_does_not_fit_is_refused_with_a_reason_for_every_node() {
     let world = bramble()
         .node(1, 200)
         .node(2, 100)
@@ -68,14 +68,14 @@ fn what_does_not_fit_is_refused_with_every_nodes_reason() {
 }
 
 #[test]
-fn fewer_leave_the_fullest_node_first() {
+fn scaling_down_drains_the_fullest_node_first() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 5).settled();
     let world = world.scaled("env", 3).settled();
     assert_eq!(world.spread("env"), [(1, 2), (2, 1)]);
 }
 
 #[test]
-fn replicas_that_do_not_serve_leave_first() {
+fn replicas_that_are_not_serving_are_drained_first() {
     let world = bramble()
         .nodes(3)
         .deployed("env")
@@ -88,7 +88,7 @@ fn replicas_that_do_not_serve_leave_first() {
 }
 
 #[test]
-fn scaled_to_zero_nothing_runs_until_someone_waits() {
+fn a_function_scaled_to_zero_runs_nothing_until_a_call_is_waiting() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -102,7 +102,7 @@ fn scaled_to_zero_nothing_runs_until_someone_waits() {
 }
 
 #[test]
-fn a_woken_function_begins_with_what_its_label_says() {
+fn a_woken_function_starts_with_its_minimum_number_of_replicas() {
     let labels = r#"env,"labels":{"com.openfaas.scale.min":"2"}"#;
     let world = bramble()
         .nodes(2)
@@ -132,7 +132,7 @@ fn replicas_of_a_lost_node_go_elsewhere() {
 }
 
 #[test]
-fn a_lost_node_takes_up_again_what_nobody_else_had_room_for() {
+fn a_returning_node_resumes_replicas_that_fit_nowhere_else() {
     let world = bramble()
         .node(1, 100)
         .node(2, 100)
@@ -140,7 +140,7 @@ fn a_lost_node_takes_up_again_what_nobody_else_had_room_for() {
         .scaled("env", 2)
         .settled();
     let world = world.down(2).settled();
-    assert_eq!(world.spread("env"), [(1, 1), (2, 1)], "nobody else has room");
+    assert_eq!(world.spread("env"), [(1, 1), (2, 1)], "no other node has room");
     assert_eq!(world.serving_versions("env").len(), 1);
     let world = world.up(2).settled();
     assert_eq!(world.serving_versions("env").len(), 2);
@@ -148,7 +148,7 @@ fn a_lost_node_takes_up_again_what_nobody_else_had_room_for() {
 }
 
 #[test]
-fn an_update_never_serves_with_less_than_is_wanted() {
+fn an_update_never_serves_with_fewer_replicas_than_desired() {
     let mut world = bramble()
         .nodes(3)
         .deployed("env")
@@ -165,7 +165,7 @@ fn an_update_never_serves_with_less_than_is_wanted() {
             .values()
             .filter(|replica| !replica.is_draining())
             .count();
-        assert!(running <= 4, "one more than wanted at most");
+        assert!(running <= 4, "at most one extra replica");
         world = world.reported(Phase::Ready);
     }
     assert_eq!(world.serving_versions("env"), [newest; 3]);
@@ -184,7 +184,7 @@ fn a_new_version_that_fails_leaves_the_old_one_serving() {
 }
 
 #[test]
-fn without_room_for_one_more_an_old_replica_leaves_first() {
+fn without_room_for_an_extra_replica_an_old_one_is_drained_first() {
     let world = bramble()
         .node(1, 100)
         .node(2, 100)
@@ -203,7 +203,7 @@ fn without_room_for_one_more_an_old_replica_leaves_first() {
 }
 
 #[test]
-fn without_room_by_its_requests_a_new_replica_starts_beside_the_old_one_where_memory_is_free() {
+fn a_new_replica_overcommits_beside_the_old_one_if_memory_is_actually_free() {
     // Two functions, each of which fits once.
     let mut world = bramble()
         .node(1, 140)
@@ -219,7 +219,11 @@ fn without_room_by_its_requests_a_new_replica_starts_beside_the_old_one_where_me
     for _ in 0..20 {
         world = world.planned();
         assert!(world.serving_versions("env").len() >= 2);
-        assert_eq!(world.serving_versions("other").len(), 1, "nobody else has to go");
+        assert_eq!(
+            world.serving_versions("other").len(),
+            1,
+            "other functions are unaffected"
+        );
         world = world.reported(Phase::Ready);
     }
     assert_eq!(world.serving_versions("env"), [newest; 2]);
@@ -227,7 +231,7 @@ fn without_room_by_its_requests_a_new_replica_starts_beside_the_old_one_where_me
 }
 
 #[test]
-fn where_more_are_wanted_than_fit_the_old_version_leaves_as_soon_as_the_new_one_is_ready() {
+fn on_a_full_node_the_old_version_is_drained_as_soon_as_the_new_one_is_ready() {
     let mut world = bramble()
         .node(1, 140)
         .available(1, 200)
@@ -245,7 +249,7 @@ fn where_more_are_wanted_than_fit_the_old_version_leaves_as_soon_as_the_new_one_
 }
 
 #[test]
-fn a_new_version_that_never_gets_ready_leaves_the_old_one_serving_where_only_one_fits() {
+fn a_failing_version_leaves_the_old_one_serving_if_only_one_fits() {
     let world = bramble()
         .node(1, 100)
         .available(1, 200)
@@ -267,7 +271,7 @@ fn a_new_version_that_never_gets_ready_leaves_the_old_one_serving_where_only_one
 }
 
 #[test]
-fn a_node_that_is_short_of_memory_keeps_what_it_has_until_it_can_be_replaced() {
+fn a_node_that_is_low_on_memory_keeps_its_replicas_until_they_can_be_replaced() {
     let world = bramble().node(1, 100).deployed(&env(64)).settled();
     let old = world.serving_versions("env");
     let world = world.short_of_memory(1).deployed(&env(70)).settled();
@@ -360,7 +364,11 @@ fn replicas_leave_a_failed_card_and_serve_there_until_others_are_ready() {
     let world = bramble().node(1, 100).deployed(&env(64)).settled().card_failed(1);
     let old = world.serving_versions("env");
     let world = world.deployed(&env(70)).settled();
-    assert_eq!(world.serving_versions("env"), old, "no other could begin there");
+    assert_eq!(
+        world.serving_versions("env"),
+        old,
+        "no new replica could start there"
+    );
     let refusals = &world.plan().refusals[&name("env")];
     assert_eq!(refusals[&pi(1)], Reason::CardFailed);
 }
@@ -378,7 +386,7 @@ fn a_plan_that_comes_too_late_is_refused() {
         let before = world.state.clone();
         let outcome = world.apply(assign);
         if matches!(outcome, Outcome::Refused(_)) {
-            assert_eq!(world.state, before, "what is refused changes nothing");
+            assert_eq!(world.state, before, "a refused command changes nothing");
         }
         outcome
     };
@@ -415,7 +423,7 @@ fn a_plan_that_comes_too_late_is_refused() {
 }
 
 #[test]
-fn a_placement_must_say_what_it_relied_on() {
+fn a_placement_must_list_its_preconditions() {
     let mut world = bramble().nodes(2).deployed("env");
     let assign = world
         .plan()
@@ -436,7 +444,7 @@ fn a_placement_must_say_what_it_relied_on() {
 }
 
 #[test]
-fn a_function_leaves_a_node_whose_devices_it_may_use_no_longer() {
+fn a_function_leaves_a_node_whose_devices_it_may_no_longer_use() {
     let gpio = |facts: &mut api::NodeFacts| facts.devices = "gpio".parse().unwrap();
     let world = bramble()
         .node_with(1, 924, gpio)
@@ -461,7 +469,7 @@ fn a_function_leaves_a_node_whose_devices_it_may_use_no_longer() {
 }
 
 #[test]
-fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
+fn unplugging_a_device_drains_its_function_only_once_it_fails() {
     let gpio = |facts: &mut api::NodeFacts| facts.devices = "gpio".parse().unwrap();
     let world = bramble()
         .node_with(1, 924, gpio)
@@ -474,7 +482,7 @@ fn a_device_that_is_pulled_out_moves_its_function_once_that_fails() {
     });
     assert!(
         world.plan().actions.is_empty(),
-        "it goes on: the device may come back"
+        "it keeps running, because the device may come back"
     );
     let id = *world.state.replicas().keys().next().unwrap();
     let change = crate::placement::PhaseChange::new(Phase::Failing, "", 1);
@@ -496,7 +504,7 @@ fn a_drained_node_keeps_a_replica_until_another_one_serves_elsewhere() {
 }
 
 #[test]
-fn what_fits_nowhere_else_stays_on_a_drained_node() {
+fn a_replica_that_fits_nowhere_else_stays_on_a_drained_node() {
     let world = bramble().node(1, 10).node(2, 500).deployed(&env(64)).settled();
     assert_eq!(world.drained(2).settled().spread("env"), [(2, 1)]);
 }

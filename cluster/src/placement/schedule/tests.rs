@@ -46,12 +46,12 @@ fn a_second_replica_goes_to_a_node_that_has_none() {
 }
 
 #[test]
-fn equal_nodes_are_taken_by_id() {
+fn ties_are_broken_by_node_id() {
     assert_eq!(schedule(&bramble().nodes(3), "env"), Ok(pi(1)));
 }
 
 #[test]
-fn every_node_that_is_full_says_how_full_it_is() {
+fn every_full_node_reports_its_free_memory() {
     let world = bramble().node(1, 100).node(2, 40);
     let refusals = schedule(&world, &format!("env,{MIB_128}")).unwrap_err();
     assert_eq!(
@@ -65,7 +65,7 @@ fn every_node_that_is_full_says_how_full_it_is() {
 }
 
 #[test]
-fn replicas_that_drain_still_have_their_memory() {
+fn draining_replicas_still_hold_their_memory() {
     let world = bramble()
         .node(1, 150)
         .deployed(&format!("env,{MIB_128}"))
@@ -86,7 +86,7 @@ fn replicas_that_drain_still_have_their_memory() {
 }
 
 #[test]
-fn cores_run_out_too() {
+fn cpu_capacity_is_enforced() {
     let world = bramble().node(1, 900);
     let text = r#"env,"requests":{"cpu":"4"}"#;
     assert_eq!(
@@ -96,7 +96,7 @@ fn cores_run_out_too() {
 }
 
 #[test]
-fn an_image_for_another_architecture_is_refused_in_words() {
+fn an_image_for_another_architecture_is_refused_with_an_explanation() {
     let only_32 = |number| {
         move |facts: &mut api::NodeFacts| {
             facts.platforms = vec!["linux/arm/v7".parse().unwrap()];
@@ -143,12 +143,12 @@ fn a_program_for_small_memory_pages_is_not_placed_on_large_ones() {
 }
 
 #[test]
-fn built_in_images_are_made_for_every_node() {
+fn built_in_images_run_on_every_node() {
     assert_eq!(schedule(&bramble().node(1, 700), "env"), Ok(pi(1)));
 }
 
 #[test]
-fn a_node_without_docker_takes_only_built_in_functions_and_names_the_cure() {
+fn a_node_without_docker_runs_only_built_in_functions_and_suggests_a_fix() {
     let world = bramble().node_with(1, 924, |facts| facts.engine = EngineKind::Process);
     assert_eq!(schedule(&world, "env"), Ok(pi(1)));
     let why = refusal(&world, r#"figlet,"image":"figlet:latest""#);
@@ -175,7 +175,7 @@ fn constraints_compare_board_name_architecture_and_system() {
 }
 
 #[test]
-fn nodes_that_are_down_or_cordoned_take_nothing_new() {
+fn nodes_that_are_down_or_cordoned_accept_no_new_replicas() {
     let world = bramble().nodes(2).down(1).cordoned(2);
     let refusals = schedule(&world, "env").unwrap_err();
     assert_eq!(refusals[&pi(1)], "unplugged or unreachable");
@@ -190,12 +190,16 @@ fn offers(devices: &str) -> impl FnOnce(&mut api::NodeFacts) {
 }
 
 #[test]
-fn only_a_node_that_offers_the_device_and_may_give_it_takes_the_function() {
+fn a_function_runs_only_where_its_device_is_present_and_allowed() {
     let world = bramble()
         .node(1, 700)
         .node_with(2, 924, offers("gpio,i2c"))
         .node_with(3, 924, offers("gpio"));
-    assert_eq!(schedule(&world, "env"), Ok(pi(2)), "others go anywhere");
+    assert_eq!(
+        schedule(&world, "env"),
+        Ok(pi(2)),
+        "other functions can run anywhere"
+    );
     let refusals = schedule(&world, BLINK).unwrap_err();
     assert_eq!(refusals[&pi(1)], "it has no gpio, which the function needs");
     assert_eq!(
@@ -204,11 +208,15 @@ fn only_a_node_that_offers_the_device_and_may_give_it_takes_the_function() {
          pi-3b-plus-0002 --allow gpio`"
     );
     let world = world.allowed(3, "gpio").allowed(1, "gpio");
-    assert_eq!(schedule(&world, BLINK), Ok(pi(3)), "allowed is not offered");
+    assert_eq!(
+        schedule(&world, BLINK),
+        Ok(pi(3)),
+        "an allowed device must also be present"
+    );
 }
 
 #[test]
-fn every_device_that_is_asked_for_has_to_be_allowed_and_the_cure_keeps_what_is() {
+fn every_requested_device_must_be_allowed_and_the_fix_keeps_existing_permissions() {
     let world = bramble()
         .node_with(1, 924, offers("gpio,i2c,camera"))
         .allowed(1, "i2c,camera");
@@ -222,7 +230,7 @@ fn every_device_that_is_asked_for_has_to_be_allowed_and_the_cure_keeps_what_is()
 }
 
 #[test]
-fn a_node_without_docker_says_that_it_gives_no_devices() {
+fn a_node_without_docker_reports_that_it_does_not_support_devices() {
     let world = bramble()
         .node_with(1, 924, |facts| facts.engine = EngineKind::Process)
         .allowed(1, "gpio");
@@ -230,7 +238,7 @@ fn a_node_without_docker_says_that_it_gives_no_devices() {
 }
 
 #[test]
-fn a_node_that_is_short_of_memory_takes_nothing_but_a_newer_version_of_what_it_runs() {
+fn a_node_that_is_low_on_memory_accepts_only_updates_of_its_functions() {
     let world = bramble().nodes(1).deployed("env").settled();
     let refusal = |world: &World| {
         let function = world.state.function(&name("env")).unwrap();

@@ -84,7 +84,7 @@ fn runs(state: &mut State, now: &str) -> bool {
 }
 
 #[test]
-fn a_function_runs_once_each_time_its_schedule_says_so() {
+fn a_function_runs_once_at_each_scheduled_time() {
     let mut state = with_bell(r#""schedule":"*/5 * * * *""#);
     assert!(!runs(&mut state, "2026-12-18T12:04:59Z"));
     assert!(runs(&mut state, "2026-12-18T12:05:00Z"));
@@ -96,7 +96,7 @@ fn a_function_runs_once_each_time_its_schedule_says_so() {
 }
 
 #[test]
-fn missed_runs_are_made_up_for_once_if_that_is_wanted() {
+fn missed_runs_are_caught_up_once_if_the_annotation_is_set() {
     let (mut skips, mut makes_up) = (
         with_bell(r#""schedule":"0 * * * *""#),
         with_bell(r#""schedule":"0 * * * *","bramble.missed-runs":"once""#),
@@ -108,7 +108,7 @@ fn missed_runs_are_made_up_for_once_if_that_is_wanted() {
 }
 
 #[test]
-fn a_new_schedule_has_missed_nothing() {
+fn a_new_schedule_has_no_missed_runs() {
     let mut state = with_bell(r#""schedule":"0 13 * * *","bramble.missed-runs":"once""#);
     assert!(runs(&mut state, "2026-12-18T13:00:00Z"));
     let changed = r#""topic":"cron-function","schedule":"0 14 * * *","bramble.missed-runs":"once""#;
@@ -118,7 +118,7 @@ fn a_new_schedule_has_missed_nothing() {
 }
 
 #[test]
-fn a_clock_that_was_never_set_rings_no_bell_and_still_counts_seconds() {
+fn an_unset_clock_runs_intervals_but_not_times_of_day() {
     assert!(!runs(
         &mut with_bell(r#""schedule":"* * * * *""#),
         "1970-01-01T00:07:00Z"
@@ -136,7 +136,7 @@ fn a_clock_that_was_never_set_rings_no_bell_and_still_counts_seconds() {
 }
 
 #[test]
-fn after_years_that_never_were_a_function_runs_at_its_times_again() {
+fn a_schedule_resumes_after_a_clock_that_was_years_ahead_is_corrected() {
     let mut state = with_bell(r#""schedule":"0 * * * *""#);
     assert!(runs(&mut state, "2035-01-01T00:00:00Z"));
     assert!(!runs(&mut state, "2026-12-18T15:20:00Z"));
@@ -145,7 +145,7 @@ fn after_years_that_never_were_a_function_runs_at_its_times_again() {
 }
 
 #[test]
-fn topics_are_a_connectors_until_there_is_a_broker() {
+fn topics_are_left_to_a_connector_until_a_broker_is_configured() {
     let mut state = bramble().state;
     let now = "2026-12-18T12:00:00Z";
     deploy(&mut state, now, r#""topic":"orders, garden/#""#);

@@ -27,7 +27,7 @@ fn a_crash_loop_does_not_push_everything_else_out_of_the_activity() {
 }
 
 #[test]
-fn the_activity_says_who_did_what_and_has_an_end() {
+fn the_activity_list_records_authors_and_is_bounded() {
     let mut state = State::default();
     for number in 0..MAX_EVENTS + 10 {
         let action = put(&format!("env-{number}"), Expect::Any);

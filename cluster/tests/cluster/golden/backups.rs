@@ -32,7 +32,7 @@ fn items() -> Vec<Item> {
         Action::Function(FunctionAction::DeploySource { spec, .. }),
     ) = (set_gateway(), deploy_source("1", "two"))
     else {
-        unreachable!("they are these actions")
+        unreachable!("the helpers return these actions")
     };
     let version = |version, word| {
         Arc::new(SourceVersion {
@@ -94,7 +94,7 @@ fn items() -> Vec<Item> {
 }
 
 #[test]
-fn backups_are_written_as_they_always_were() {
+fn backups_match_their_golden_files() {
     let set = Action::Settings(SettingsAction::SetStickBackups {
         sticks: Some(sticks()),
     });

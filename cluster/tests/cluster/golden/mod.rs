@@ -471,7 +471,7 @@ fn set_gateway() -> Action {
 }
 
 #[test]
-fn a_state_with_settings_of_the_gateways_is_written_as_it_always_was() {
+fn a_state_with_gateway_settings_matches_its_golden_file() {
     let mut state = State::default();
     let at = Timestamp::from_millis(1_795_228_830_000);
     state.apply(Command::by_bramble(at, set_gateway()));
@@ -548,7 +548,7 @@ fn emptying() -> [(&'static str, Action); 2] {
 }
 
 #[test]
-fn every_command_is_written_as_it_always_was() {
+fn every_command_matches_its_golden_file() {
     let (_, dissolve) = ended();
     let all = actions()
         .into_iter()
@@ -586,7 +586,7 @@ fn every_command_is_written_as_it_always_was() {
 }
 
 #[test]
-fn an_outcome_is_written_as_it_always_was() {
+fn outcomes_match_their_golden_files() {
     matches_golden("outcome-applied", &Outcome::Applied(Revision(42)));
     let stale = Refusal::Stale(Stale::Node(id()));
     matches_golden("outcome-refused", &Outcome::Refused(stale));

@@ -166,7 +166,7 @@ fn going() -> Vec<(&'static str, Action)> {
 }
 
 #[test]
-fn users_namespaces_and_lessons_are_written_as_they_always_were() {
+fn users_namespaces_and_lessons_match_their_golden_files() {
     for (kind, action) in coming().into_iter().chain(going()) {
         let command = Command::by_user("ada", AT, action);
         matches_golden(&format!("command-{kind}"), &command);

@@ -67,7 +67,7 @@ fn restore(state: &State) -> Action {
 }
 
 #[test]
-fn settings_are_written_as_they_always_were() {
+fn settings_match_their_golden_files() {
     let state = with_all();
     for (kind, action) in actions()
         .into_iter()
@@ -86,7 +86,7 @@ fn earlier_versions_refuse_a_state_with_any_of_these_settings() {
 }
 
 #[test]
-fn a_backup_brings_name_zone_and_certificate_but_nothing_that_opens_or_locks_a_door() {
+fn a_backup_restores_name_zone_and_certificate_but_no_access_settings() {
     let state = after([restore(&with_all())]);
     assert_eq!(state.shown_name(), "Class 4b");
     assert_eq!(state.time_zone(), Some("Europe/Berlin"));
@@ -95,7 +95,7 @@ fn a_backup_brings_name_zone_and_certificate_but_nothing_that_opens_or_locks_a_d
 }
 
 #[test]
-fn the_first_authority_for_https_stays_and_nodes_hear_of_every_change() {
+fn the_first_https_authority_is_kept_and_nodes_are_notified_of_every_change() {
     let [one, two] = ["b25l", "dHdv"].map(|key| https(HttpsChange::Authority(chain(key))));
     let state = after([one.clone(), two]);
     assert_eq!(state.https().authority, Some(chain("b25l")));
@@ -105,7 +105,7 @@ fn the_first_authority_for_https_stays_and_nodes_hear_of_every_change() {
 }
 
 #[test]
-fn the_code_of_the_projector_is_in_no_event_and_no_log() {
+fn the_projector_code_appears_in_no_event_or_log() {
     assert!(with_all().activity().all(|event| !event.text.contains("otter")));
     assert!(
         actions()
@@ -115,7 +115,7 @@ fn the_code_of_the_projector_is_in_no_event_and_no_log() {
 }
 
 #[test]
-fn the_portal_has_the_name_on_the_cards_until_it_gets_one() {
+fn the_portal_uses_the_name_on_the_cards_until_one_is_set() {
     let founded = |name: &str| {
         after([Action::Node(NodeAction::Found {
             name: name.to_owned(),

@@ -11,7 +11,7 @@ use super::{
 use crate::message_ids::without_wording;
 
 #[test]
-fn a_state_with_a_node_that_is_awaited_is_written_as_it_always_was() {
+fn a_state_with_an_awaited_node_matches_its_golden_file() {
     let mut state = State::default();
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
@@ -33,7 +33,7 @@ fn a_state_with_a_node_that_is_awaited_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_secrets_and_controllers_is_written_as_it_always_was() {
+fn a_state_with_secrets_and_controllers_matches_its_golden_file() {
     let mut state = State::default();
     let begin = [
         Action::Node(NodeAction::Found {
@@ -57,7 +57,7 @@ fn a_state_with_secrets_and_controllers_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_devices_is_written_as_it_always_was() {
+fn a_state_with_devices_matches_its_golden_file() {
     let mut state = State::default();
     for action in with_devices() {
         let at = Timestamp::from_millis(1_795_228_830_000);
@@ -68,7 +68,7 @@ fn a_state_with_devices_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_a_node_that_is_emptied_is_written_as_it_always_was() {
+fn a_state_with_a_drained_node_matches_its_golden_file() {
     let mut state = State::default();
     let begin = actions().into_iter().take(2);
     for (_, action) in begin.chain(emptying()) {
@@ -80,13 +80,13 @@ fn a_state_with_a_node_that_is_emptied_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_bramble_that_ended_is_written_as_it_always_was() {
+fn a_dissolved_bramble_matches_its_golden_file() {
     let (state, _) = ended();
     matches_golden("state-ended", &state);
 }
 
 #[test]
-fn a_state_with_queued_calls_is_written_as_it_always_was() {
+fn a_state_with_queued_calls_matches_its_golden_file() {
     let mut state = State::default();
     for (_, action) in queueing() {
         let at = Timestamp::from_millis(1_795_228_830_000);
@@ -97,7 +97,7 @@ fn a_state_with_queued_calls_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_what_functions_keep_is_written_as_it_always_was() {
+fn a_state_with_key_value_data_matches_its_golden_file() {
     let mut state = State::default();
     for (_, action) in keeping() {
         let at = Timestamp::from_millis(1_795_228_830_000);
@@ -108,7 +108,7 @@ fn a_state_with_what_functions_keep_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_in_which_functions_sleep_is_written_as_it_always_was() {
+fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     let mut state = State::default();
     let at = Timestamp::from_millis(1_795_228_830_000);
     state.apply(Command::by_bramble(at, set_sleep()));
@@ -125,7 +125,7 @@ fn was_version_1(written: &str, state: &State) {
 }
 
 #[test]
-fn a_state_with_source_code_is_written_as_it_always_was() {
+fn a_state_with_source_code_matches_its_golden_file() {
     let mut state = State::default();
     let begin = actions().into_iter().map(|(_, action)| action).take(2);
     // An update in progress, so that an older version is still in use.
@@ -144,7 +144,7 @@ fn a_state_with_source_code_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_somebody_signed_in_is_written_as_it_always_was() {
+fn a_state_with_a_session_matches_its_golden_file() {
     let mut state = State::default();
     for (_, action) in signing_in() {
         let at = Timestamp::from_millis(1_795_228_830_000);
@@ -155,7 +155,7 @@ fn a_state_with_somebody_signed_in_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_state_with_a_password_from_a_card_is_written_as_it_always_was() {
+fn a_state_with_a_card_password_matches_its_golden_file() {
     let mut state = State::default();
     let at = Timestamp::from_millis(1_795_228_830_000);
     state.apply(Command::by_bramble(at, take_card_password()));
@@ -163,7 +163,7 @@ fn a_state_with_a_password_from_a_card_is_written_as_it_always_was() {
 }
 
 #[test]
-fn the_state_is_written_as_it_always_was() {
+fn the_state_matches_its_golden_file() {
     let mut state = State::default();
     let until_cordoned = actions().into_iter().map(|(_, action)| action).take(15);
     // An update in progress, so that an older version is still in use.

@@ -38,7 +38,7 @@ fn actions() -> [Action; 2] {
 }
 
 #[test]
-fn triggers_are_written_as_they_always_were() {
+fn triggers_match_their_golden_files() {
     let [deploy, record] = actions();
     matches_golden("state-triggers", &after(&[&deploy, &record]));
     matches_golden(
@@ -49,7 +49,7 @@ fn triggers_are_written_as_they_always_were() {
 }
 
 #[test]
-fn neither_is_written_while_a_controller_would_lose_it() {
+fn new_trigger_data_is_not_written_while_a_controller_would_lose_it() {
     let mut facts = facts();
     "0.6.0".clone_into(&mut facts.version);
     let with_old_controller = after(&[&Action::Node(NodeAction::AdmitNode {

@@ -29,7 +29,7 @@ fn changes() -> [(&'static str, UpdateChange); 4] {
 }
 
 #[test]
-fn updates_are_written_as_they_always_were() {
+fn updates_match_their_golden_files() {
     let mut state = State::default();
     for (kind, change) in changes() {
         let action = UpdateAction::ChangeUpdate { change };

@@ -19,7 +19,7 @@ fn by_ada(world: &mut World, action: Action) -> Outcome {
 }
 
 #[test]
-fn it_is_refused_by_itself_once_a_person_has_changed_anything() {
+fn automatic_dissolving_is_refused_once_a_user_has_changed_anything() {
     let mut world = bramble().nodes(2);
     assert!(!world.state.is_modified_by_user());
     by_ada(
@@ -30,7 +30,7 @@ fn it_is_refused_by_itself_once_a_person_has_changed_anything() {
         &mut world,
         Action::Node(NodeAction::WantControllers { count: None }),
     );
-    assert!(world.state.is_modified_by_user(), "and that never turns back");
+    assert!(world.state.is_modified_by_user(), "the flag is never reset");
     assert_eq!(
         world.apply(dissolve(false)),
         Outcome::Refused(Refusal::ModifiedByUser)
@@ -39,7 +39,7 @@ fn it_is_refused_by_itself_once_a_person_has_changed_anything() {
 }
 
 #[test]
-fn what_a_person_was_refused_is_no_work() {
+fn a_refused_change_does_not_mark_the_bramble_as_modified() {
     let mut world = bramble().nodes(1);
     let refused = by_ada(&mut world, put("env", Expect::Present));
     assert!(matches!(refused, Outcome::Refused(_)));
@@ -47,7 +47,7 @@ fn what_a_person_was_refused_is_no_work() {
 }
 
 #[test]
-fn nothing_is_desired_any_more_and_every_node_is_told_anew() {
+fn dissolving_empties_the_desired_sets_and_notifies_every_node() {
     let mut world = bramble().nodes(2).deployed("env");
     let before = world.state.generation(pi(1)).unwrap();
     assert!(matches!(by_ada(&mut world, dissolve(true)), Outcome::Applied(_)));
@@ -60,7 +60,7 @@ fn nothing_is_desired_any_more_and_every_node_is_told_anew() {
 }
 
 #[test]
-fn people_change_nothing_in_it_any_more() {
+fn a_dissolved_bramble_refuses_changes_by_users() {
     let mut world = bramble().nodes(1).does(dissolve(false));
     let ended = Outcome::Refused(Refusal::Dissolved(BrambleId::from_number(2)));
     assert_eq!(by_ada(&mut world, put("env", Expect::Any)), ended);
