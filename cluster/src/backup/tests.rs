@@ -119,9 +119,9 @@ fn restore(state: &State) -> Action {
 fn a_restore_adds_everything_and_keeps_the_existing_admin() {
     let (full, fresh) = (full().state, bramble().current_node(1).does(admin("new hash")));
     assert!(is_fresh(&fresh.state) && !is_fresh(&full));
-    let would = changes(&fresh.state, items(&full).iter());
+    let preview = changes(&fresh.state, items(&full).iter());
     assert_eq!(
-        would.added,
+        preview.added,
         [
             "2 functions",
             "1 secret",
@@ -131,7 +131,7 @@ fn a_restore_adds_everything_and_keeps_the_existing_admin() {
             "2 settings"
         ]
     );
-    assert_eq!(would.kept, ["user admin"]);
+    assert_eq!(preview.kept, ["user admin"]);
 
     let restored = fresh.does(restore(&full));
     let but_admin = |state: &State| {

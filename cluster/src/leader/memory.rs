@@ -179,8 +179,8 @@ impl LeaderMemory {
             actions.extend(self.idle.decide(state, &self.calls(state), is_crowded, now));
         }
         if actions.is_empty() && plan.actions.is_empty() {
-            let take_none = &self.reports.short_of_memory() | &self.reports.failed_cards();
-            actions.extend(self.rebalancer.decide(state, take_none, now));
+            let unavailable = &self.reports.short_of_memory() | &self.reports.failed_cards();
+            actions.extend(self.rebalancer.decide(state, unavailable, now));
         }
         actions.extend(plan.actions);
         let actions = actions.into_iter();

@@ -154,7 +154,7 @@ impl Bootstrap {
         }
         let standing = sighting.announcement.standing;
         if let Some(seen) = self.seen.get_mut(&node) {
-            seen.says(standing, &sighting.addresses, now);
+            seen.record_announcement(standing, &sighting.addresses, now);
         } else if self.seen.len() < MAX_IN_SIGHT || self.evict_unverified() {
             let seen = Seen::new(standing, sighting.addresses.clone(), now);
             self.seen.insert(node, seen);
@@ -171,7 +171,7 @@ impl Bootstrap {
     pub fn join_requested(&mut self, sighting: &Sighting, vote: bool, now: Moment) {
         self.sighted(sighting, now);
         if let Some(seen) = self.seen.get_mut(&sighting.announcement.node) {
-            seen.lives();
+            seen.mark_verified();
             seen.voted = Some(now).filter(|_| vote);
             self.last_join_request = Some(now);
         }
@@ -187,24 +187,24 @@ impl Bootstrap {
         seen.asking = false;
         match answer {
             Answer::NotYet => {
-                seen.lives();
+                seen.mark_verified();
                 if !seen.asked_for {
                     self.voted = self.voted.filter(|(founder, _)| *founder != node);
                 }
                 seen.next_try = now.after(self.timings.join_interval_among(others));
             }
             Answer::Waiting { bramble } => {
-                seen.lives();
+                seen.mark_verified();
                 self.waiting_at.insert(*bramble, node);
             }
             Answer::Elsewhere(controllers) => {
-                seen.lives();
+                seen.mark_verified();
                 seen.next_try = now.after(self.timings.again_after_refusal);
                 let standing = seen.standing;
                 self.learn(standing, controllers, now);
             }
             Answer::Refused => {
-                seen.lives();
+                seen.mark_verified();
                 seen.next_try = now.after(self.timings.again_after_refusal);
             }
             Answer::Unreachable => {
@@ -340,13 +340,13 @@ impl Bootstrap {
 
     /// Runs while no bramble exists. The candidate with the lowest id founds one, and the others send it join requests.
     fn elect(&mut self, link_since: Moment, now: Moment) -> Decision {
-        let credulous = now < link_since.after(self.timings.unverified_delay_limit);
+        let trusts_unverified = now < link_since.after(self.timings.unverified_delay_limit);
         let ours = self.standing();
         let rivals = self.seen.iter().filter(|(_, seen)| {
             seen.standing == ours
                 && !seen.is_shunned()
                 && !seen.addresses.is_empty()
-                && (seen.verified || credulous)
+                && (seen.verified || trusts_unverified)
         });
         let (mut others, mut votes) = (0, 0);
         let mut lowest = None;
@@ -366,11 +366,11 @@ impl Bootstrap {
         if let Some(lower) = lowest {
             self.outranked = Some(now);
             let bound = self.bound_to(lower, now);
-            let door = bound.unwrap_or(lower);
-            let seen = &self.seen[&door];
+            let recipient = bound.unwrap_or(lower);
+            let seen = &self.seen[&recipient];
             return match seen.asking {
                 true => sleep(now.after(self.timings.join_interval)),
-                false if seen.next_try <= now => self.join(door, bound.is_none(), now),
+                false if seen.next_try <= now => self.join(recipient, bound.is_none(), now),
                 false => sleep(seen.next_try),
             };
         }
@@ -412,13 +412,13 @@ impl Bootstrap {
     }
 
     /// Records the controller addresses that a member reported.
-    fn learn(&mut self, teller: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
+    fn learn(&mut self, sender: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
         let Standing::Member {
             bramble,
             key,
             modified_by_user,
             ..
-        } = teller
+        } = sender
         else {
             return;
         };

@@ -76,11 +76,11 @@ pub fn order(
     node: Option<NodeId>,
     action: PowerAction,
 ) -> Result<Action, CannotOrder> {
-    let is_meant = |(id, its): &(&NodeId, &Arc<Node>)| match node {
+    let is_target = |(id, its): &(&NodeId, &Arc<Node>)| match node {
         Some(node) => node == **id,
         None => its.phase == NodePhase::Up,
     };
-    let meant = state.nodes().iter().filter(is_meant).map(|(id, its)| {
+    let targets = state.nodes().iter().filter(is_target).map(|(id, its)| {
         let name = || its.facts.name.clone();
         if Release::of(&its.facts.version) < Release::V0_6 {
             return Err(CannotOrder::Outdated(name()));
@@ -90,7 +90,7 @@ pub fn order(
             .map(|incarnation| (*id, incarnation))
             .ok_or_else(|| CannotOrder::Silent(name()))
     });
-    let nodes = meant.collect::<Result<_, _>>()?;
+    let nodes = targets.collect::<Result<_, _>>()?;
     Ok(Action::Node(NodeAction::Power { action, nodes }))
 }
 

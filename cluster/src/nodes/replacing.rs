@@ -109,8 +109,8 @@ mod tests {
             (Some("window-left"), true)
         );
         assert!(world.state.node(pi(2)).is_none() && world.state.is_removed(pi(2)));
-        let told: Vec<_> = world.state.activity().map(|event| event.text.as_str()).collect();
-        assert_eq!(told.last(), Some(&"window-left rejoined with a new SD card."));
+        let events: Vec<_> = world.state.activity().map(|event| event.text.as_str()).collect();
+        assert_eq!(events.last(), Some(&"window-left rejoined with a new SD card."));
     }
 
     #[test]

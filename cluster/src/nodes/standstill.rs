@@ -222,19 +222,19 @@ mod tests {
 
     #[test]
     fn the_message_lists_missing_nodes_and_suggests_recovery_after_a_minute() {
-        let told = |too_few, missed: &[&str], seconds| {
+        let text = |too_few, missed: &[&str], seconds| {
             let missed = missed.iter().map(|name| (*name).to_owned()).collect();
             Standstill::new(too_few, missed, Duration::from_secs(seconds)).to_string()
         };
         assert_eq!(
-            told(true, &["desk", "window"], 5),
+            text(true, &["desk", "window"], 5),
             "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in. Missing: desk, window."
         );
         assert!(
-            told(true, &[], 60)
+            text(true, &[], 60)
                 .ends_with("Plug one of the Pis back in. As a last resort, run `bramble recover`.")
         );
-        assert!(told(false, &[], 5).contains("The bramble currently has no leader"));
+        assert!(text(false, &[], 5).contains("The bramble currently has no leader"));
     }
 
     #[test]

@@ -53,7 +53,7 @@ pub struct Load {
 
 impl Load {
     /// Adds 25%, so that small variations in load do not remove a replica that will soon be needed again.
-    fn and_more(self) -> Self {
+    fn with_headroom(self) -> Self {
         Self {
             in_flight: self.in_flight.saturating_add(self.in_flight / 4),
             per_second: self.per_second * 1.25,
@@ -162,7 +162,7 @@ impl History {
         };
         let (recommended, reason) = policy.recommend(lasting);
         self.recommended
-            .push_back((now, policy.recommend(lasting.and_more()).0));
+            .push_back((now, policy.recommend(lasting.with_headroom()).0));
         let is_covered = |(at, _): &(Moment, u32)| now.since(*at) >= policy.window;
         // One entry as old as the window is retained, to show that the whole window is known.
         while self.recommended.get(1).is_some_and(is_covered) {

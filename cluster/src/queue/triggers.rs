@@ -76,10 +76,10 @@ fn since(
     let last = skipped.unwrap_or(last);
     let earliest = Timestamp::from_millis(now.millis().saturating_sub(LATE.as_secs() * 1000));
     let annotations = &function.spec.annotations;
-    let makes_up = annotations.get(MISSED_RUNS);
+    let missed_runs = annotations.get(MISSED_RUNS);
     let after = if last > now.after(SET_BACK) {
         earliest
-    } else if makes_up.is_some_and(|choice| choice.trim() == "once") {
+    } else if missed_runs.is_some_and(|choice| choice.trim() == "once") {
         // Times before the deployment are not missed runs.
         let deployed = Some(function.updated).filter(|deployed| *deployed <= now);
         last.max(deployed.unwrap_or_default())

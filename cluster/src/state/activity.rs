@@ -54,9 +54,9 @@ impl Change<'_> {
     /// arguments, so that the same events count as repeats.
     pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
         let (text, text_i18n) = stored(message);
-        let lately = |event: &Arc<Event>| self.at.since(event.time) < QUIET && event.text == text;
+        let is_repeat = |event: &Arc<Event>| self.at.since(event.time) < QUIET && event.text == text;
         let activity = &mut self.state.activity;
-        if *self.actor == Actor::Bramble && activity.iter().rev().take(16).any(lately) {
+        if *self.actor == Actor::Bramble && activity.iter().rev().take(16).any(is_repeat) {
             return;
         }
         while activity.len() >= MAX_EVENTS {

@@ -171,12 +171,12 @@ fn an_offline_node_is_updated_when_it_returns() {
     let world = runs_now(world.down(2), 1, "0.7.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let told = view(&world.state, &memory.reports, &members, moment(0));
-    assert_eq!(told.phase, v1::UpdatePhase::Done);
+    let shown = view(&world.state, &memory.reports, &members, moment(0));
+    assert_eq!(shown.phase, v1::UpdatePhase::Done);
     assert!(
-        told.sentences[1].starts_with("pi-3b-plus-0002 is offline"),
+        shown.sentences[1].starts_with("pi-3b-plus-0002 is offline"),
         "{:?}",
-        told.sentences
+        shown.sentences
     );
     assert!(matches!(next(&world.up(2), &members), UpdateStep::Propose(_)));
 }
@@ -187,10 +187,10 @@ fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
     let world = runs_now(runs_now(world, 1, "0.7.0"), 2, "0.1.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
-    let told = view(&world.state, &memory.reports, &members, moment(0)).sentences;
+    let shown = view(&world.state, &memory.reports, &members, moment(0)).sentences;
     assert!(
-        told[1].starts_with("pi-3b-plus-0002 runs a version that is too old to update automatically"),
-        "{told:?}"
+        shown[1].starts_with("pi-3b-plus-0002 runs a version that is too old to update automatically"),
+        "{shown:?}"
     );
 }
 
@@ -253,9 +253,9 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_announced_once() {
     );
     assert_eq!(on_stick(&world.state, &memory.reports), None);
 
-    let told = with_stick(&world, &mut memory, Some("0.8.0"));
-    let [Action::Backup(BackupAction::NoteBackup { text, .. })] = &told[..] else {
-        panic!("{told:?}");
+    let actions = with_stick(&world, &mut memory, Some("0.8.0"));
+    let [Action::Backup(BackupAction::NoteBackup { text, .. })] = &actions[..] else {
+        panic!("{actions:?}");
     };
     let sentence = format!(
         "bramble-0.8.0.update is on the USB stick in {}.",

@@ -278,7 +278,7 @@ mod tests {
     use super::*;
     use crate::{LeaderMemory, testing::*, views};
 
-    fn told(change: impl FnOnce(&mut Node)) -> Vec<(String, String)> {
+    fn facts_with(change: impl FnOnce(&mut Node)) -> Vec<(String, String)> {
         let world = bramble().nodes(1);
         let mut node = views::nodes(&world.state, &LeaderMemory::new(&world.state, moment(0))).remove(0);
         change(&mut node);
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn board_facts_include_the_revision_processor_and_both_memory_sizes() {
-        let facts = told(|node| {
+        let facts = facts_with(|node| {
             node.board = "Raspberry Pi 3 Model B Plus".to_owned();
             node.serial = Some("00000000abcdef12".to_owned());
             node.details = BoardDetails {
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn power_and_speed_facts_include_the_last_problem() {
         let power = |now, ago_s, before| {
-            let facts = told(|node| {
+            let facts = facts_with(|node| {
                 node.sensors = Some(Sensors {
                     under_voltage: now,
                     under_voltage_ago_s: ago_s,
@@ -332,7 +332,7 @@ mod tests {
             words(&facts, "Power supply").map(str::to_owned)
         };
         assert_eq!(power(None, None, false), None);
-        let of_a_machine = told(|node| {
+        let of_a_machine = facts_with(|node| {
             node.sensors = Some(Sensors {
                 clock_set: Some(true),
                 ..Sensors::default()
@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn card_facts_include_the_manufacturer_and_data_written() {
-        let facts = told(|node| {
+        let facts = facts_with(|node| {
             node.sensors = Some(Sensors {
                 card: Some(Card {
                     device: "mmcblk0".to_owned(),
@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn a_node_without_reports_shows_only_static_facts() {
-        let facts = told(|node| node.sensors = None);
+        let facts = facts_with(|node| node.sensors = None);
         assert!(words(&facts, "Board").is_some() && words(&facts, "Image platforms").is_some());
         assert_eq!(words(&facts, "Power supply"), None);
         assert_eq!(words(&facts, "Uptime"), None);

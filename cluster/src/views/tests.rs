@@ -184,9 +184,9 @@ fn nodes_show_their_facts_and_status() {
     );
     assert_eq!(nodes[0].memory_requested_bytes, 64 << 20);
     assert_eq!(nodes[1].phase, v1::NodePhase::Cordoned);
-    let told = |node: &v1::Node| (node.cordoned, node.controller_preference.clone());
-    assert_eq!(told(&nodes[1]), (true, "none".to_owned()));
-    assert_eq!(told(&nodes[2]), (false, "excluded".to_owned()));
+    let settings = |node: &v1::Node| (node.cordoned, node.controller_preference.clone());
+    assert_eq!(settings(&nodes[1]), (true, "none".to_owned()));
+    assert_eq!(settings(&nodes[2]), (false, "excluded".to_owned()));
     assert_eq!((nodes[2].phase, nodes[2].load), (v1::NodePhase::Down, None));
 }
 
@@ -264,9 +264,9 @@ fn why_names_the_problem_and_a_fix() {
 
 #[test]
 fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
-    let tells = |world: &World, words: &str| {
+    let mentions = |world: &World, ending: &str| {
         let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
-        why.iter().any(|why| why.ends_with(words))
+        why.iter().any(|why| why.ends_with(ending))
     };
     let scale =
         |replicas, reason: &str| Action::Placement(PlacementAction::scale(name("env"), replicas, reason));
@@ -276,13 +276,13 @@ fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
         .does(scale(3, "9 requests in flight, 3 for each replica"))
         .settled();
     let by_load = "was scaled from 1 to 3: 9 requests in flight, 3 for each replica.";
-    assert!(tells(&world, by_load));
+    assert!(mentions(&world, by_load));
 
     let at = Timestamp::from_millis(1_000_000);
     world.state.apply(Command::by_user("ada", at, scale(0, "")));
-    assert!(!tells(&world, by_load) && !tells(&world, "was scaled from 3 to 0."));
+    assert!(!mentions(&world, by_load) && !mentions(&world, "was scaled from 3 to 0."));
     let world = world.settled().waiting("env", 1).settled();
-    assert!(tells(
+    assert!(mentions(
         &world,
         "was scaled from 0 to 1: a call is waiting for a replica."
     ));
@@ -300,10 +300,10 @@ fn an_unplugged_only_node_is_a_problem_but_a_starting_replica_is_not() {
     let world = bramble().nodes(2).deployed(only_there).planned();
     assert_eq!(problem_of_env(&world), None, "it is starting");
     let world = world.reported(Phase::Ready).down(2).planned();
-    let words = problem_of_env(&world).unwrap();
+    let text = problem_of_env(&world).unwrap();
     assert!(
-        words.contains("pi-3b-plus-0002: unplugged or unreachable"),
-        "{words}"
+        text.contains("pi-3b-plus-0002: unplugged or unreachable"),
+        "{text}"
     );
     assert_eq!(problem_of_env(&world.up(2)), None, "it is starting again");
 
@@ -330,10 +330,10 @@ fn a_missing_image_is_a_problem_but_a_pending_lookup_is_not() {
     let world = bramble().nodes(2).deployed(r#"env,"image":"team/hello:1""#);
     assert_eq!(problem_of_env(&world), None, "it may be found");
     let world = world.image_missing("env", "no registry has it");
-    let words = problem_of_env(&world).unwrap();
+    let text = problem_of_env(&world).unwrap();
     assert!(
-        words.contains("It is waiting for its image: no registry has it."),
-        "{words}"
+        text.contains("It is waiting for its image: no registry has it."),
+        "{text}"
     );
 }
 

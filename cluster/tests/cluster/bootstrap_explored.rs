@@ -207,9 +207,9 @@ impl World {
     fn hear(&mut self, scene: &Scene, choices: &mut Choices) {
         for listener in 0..scene.nodes {
             for speaker in 0..scene.nodes {
-                let said = self.standing(speaker, scene);
+                let announced = self.standing(speaker, scene);
                 let (heard, waiting) = self.heard[listener][speaker];
-                if listener == speaker || said == heard || self.lives[listener] == Life::Off {
+                if listener == speaker || announced == heard || self.lives[listener] == Life::Off {
                     continue;
                 }
                 // The announcement of a speaker that is cut off stays in effect.
@@ -220,10 +220,14 @@ impl World {
                     self.heard[listener][speaker].1 += 1;
                     continue;
                 }
-                self.heard[listener][speaker] = (said, 0);
-                let (now, said) = (self.now(), said.map(|said| self.sighting(speaker, said)));
-                if let (Life::Candidate(candidate), Some(said)) = (&mut self.lives[listener], said) {
-                    candidate.sighted(&said, now);
+                self.heard[listener][speaker] = (announced, 0);
+                let (now, announced) = (
+                    self.now(),
+                    announced.map(|announced| self.sighting(speaker, announced)),
+                );
+                if let (Life::Candidate(candidate), Some(announced)) = (&mut self.lives[listener], announced)
+                {
+                    candidate.sighted(&announced, now);
                 }
             }
         }
@@ -256,9 +260,11 @@ impl World {
                     };
                     return;
                 }
-                BootstrapStep::Join { node: door, vote, .. } => {
-                    let door = number(door);
-                    let answer = self.knock(node, door, vote, scene);
+                BootstrapStep::Join {
+                    node: target, vote, ..
+                } => {
+                    let target = number(target);
+                    let answer = self.request_join(node, target, vote, scene);
                     let Life::Candidate(candidate) = &mut self.lives[node] else {
                         return;
                     };
@@ -270,7 +276,7 @@ impl World {
                             };
                             return;
                         }
-                        Err(answer) => candidate.answered(id(door), &answer, now),
+                        Err(answer) => candidate.answered(id(target), &answer, now),
                     }
                 }
             }
@@ -278,13 +284,19 @@ impl World {
         panic!("node {node} never settles: {self:?}");
     }
 
-    fn knock(&mut self, node: usize, door: usize, vote: bool, scene: &Scene) -> Result<BrambleId, Answer> {
+    fn request_join(
+        &mut self,
+        node: usize,
+        target: usize,
+        vote: bool,
+        scene: &Scene,
+    ) -> Result<BrambleId, Answer> {
         let now = self.now();
-        if !self.connected(node, door) {
+        if !self.connected(node, target) {
             return Err(Answer::Unreachable);
         }
         let visitor = self.sighting(node, self.standing(node, scene).unwrap());
-        match &mut self.lives[door] {
+        match &mut self.lives[target] {
             Life::Off => Err(Answer::Unreachable),
             Life::Candidate(other) => {
                 other.join_requested(&visitor, vote, now);
@@ -358,7 +370,7 @@ impl World {
     }
 
     /// Leaves the network undisturbed until every node is in a bramble; returns an error if that does not happen.
-    fn comes_right(mut self, scene: &Scene) -> Result<World, String> {
+    fn converge(mut self, scene: &Scene) -> Result<World, String> {
         for _ in 0..60 {
             self.step(scene, &mut Choices::default());
             let all = self.lives.iter().all(|life| matches!(life, Life::Member { .. }));
@@ -391,7 +403,7 @@ fn explore(scene: &Scene) -> Result<Explored, String> {
     while let Some(world) = todo.pop_front() {
         explored.states += 1;
         if world.at == scene.steps {
-            let end = world.comes_right(scene)?;
+            let end = world.converge(scene)?;
             if end.founded.len() > explored.founded {
                 explored.founded = end.founded.len();
                 explored.how = format!(

@@ -49,24 +49,24 @@ fn every_command_and_state_of_a_released_version_is_read_as_it_was_written() {
     }
 }
 
-/// Whether `way` leads to an object with fields: the message itself, a state, a command, or the body of its action.
-fn has_fields(message: &Value, way: &str) -> bool {
+/// Whether `pointer` leads to an object with fields: the message itself, a state, a command, or the body of its action.
+fn has_fields(message: &Value, pointer: &str) -> bool {
     let is_object = message["body"].as_object().is_some_and(|body| body.len() > 1);
-    let of_action = way
+    let of_action = pointer
         .strip_prefix("/body/action/")
         .is_some_and(|rest| !rest.contains('/'));
-    way.is_empty() || (way == "/body" && is_object) || of_action
+    pointer.is_empty() || (pointer == "/body" && is_object) || of_action
 }
 
 #[test]
 fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
     for (name, message) in messages(RELEASED) {
-        for way in containers(&message) {
+        for pointer in containers(&message) {
             let mut newer = message.clone();
-            add_unknown(newer.pointer_mut(&way).unwrap());
+            add_unknown(newer.pointer_mut(&pointer).unwrap());
             match read(&name, &newer) {
-                Ok(found) => assert_eq!(found, message, "{name}{way}"),
-                Err(error) => assert!(!has_fields(&message, &way), "{name}{way}: {error}"),
+                Ok(found) => assert_eq!(found, message, "{name}{pointer}"),
+                Err(error) => assert!(!has_fields(&message, &pointer), "{name}{pointer}: {error}"),
             }
         }
     }
@@ -75,14 +75,14 @@ fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
 #[test]
 fn an_unknown_value_asks_for_an_update() {
     let messages = messages(RELEASED);
-    for (name, way) in OPEN {
+    for (name, pointer) in OPEN {
         for unknown in unknown_values() {
             let mut newer = messages[name].clone();
             *newer["body"]
-                .pointer_mut(way)
-                .unwrap_or_else(|| panic!("{name} has no {way}")) = unknown;
-            let error = read(name, &newer).expect_err(way);
-            assert!(error.is_newer(), "{name}{way}: {error}");
+                .pointer_mut(pointer)
+                .unwrap_or_else(|| panic!("{name} has no {pointer}")) = unknown;
+            let error = read(name, &newer).expect_err(pointer);
+            assert!(error.is_newer(), "{name}{pointer}: {error}");
             assert!(error.to_string().ends_with("update this node"), "{error}");
         }
     }

@@ -229,7 +229,7 @@ fn only_pupils_are_blocked_from_making_changes_while_a_lesson_is_paused() {
 
 #[test]
 fn only_the_teacher_can_grant_public_access_devices_or_topics() {
-    for (function, words) in [
+    for (function, expected) in [
         (
             r#"lamp.zoe,"labels":{"bramble.public":"true"}"#,
             "only your teacher can make a function public: ask for a copy",
@@ -242,8 +242,8 @@ fn only_the_teacher_can_grant_public_access_devices_or_topics() {
     ] {
         let world = lesson();
         assert_eq!(allowed(&world, &deploy(function)), "ada dora", "{function}");
-        let told = check(&world.state, "zoe", &deploy(function)).unwrap_err();
-        assert!(told.to_string().contains(words), "{told}");
+        let denial = check(&world.state, "zoe", &deploy(function)).unwrap_err();
+        assert!(denial.to_string().contains(expected), "{denial}");
         let world = world.deployed(function);
         assert_eq!(
             allowed(&world, &deploy(function)),
@@ -258,8 +258,8 @@ fn only_the_teacher_can_grant_public_access_devices_or_topics() {
 #[test]
 fn a_refusal_says_what_is_missing_and_who_can_help() {
     let world = world();
-    let told = |user: &str, action: Action| check(&world.state, user, &action).unwrap_err().to_string();
-    for (user, action, words) in [
+    let denial = |user: &str, action: Action| check(&world.state, user, &action).unwrap_err().to_string();
+    for (user, action, expected) in [
         (
             "vic",
             deploy("env"),
@@ -277,6 +277,6 @@ fn a_refusal_says_what_is_missing_and_who_can_help() {
         ),
         ("ben", deploy("env"), "user ben no longer exists: ask an admin"),
     ] {
-        assert_eq!(told(user, action), words);
+        assert_eq!(denial(user, action), expected);
     }
 }

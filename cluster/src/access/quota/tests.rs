@@ -35,7 +35,7 @@ fn refused(world: &mut World, function: &str) -> Option<String> {
 
 #[test]
 fn a_quota_refusal_names_the_limit_the_amount_needed_and_who_can_help() {
-    for (quota, words) in [
+    for (quota, expected) in [
         (
             Quota {
                 functions: Some(1),
@@ -66,12 +66,12 @@ fn a_quota_refusal_names_the_limit_the_amount_needed_and_who_can_help() {
         ),
     ] {
         let mut world = limited(bramble(), quota).deployed("one.shop");
-        let told = refused(&mut world, "two.shop").unwrap();
+        let reason = refused(&mut world, "two.shop").unwrap();
         assert!(
-            told.starts_with(&format!("namespace shop has a quota of {words}: ")),
-            "{told}"
+            reason.starts_with(&format!("namespace shop has a quota of {expected}: ")),
+            "{reason}"
         );
-        assert!(told.ends_with("ask an admin for a larger quota"), "{told}");
+        assert!(reason.ends_with("ask an admin for a larger quota"), "{reason}");
         assert_eq!(refused(&mut world, "one.shop"), None, "it already exists");
         assert_eq!(refused(&mut world, "two"), None, "it is in another namespace");
     }
@@ -88,10 +88,10 @@ fn zero_requests_are_charged_the_minimum() {
     let mut world = limited(bramble(), quota)
         .deployed(&nothing("one"))
         .deployed(&nothing("two"));
-    let told = refused(&mut world, &nothing("three")).unwrap();
+    let reason = refused(&mut world, &nothing("three")).unwrap();
     assert!(
-        told.contains("32 MiB of memory, but would need 48 MiB of memory"),
-        "{told}"
+        reason.contains("32 MiB of memory, but would need 48 MiB of memory"),
+        "{reason}"
     );
 }
 
@@ -164,10 +164,10 @@ fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
         let time = Timestamp::default();
         views::problem(&world.state, &memory, &name(function), moment(0), time)
     };
-    let told = problem("one.shop").unwrap();
+    let reason = problem("one.shop").unwrap();
     assert!(
-        told.starts_with("It has no replicas: namespace shop has a quota of 1 replica"),
-        "{told}"
+        reason.starts_with("It has no replicas: namespace shop has a quota of 1 replica"),
+        "{reason}"
     );
     assert_eq!(problem("two.shop"), None);
     let plan = world.scaled("two.shop", 0).plan();

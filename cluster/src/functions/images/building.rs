@@ -45,12 +45,12 @@ pub fn builders(
     let needed = space_to_load(build.context_bytes);
     let mut best = BTreeMap::new();
     let mut full = BTreeSet::new();
-    let mut there_are = BTreeSet::new();
+    let mut available = BTreeSet::new();
     for (id, node) in with_docker(state)? {
         let Some(platform) = node.facts.platforms.first() else {
             continue;
         };
-        there_are.insert(platform.to_string());
+        available.insert(platform.to_string());
         if !build.platforms.is_empty() && !build.platforms.contains(platform) {
             continue;
         }
@@ -80,11 +80,11 @@ pub fn builders(
         ));
     }
     if best.is_empty() {
-        let there_are: Vec<_> = there_are.into_iter().collect();
+        let available: Vec<_> = available.into_iter().collect();
         return Err(message!(
             "builds.no-node-for-platforms",
             "no node can build for these platforms; the available platforms are {platforms}",
-            platforms = there_are.join(", ")
+            platforms = available.join(", ")
         ));
     }
     let builders = best.into_iter();
@@ -177,10 +177,10 @@ mod tests {
             chosen(&world, &memory, &["linux/arm64", "linux/amd64"], &[]).unwrap(),
             all[1..]
         );
-        let words = chosen(&world, &memory, &["linux/amd64"], &[]).unwrap_err();
+        let error = chosen(&world, &memory, &["linux/amd64"], &[]).unwrap_err();
         assert!(
-            words.contains("the available platforms are linux/arm/v7, linux/arm64"),
-            "{words}"
+            error.contains("the available platforms are linux/arm/v7, linux/arm64"),
+            "{error}"
         );
     }
 
@@ -209,14 +209,14 @@ mod tests {
     fn the_error_suggests_a_fix_if_no_node_can_build() {
         let world = two_kinds();
         let full = heard(&world, &[(1, 100, ROOM, &[]), (3, 100, 0, &[])]);
-        let words = chosen(&world, &full, &[], &[]).unwrap_err();
+        let error = chosen(&world, &full, &[], &[]).unwrap_err();
         assert!(
-            words.contains("linux/arm/v7") && words.contains("bramble image remove"),
-            "{words}"
+            error.contains("linux/arm/v7") && error.contains("bramble image remove"),
+            "{error}"
         );
         let world = bramble().nodes(1).cordoned(1);
-        let words = chosen(&world, &heard(&world, &[]), &[], &[]).unwrap_err();
-        assert!(words.contains("uncordon"), "{words}");
+        let error = chosen(&world, &heard(&world, &[]), &[], &[]).unwrap_err();
+        assert!(error.contains("uncordon"), "{error}");
     }
 
     #[test]

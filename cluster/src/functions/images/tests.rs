@@ -17,12 +17,12 @@ fn heard(world: &World, holdings: &[(u128, Vec<HeldImage>)]) -> LeaderMemory {
         let mut request = report(&world.state, *number);
         request.holdings.version = 7;
         request.holdings.images = Some(images.clone());
-        says(world, &mut memory, *number, &request);
+        send_report(world, &mut memory, *number, &request);
     }
     memory
 }
 
-fn says(world: &World, memory: &mut LeaderMemory, number: u128, request: &SyncRequest) {
+fn send_report(world: &World, memory: &mut LeaderMemory, number: u128, request: &SyncRequest) {
     receive(&world.state, memory, pi(number), request, moment(1)).unwrap();
 }
 
@@ -114,12 +114,12 @@ fn a_pushed_image_takes_precedence() {
     );
 
     let memory = heard(&world, &[(1, vec![own]), (2, vec![])]);
-    let Meaning::Nothing(words) = meaning(&world.state, &memory.reports, "team/hello:1", at()) else {
+    let Meaning::Nothing(error) = meaning(&world.state, &memory.reports, "team/hello:1", at()) else {
         panic!()
     };
     assert!(
-        words.contains("pi-3b-plus-0002") && words.contains("bramble image push"),
-        "{words}"
+        error.contains("pi-3b-plus-0002") && error.contains("bramble image push"),
+        "{error}"
     );
 }
 
@@ -141,19 +141,19 @@ fn a_build_after_a_push_takes_over_the_name() {
         name: "hello:1".to_owned(),
         facts: Arc::new(facts),
     });
-    let meant = |first: Vec<HeldImage>, second: Vec<HeldImage>| {
+    let resolved = |first: Vec<HeldImage>, second: Vec<HeldImage>| {
         let memory = heard(&world, &[(1, first), (2, second)]);
         found(meaning(&world.state, &memory.reports, "hello:1", at())).digest
     };
     let built = |created| vec![held(6, created, &["hello:1"])];
-    assert_eq!(meant(vec![sent.clone()], built(49)), "sha256:5");
-    assert_eq!(meant(vec![sent.clone()], built(51)), "sha256:6");
+    assert_eq!(resolved(vec![sent.clone()], built(49)), "sha256:5");
+    assert_eq!(resolved(vec![sent.clone()], built(51)), "sha256:6");
     // Rebuilding earlier code reproduces the earlier image, and the name on that node moves to it.
     let nameless = HeldImage {
         names: [].into(),
         ..sent
     };
-    assert_eq!(meant([vec![nameless], built(3)].concat(), vec![]), "sha256:6");
+    assert_eq!(resolved([vec![nameless], built(3)].concat(), vec![]), "sha256:6");
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn holdings_are_remembered_until_new_ones_are_reported() {
     let mut memory = heard(&world, &[(1, vec![held(1, 0, &[])])]);
     let mut request = report(&world.state, 1);
     request.holdings.version = 7;
-    says(&world, &mut memory, 1, &request);
+    send_report(&world, &mut memory, 1, &request);
     assert_eq!(memory.reports.held(pi(1)).unwrap().len(), 1);
     assert_eq!(memory.reports.holdings_version(pi(1)), Some(7));
 }
@@ -393,13 +393,13 @@ fn an_image_goes_to_the_node_with_the_most_space_or_is_refused_if_none_has_enoug
     for (number, free) in [(1, 1_000_000_000), (2, 2_000_000_000)] {
         let mut request = report(&world.state, number);
         request.vitals.disk_free_bytes = free;
-        says(&world, &mut memory, number, &request);
+        send_report(&world, &mut memory, number, &request);
     }
     assert_eq!(place_for(&world.state, &memory.reports, Some(100)), Ok(pi(2)));
-    let words = place_for(&world.state, &memory.reports, Some(1_000_000_000)).unwrap_err();
+    let error = place_for(&world.state, &memory.reports, Some(1_000_000_000)).unwrap_err();
     assert!(
-        words.contains("pi-3b-plus-0002") && words.contains("2000 MB"),
-        "{words}"
+        error.contains("pi-3b-plus-0002") && error.contains("2000 MB"),
+        "{error}"
     );
     let world = world.cordoned(2);
     assert_eq!(place_for(&world.state, &memory.reports, None), Ok(pi(1)));

@@ -43,8 +43,8 @@ fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
     let mut world = world.settled();
     let (id, replica) = world.state.replicas().first_key_value().unwrap();
     let (id, home, version) = (*id, replica.node, world.state.secret(&missing).unwrap().version);
-    let told = |state: &State| crate::leader::sync::desired(state, home)[&id].secrets.clone();
-    assert_eq!(told(&world.state), [("api-key".to_owned(), version)].into());
+    let versions = |state: &State| crate::leader::sync::desired(state, home)[&id].secrets.clone();
+    assert_eq!(versions(&world.state), [("api-key".to_owned(), version)].into());
     assert_eq!(
         crate::functions::secrets::granted(&world.state, home, &name("env")),
         std::slice::from_ref(&missing)
@@ -63,7 +63,7 @@ fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
             .is_ok()
     );
     assert!(world.state.generation(home) > before, "the node must be notified");
-    assert!(told(&world.state)["api-key"] > version);
+    assert!(versions(&world.state)["api-key"] > version);
     let before = world.state.generation(home);
     assert!(
         world
@@ -80,7 +80,7 @@ fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
         name: missing.clone(),
     });
     assert!(removed.into_result().is_ok());
-    assert_eq!(told(&world.state), [].into());
+    assert_eq!(versions(&world.state), [].into());
     assert_eq!(
         world.apply(FunctionAction::RemoveSecret {
             name: missing.clone()

@@ -148,10 +148,10 @@ impl Change<'_> {
     /// Records only one event for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
         let text = message!("source.changed", "The code of {name} was changed.", name);
-        let lately = |event: &Event| {
+        let is_recent = |event: &Event| {
             text == event.text && event.actor == *self.actor && self.at.since(event.time) < QUIET
         };
-        if !self.state.activity().any(lately) {
+        if !self.state.activity().any(is_recent) {
             self.record(Some(name.clone()), None, text);
         }
     }

@@ -79,9 +79,9 @@ fn a_code_change_notifies_nodes_without_replacing_replicas() {
         current(&world).version,
     );
     for action in [deploy("", "two"), change("three", None)] {
-        let told = world.state.generation(pi(1));
+        let generation = world.state.generation(pi(1));
         world = world.does(action);
-        assert!(world.state.generation(pi(1)) > told);
+        assert!(world.state.generation(pi(1)) > generation);
         let sources = desired(&world.state, pi(1));
         let newest = current(&world).version;
         assert!(sources.values().all(|replica| replica.source == Some(newest)));
@@ -91,9 +91,9 @@ fn a_code_change_notifies_nodes_without_replacing_replicas() {
     assert_eq!((replicas(&world), function(&world).version), (before, version));
     assert_eq!(given(&world.state), Some("three"));
 
-    let told = world.state.generation(pi(1));
+    let generation = world.state.generation(pi(1));
     world = world.does(deploy("", "three")).does(change("three", None));
-    assert_eq!(world.state.generation(pi(1)), told, "the code is unchanged");
+    assert_eq!(world.state.generation(pi(1)), generation, "the code is unchanged");
     assert_eq!(function(&world).sources().count(), 3);
 }
 
@@ -150,11 +150,11 @@ fn the_second_of_two_concurrent_edits_is_refused_and_nothing_is_lost() {
     assert!(save("ada", "ada's", seen).into_result().is_ok());
     assert!(save("bob", "both's", Some(revision)).into_result().is_ok());
     let events = views::events(&world.state);
-    let told = events
+    let actors = events
         .iter()
         .filter(|event| event.text.contains("The code of hello"));
-    let told: Vec<_> = told.map(|event| event.actor.as_str()).collect();
-    assert_eq!(told, ["bob", "ada"]);
+    let actors: Vec<_> = actors.map(|event| event.actor.as_str()).collect();
+    assert_eq!(actors, ["bob", "ada"]);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn problem(says: LightSignal) -> Warning {
     }
 }
 
-fn said(world: &World, problems: &[Warning], number: u128) -> LightSignal {
+fn signal_of(world: &World, problems: &[Warning], number: u128) -> LightSignal {
     light(&world.state, &heard(world, 0, problems), pi(number), NOON).says
 }
 
@@ -62,7 +62,7 @@ fn said(world: &World, problems: &[Warning], number: u128) -> LightSignal {
 fn idle_nodes_show_whether_they_are_the_leader() {
     let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     assert_eq!(
-        (said(&world, &[], 1), said(&world, &[], 2)),
+        (signal_of(&world, &[], 1), signal_of(&world, &[], 2)),
         (LightSignal::Leader, LightSignal::Joined)
     );
 }
@@ -70,14 +70,14 @@ fn idle_nodes_show_whether_they_are_the_leader() {
 #[test]
 fn a_starting_replica_is_shown_only_on_its_own_node() {
     let world = bramble().nodes(2).deployed("env").planned();
-    let saying: Vec<LightSignal> = [1, 2].map(|number| said(&world, &[], number)).into();
+    let signals: Vec<LightSignal> = [1, 2].map(|number| signal_of(&world, &[], number)).into();
     assert_eq!(
-        saying
+        signals
             .iter()
             .filter(|says| **says == LightSignal::Starting)
             .count(),
         1,
-        "{saying:?}"
+        "{signals:?}"
     );
 }
 
@@ -90,10 +90,13 @@ fn power_matters_more_than_heat_and_heat_more_than_the_card() {
         problem(LightSignal::WarningPower),
     );
     assert_eq!(
-        said(&world, &[heat.clone(), card.clone()], 1),
+        signal_of(&world, &[heat.clone(), card.clone()], 1),
         LightSignal::WarningHeat
     );
-    assert_eq!(said(&world, &[card, power, heat], 1), LightSignal::WarningPower);
+    assert_eq!(
+        signal_of(&world, &[card, power, heat], 1),
+        LightSignal::WarningPower
+    );
 }
 
 #[test]
@@ -127,14 +130,14 @@ fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
     let at = |wall| light(&world.state, &memory, pi(2), Now { wall, ..NOON }).says;
     assert_eq!(at(NOON.wall), LightSignal::Identify);
     assert_eq!(at(until), LightSignal::WarningPower);
-    assert_eq!(said(&world, &[], 1), LightSignal::Joined);
+    assert_eq!(signal_of(&world, &[], 1), LightSignal::Joined);
     // The clock was a day behind when it was set.
     assert_eq!(at(Timestamp::from_millis(0)), LightSignal::Identify);
     let world = world.does(NodeAction::Identify {
         id: pi(2),
         until: None,
     });
-    assert_eq!(said(&world, &[], 2), LightSignal::Joined);
+    assert_eq!(signal_of(&world, &[], 2), LightSignal::Joined);
 }
 
 #[test]
@@ -154,7 +157,7 @@ fn identify_does_not_last_indefinitely_if_the_clock_is_far_behind() {
         id: pi(1),
         until: Some(NOON.wall.after(LONGEST_IDENTIFY * 2)),
     });
-    assert_eq!(said(&world, &[], 1), LightSignal::Joined);
+    assert_eq!(signal_of(&world, &[], 1), LightSignal::Joined);
 }
 
 #[test]

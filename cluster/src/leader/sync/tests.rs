@@ -11,7 +11,7 @@ use crate::{
     testing::{World, bramble, counters, facts, generation, ids, moment, name, pi, report},
 };
 
-fn hears(world: &World, number: u128, request: &SyncRequest) -> Result<Vec<Action>, NotAdmitted> {
+fn actions_for(world: &World, number: u128, request: &SyncRequest) -> Result<Vec<Action>, NotAdmitted> {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     receive(&world.state, &mut memory, pi(number), request, moment(100))
 }
@@ -25,13 +25,13 @@ fn one(actions: Result<Vec<Action>, NotAdmitted>) -> Action {
 #[test]
 fn an_idle_node_causes_no_writes() {
     let world = bramble().nodes(2).deployed("env").settled();
-    assert_eq!(hears(&world, 1, &report(&world.state, 1)), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &report(&world.state, 1)), Ok(vec![]));
 }
 
 #[test]
 fn an_unknown_node_with_a_valid_certificate_is_admitted() {
     let world = bramble();
-    let action = one(hears(&world, 7, &report(&world.state, 7)));
+    let action = one(actions_for(&world, 7, &report(&world.state, 7)));
     assert_eq!(
         action,
         Action::Node(NodeAction::AdmitNode {
@@ -51,13 +51,13 @@ fn an_unknown_node_with_a_valid_certificate_is_admitted() {
 #[test]
 fn a_removed_node_stays_out() {
     let world = bramble().nodes(2).does(NodeAction::RemoveNode { id: pi(2) });
-    assert_eq!(hears(&world, 2, &report(&world.state, 2)), Err(NotAdmitted));
+    assert_eq!(actions_for(&world, 2, &report(&world.state, 2)), Err(NotAdmitted));
 }
 
 #[test]
 fn a_node_that_reports_again_is_marked_as_up() {
     let world = bramble().nodes(2).down(2);
-    let action = one(hears(&world, 2, &report(&world.state, 2)));
+    let action = one(actions_for(&world, 2, &report(&world.state, 2)));
     assert_eq!(
         action,
         Action::Node(NodeAction::MarkNode {
@@ -72,9 +72,9 @@ fn changed_facts_are_written_once() {
     let world = bramble().nodes(1);
     let mut request = report(&world.state, 1);
     request.facts.version = "0.2.0".to_owned();
-    let news = one(hears(&world, 1, &request));
+    let news = one(actions_for(&world, 1, &request));
     let world = world.does(news);
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
 }
 
 #[test]
@@ -83,10 +83,10 @@ fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
     replicas.get_mut(&ReplicaId(1)).unwrap().reason = "41 % of the image fetched".to_owned();
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
     let replicas = request.replicas.as_mut().unwrap();
     replicas.get_mut(&ReplicaId(1)).unwrap().phase = Phase::Ready;
-    let news = one(hears(&world, 1, &request));
+    let news = one(actions_for(&world, 1, &request));
     let world = world.does(news);
     assert_eq!(world.serving_versions("env").len(), 1);
 }
@@ -96,7 +96,7 @@ fn a_missing_replica_stops_serving() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = Some(BTreeMap::new());
-    let news = one(hears(&world, 1, &request));
+    let news = one(actions_for(&world, 1, &request));
     let world = world.does(news);
     assert!(world.serving_versions("env").is_empty());
     assert_eq!(world.state.replicas().len(), 1, "it is still desired there");
@@ -107,7 +107,7 @@ fn a_report_without_a_replica_list_changes_nothing() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = None;
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
 }
 
 #[test]
@@ -117,13 +117,13 @@ fn a_draining_replica_is_removed_only_when_an_up_to_date_agent_omits_it() {
     late.replicas = Some(BTreeMap::new());
     let world = before.scaled("env", 0).planned();
     assert_eq!(
-        hears(&world, 1, &late),
+        actions_for(&world, 1, &late),
         Ok(vec![]),
         "the agent may not have the order yet"
     );
     late.generation = None;
-    assert_eq!(hears(&world, 1, &late), Ok(vec![]), "nor after a restart");
-    let action = one(hears(&world, 1, &report(&world.state, 1)));
+    assert_eq!(actions_for(&world, 1, &late), Ok(vec![]), "nor after a restart");
+    let action = one(actions_for(&world, 1, &report(&world.state, 1)));
     assert_eq!(
         action,
         Action::Placement(PlacementAction::ReplicaPhases {
@@ -142,27 +142,27 @@ fn stray_replicas_are_ignored() {
     let replicas = request.replicas.as_mut().unwrap();
     let stray = replicas[&ReplicaId(1)].clone();
     replicas.insert(ReplicaId(99), stray);
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
 }
 
 #[test]
 fn restarts_and_late_reports_from_old_processes_are_counted_once() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut memory = LeaderMemory::new(&world.state, moment(0));
-    let mut says = |incarnation: u64, ended: u64| {
+    let mut total_after = |incarnation: u64, ended: u64| {
         let mut request = report(&world.state, 1);
         request.incarnation = incarnation;
         request.counters = vec![counters("env", ended, 0)];
         receive(&world.state, &mut memory, pi(1), &request, moment(100)).unwrap();
         memory.totals.total(&world.state, &name("env"))
     };
-    assert_eq!(says(70, 10), 10);
-    assert_eq!(says(31, 4), 14, "a different process on the node");
-    assert_eq!(says(70, 9), 14, "a late report from the first process");
-    assert_eq!(says(31, 5), 15);
-    assert_eq!(says(99, 1), 16);
-    assert_eq!(says(50, 1), 17);
-    assert_eq!(says(50, 3), 19);
+    assert_eq!(total_after(70, 10), 10);
+    assert_eq!(total_after(31, 4), 14, "a different process on the node");
+    assert_eq!(total_after(70, 9), 14, "a late report from the first process");
+    assert_eq!(total_after(31, 5), 15);
+    assert_eq!(total_after(99, 1), 16);
+    assert_eq!(total_after(50, 1), 17);
+    assert_eq!(total_after(50, 3), 19);
 }
 
 #[test]
@@ -276,11 +276,11 @@ fn a_new_leader_recovers_the_totals_from_any_node() {
     }
     assert_eq!(total(&memory), 111);
 
-    let told = memory.totals.news(&world.state);
+    let sent = memory.totals.news(&world.state);
     let mut next = LeaderMemory::new(&world.state, moment(0));
     for _ in 0..2 {
         let mut request = invoked(&world.state, 3, 31, 5);
-        request.totals = told.clone();
+        request.totals = sent.clone();
         receive(&world.state, &mut next, pi(3), &request, moment(1)).unwrap();
         assert_eq!(total(&next), 116);
     }
@@ -295,7 +295,7 @@ fn a_new_function_with_an_old_name_starts_at_zero() {
     let before = invoked(&world.state, 1, 1, 100);
     receive(&world.state, &mut memory, pi(1), &before, moment(1)).unwrap();
     let checkpoint = memory.totals.checkpoint(&world.state).unwrap();
-    let told = memory.totals.news(&world.state);
+    let sent = memory.totals.news(&world.state);
 
     let remove = FunctionAction::RemoveFunction { name: name("env") };
     let mut world = world.does(remove).deployed("env");
@@ -307,7 +307,7 @@ fn a_new_function_with_an_old_name_starts_at_zero() {
     };
     assert_eq!((total(&memory), codes(&memory)), (0, BTreeMap::new()));
     let late = SyncRequest {
-        totals: told,
+        totals: sent,
         ..before
     };
     receive(&world.state, &mut memory, pi(1), &late, moment(2)).unwrap();
@@ -346,7 +346,7 @@ fn totals_continue_from_the_checkpoint_of_an_earlier_version() {
 fn totals_survive_restarts_of_processes_and_leaders() {
     let mut world = bramble().nodes(1).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
-    let says = |memory: &mut LeaderMemory, state: &State, incarnation: u64, ended: u64| {
+    let send_report = |memory: &mut LeaderMemory, state: &State, incarnation: u64, ended: u64| {
         let mut request = report(state, 1);
         request.incarnation = incarnation;
         request.counters = vec![
@@ -358,7 +358,7 @@ fn totals_survive_restarts_of_processes_and_leaders() {
         ];
         receive(state, memory, pi(1), &request, moment(1)).unwrap();
     };
-    says(&mut memory, &world.state, 1, 100);
+    send_report(&mut memory, &world.state, 1, 100);
     assert_eq!(
         memory.totals.due(&world.state, moment(1_000)),
         None,
@@ -371,8 +371,8 @@ fn totals_survive_restarts_of_processes_and_leaders() {
 
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(memory.totals.total(&world.state, &name("env")), 100);
-    says(&mut memory, &world.state, 1, 130);
-    says(&mut memory, &world.state, 2, 5);
+    send_report(&mut memory, &world.state, 1, 130);
+    send_report(&mut memory, &world.state, 2, 5);
     assert_eq!(memory.totals.total(&world.state, &name("env")), 135);
     assert_eq!(
         memory.ended_by_code(&name("env"), world.state.function(&name("env")).unwrap()),
@@ -404,25 +404,30 @@ fn nodes_are_notified_immediately_of_which_replicas_may_sleep() {
 fn a_node_gets_its_power_order_in_turn_and_its_next_start_clears_it() {
     let world = bramble().nodes(1).ordered_off(&[1]);
     let request = report(&world.state, 1);
-    let told = |world: &World, request: &SyncRequest| orders_now(&world.state, pi(1), request).unwrap().power;
-    assert_eq!(told(&world, &request), None);
+    let power_order =
+        |world: &World, request: &SyncRequest| orders_now(&world.state, pi(1), request).unwrap().power;
+    assert_eq!(power_order(&world, &request), None);
     let world = world.down(1);
-    assert_eq!(told(&world, &request), Some(PowerAction::Shutdown));
-    assert_eq!(hears(&world, 1, &request), Ok(vec![]), "it is not marked as up");
+    assert_eq!(power_order(&world, &request), Some(PowerAction::Shutdown));
+    assert_eq!(
+        actions_for(&world, 1, &request),
+        Ok(vec![]),
+        "it is not marked as up"
+    );
 
     let again = SyncRequest {
         incarnation: 2,
         ..request
     };
-    assert_eq!(told(&world, &again), None);
-    let back = one(hears(&world, 1, &again));
+    assert_eq!(power_order(&world, &again), None);
+    let back = one(actions_for(&world, 1, &again));
     let world = world.does(back);
     let node = world.state.node(pi(1)).unwrap();
     assert_eq!(
         (node.phase, node.power, node.cordoned),
         (NodePhase::Up, None, false)
     );
-    assert_eq!(hears(&world, 1, &again), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &again), Ok(vec![]));
 }
 
 #[test]
@@ -432,7 +437,7 @@ fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
         incarnation: 2,
         ..report(&world.state, 1)
     };
-    let back = one(hears(&world, 1, &again));
+    let back = one(actions_for(&world, 1, &again));
     let world = world.does(back);
     assert_eq!(world.state.node(pi(1)).unwrap().power, None);
 }

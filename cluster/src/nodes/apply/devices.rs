@@ -61,14 +61,14 @@ mod tests {
             let command = Command::by_user("ada", api::Timestamp::from_millis(9_000), allow(devices));
             assert!(matches!(world.state.apply(command), Outcome::Applied(_)));
         }
-        let told: Vec<_> = world.state.activity().rev().take(2).collect();
-        assert!(told.iter().all(|event| event.actor.to_string() == "ada"));
+        let events: Vec<_> = world.state.activity().rev().take(2).collect();
+        assert!(events.iter().all(|event| event.actor.to_string() == "ada"));
         assert_eq!(
-            told[1].text,
+            events[1].text,
             "Functions can now use gpio, i2c on pi-3b-plus-0001."
         );
         assert_eq!(
-            told[0].text,
+            events[0].text,
             "Functions can no longer use the devices on pi-3b-plus-0001."
         );
         let stranger = NodeAction::AllowDevices {

@@ -117,9 +117,9 @@ mod tests {
             assert_eq!((node.controller, node.phase), (number == 2, NodePhase::Up));
         }
         assert!(world.state.routes_revision() > older.routes_revision());
-        let told = world.state.activity().last().unwrap();
+        let event = world.state.activity().last().unwrap();
         assert_eq!(
-            told.text,
+            event.text,
             "The bramble was recovered from the copy on pi-3b-plus-0002."
         );
     }

@@ -103,11 +103,11 @@ fn a_name_set_by_a_user_is_unique_and_overrides_the_reported_name() {
     assert!(world.apply(name_it(1, "window-left")).into_result().is_ok());
     let taken = Outcome::Refused(Refusal::NameTaken("window-left".to_owned()));
     assert_eq!(world.apply(name_it(2, "window-left")), taken);
-    let told = NodeAction::UpdateFacts {
+    let update = NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(facts(1, 1024)),
     };
-    world = world.does(told);
+    world = world.does(update);
     assert_eq!(world.state.node_name(pi(1)), "window-left");
 }
 
@@ -119,11 +119,11 @@ fn a_refused_node_stays_out_until_it_is_admitted() {
     };
     let mut world = bramble().does(refuse.clone()).does(refuse);
     assert!(world.state.is_refused(pi(9)));
-    let told = world
+    let events = world
         .state
         .activity()
         .filter(|event| event.text.contains("was refused"));
-    assert_eq!(told.count(), 1);
+    assert_eq!(events.count(), 1);
     world = world.does(NodeAction::AdmitNode {
         id: pi(9),
         facts: Box::new(facts(9, 1024)),
@@ -149,11 +149,11 @@ fn an_admitted_node_gets_no_replicas_until_it_reports() {
         [(1, 2)],
         "none on a node that has not reported"
     );
-    let told = |world: &World| world.state.activity().count();
-    let before = told(&world);
+    let event_count = |world: &World| world.state.activity().count();
+    let before = event_count(&world);
     let world = world.up(2);
     assert_eq!(world.state.node(pi(2)).unwrap().phase, NodePhase::Up);
-    assert_eq!(told(&world), before, "the join was already recorded");
+    assert_eq!(event_count(&world), before, "the join was already recorded");
     let world = world.down(2);
     assert!(
         !world.state.node(pi(2)).unwrap().awaited,

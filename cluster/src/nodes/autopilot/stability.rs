@@ -268,7 +268,7 @@ enum TransientFault {
     LeaderAsleep,
 }
 
-fn passing() -> impl Strategy<Value = TransientFault> {
+fn fault() -> impl Strategy<Value = TransientFault> {
     use TransientFault::*;
     prop::sample::select(vec![Throttled, Wired, Card, Restarted, Silent, LeaderAsleep])
 }
@@ -281,7 +281,7 @@ proptest! {
     fn temporary_conditions_never_move_a_controller(
         count in 1_u8..12,
         gone in prop::collection::vec(2_u8..12, 0..3),
-        weather in prop::collection::vec((1_u8..12, passing(), 1_u64..GONE.as_secs()), 1..40),
+        faults in prop::collection::vec((1_u8..12, fault(), 1_u64..GONE.as_secs()), 1..40),
     ) {
         let mut hours = Hours::settled(count);
         let gone: Vec<u8> = gone.into_iter().filter(|number| *number <= count).collect();
@@ -292,12 +292,12 @@ proptest! {
         hours.pass(GONE.as_secs() + 600);
         hours.steps.clear();
         let leader = hours.membership.leader;
-        for (number, passing, seconds) in weather {
+        for (number, fault, seconds) in faults {
             if number > count || gone.contains(&number) {
                 continue;
             }
             let leads = id(number) == leader;
-            match passing {
+            match fault {
                 TransientFault::Throttled => hours.at(number).throttled ^= true,
                 TransientFault::Wired => hours.at(number).wired = Some(hours.nodes[&number].wired == Some(false)),
                 TransientFault::Card => hours.at(number).fsync_p99 = Some(Duration::from_millis(seconds * 10)),
@@ -311,7 +311,7 @@ proptest! {
                 hours.plug_in(number);
             }
             hours.pass(5);
-            prop_assert_eq!(&hours.steps, &[], "{:?} of {}", passing, number);
+            prop_assert_eq!(&hours.steps, &[], "{:?} of {}", fault, number);
         }
     }
 }

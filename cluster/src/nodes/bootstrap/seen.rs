@@ -47,7 +47,7 @@ impl Seen {
 
     /// Records an announcement, which may be unchanged. A candidate that has founded or joined starts with a clean
     /// record.
-    pub(super) fn says(&mut self, standing: Standing, addresses: &[SocketAddr], now: Moment) {
+    pub(super) fn record_announcement(&mut self, standing: Standing, addresses: &[SocketAddr], now: Moment) {
         if !addresses.is_empty() && self.addresses != addresses {
             self.addresses = addresses.to_vec();
             self.next_try = self.next_try.min(now);
@@ -65,7 +65,7 @@ impl Seen {
     }
 
     /// Records a sign of life that cannot be forged.
-    pub(super) fn lives(&mut self) {
+    pub(super) fn mark_verified(&mut self) {
         self.failing_since = None;
         self.verified = true;
         self.shunned_until = None;

@@ -25,7 +25,7 @@ fn bramble(number: u128) -> BrambleId {
     BrambleId::from_number(number)
 }
 
-fn says(node: u128, standing: Standing) -> Sighting {
+fn sighting_of(node: u128, standing: Standing) -> Sighting {
     Sighting {
         announcement: Announcement {
             node: id(node),
@@ -42,11 +42,11 @@ fn says(node: u128, standing: Standing) -> Sighting {
 }
 
 fn candidate(node: u128, key: Option<KeyTag>) -> Sighting {
-    says(node, Standing::Candidate { key })
+    sighting_of(node, Standing::Candidate { key })
 }
 
 fn member(node: u128, of: u128, key: Option<KeyTag>, role: Role) -> Sighting {
-    says(
+    sighting_of(
         node,
         Standing::Member {
             bramble: bramble(of),
@@ -196,7 +196,9 @@ fn a_candidate_that_had_our_vote_gets_a_longer_timeout() {
     for second in 2..120 {
         node.join_requested(&candidate(6, Some(KEY)), true, at(second));
         match node.decide(at(second)).step {
-            BootstrapStep::Join { node: door, .. } => node.answered(door, &Answer::Unreachable, at(second)),
+            BootstrapStep::Join { node: target, .. } => {
+                node.answered(target, &Answer::Unreachable, at(second))
+            }
             BootstrapStep::Found => {
                 passed_over = Some(second);
                 break;
@@ -251,7 +253,9 @@ fn forged_candidates_delay_the_founding_only_for_a_limited_time() {
         node.lost(lower.announcement.node);
         node.sighted(&lower, at(second));
         match node.decide(at(second)).step {
-            BootstrapStep::Join { node: door, .. } => node.answered(door, &Answer::Unreachable, at(second)),
+            BootstrapStep::Join { node: target, .. } => {
+                node.answered(target, &Answer::Unreachable, at(second))
+            }
             BootstrapStep::Found => {
                 founded = Some(second);
                 break;
@@ -270,7 +274,9 @@ fn an_unresponsive_bramble_is_eventually_ignored() {
     let mut second = 0;
     loop {
         match node.decide(at(second)).step {
-            BootstrapStep::Join { node: door, .. } => node.answered(door, &Answer::Unreachable, at(second)),
+            BootstrapStep::Join { node: target, .. } => {
+                node.answered(target, &Answer::Unreachable, at(second))
+            }
             BootstrapStep::Found => break,
             _ => {}
         }
@@ -288,14 +294,14 @@ fn a_member_without_a_controller_redirects_to_one() {
     let address = SocketAddr::from(([192, 168, 1, 8], 7443));
     node.answered(id(9), &Answer::Elsewhere(vec![(id(8), address)]), at(1));
     let BootstrapStep::Join {
-        node: door,
+        node: target,
         addresses,
         ..
     } = node.decide(at(1)).step
     else {
         panic!("expected a join request");
     };
-    assert_eq!((door, addresses), (id(8), vec![address]));
+    assert_eq!((target, addresses), (id(8), vec![address]));
 }
 
 #[test]

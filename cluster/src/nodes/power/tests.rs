@@ -41,7 +41,7 @@ fn a_node_that_is_powering_off_gives_up_its_controller_if_another_stays_on() {
 fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
     let world = bramble().current_node(1).current_node(2).node(3, 724).down(3);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
-    let hears = |memory: &mut LeaderMemory, number| {
+    let send_report = |memory: &mut LeaderMemory, number| {
         receive(
             &world.state,
             memory,
@@ -53,18 +53,18 @@ fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
     };
     let reboot =
         |memory: &LeaderMemory, node| order(&world.state, &memory.reports, node, PowerAction::Reboot);
-    let told = |nodes: &[u128]| {
+    let order_for = |nodes: &[u128]| {
         Ok(Action::Node(NodeAction::Power {
             action: PowerAction::Reboot,
             nodes: nodes.iter().map(|number| (pi(*number), 1)).collect(),
         }))
     };
-    hears(&mut memory, 1);
-    assert_eq!(reboot(&memory, Some(pi(1))), told(&[1]));
+    send_report(&mut memory, 1);
+    assert_eq!(reboot(&memory, Some(pi(1))), order_for(&[1]));
     let silent = CannotOrder::Silent("pi-3b-plus-0002".to_owned());
     assert_eq!(reboot(&memory, None), Err(silent));
-    hears(&mut memory, 2);
-    assert_eq!(reboot(&memory, None), told(&[1, 2]), "all that are up");
+    send_report(&mut memory, 2);
+    assert_eq!(reboot(&memory, None), order_for(&[1, 2]), "all that are up");
     let outdated = CannotOrder::Outdated("pi-3b-plus-0003".to_owned());
     assert_eq!(reboot(&memory, Some(pi(3))), Err(outdated));
 }

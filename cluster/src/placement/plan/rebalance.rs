@@ -83,8 +83,8 @@ impl Rebalancer {
         self.moving.as_ref().map(|moving| &moving.function)
     }
 
-    /// The next move, if it is time for one. The nodes in `take_none` take no new replicas.
-    pub fn decide(&mut self, state: &State, take_none: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
+    /// The next move, if it is time for one. The nodes in `unavailable` take no new replicas.
+    pub fn decide(&mut self, state: &State, unavailable: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
         if let Some(last) = self.moving.take_if(|last| !last.is_under_way(state))
             && last.has_succeeded(state)
         {
@@ -101,7 +101,7 @@ impl Rebalancer {
         }
         self.since = now;
         self.made.retain(|made| made.is_valid(state));
-        let draft = Draft::new(state).with_short_of_memory(take_none);
+        let draft = Draft::new(state).with_short_of_memory(unavailable);
         let next = next(&draft, &self.made);
         self.found_move = next.is_some();
         let (next, action) = next?;

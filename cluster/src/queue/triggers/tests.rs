@@ -97,13 +97,13 @@ fn a_function_runs_once_at_each_scheduled_time() {
 
 #[test]
 fn missed_runs_are_caught_up_once_if_the_annotation_is_set() {
-    let (mut skips, mut makes_up) = (
+    let (mut skips, mut catches_up) = (
         with_bell(r#""schedule":"0 * * * *""#),
         with_bell(r#""schedule":"0 * * * *","bramble.missed-runs":"once""#),
     );
     assert!(!runs(&mut skips, "2026-12-18T15:20:00Z"));
-    assert!(runs(&mut makes_up, "2026-12-18T15:20:00Z"));
-    assert!(!runs(&mut makes_up, "2026-12-18T15:20:01Z"));
+    assert!(runs(&mut catches_up, "2026-12-18T15:20:00Z"));
+    assert!(!runs(&mut catches_up, "2026-12-18T15:20:01Z"));
     assert!(runs(&mut skips, "2026-12-18T16:00:00Z"));
 }
 

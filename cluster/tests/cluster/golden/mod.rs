@@ -434,7 +434,7 @@ fn queueing() -> Vec<(&'static str, Action)> {
 }
 
 /// A function that uses the key-value store.
-fn keeping() -> Vec<(&'static str, Action)> {
+fn kv_actions() -> Vec<(&'static str, Action)> {
     let value = |text: &str| Some(Value::from(text.as_bytes()));
     let values = [("colour", value("red")), ("old", None), ("visits", value("17"))];
     let changes = KeyChanges {
@@ -556,7 +556,7 @@ fn every_command_matches_its_golden_file() {
         .chain(newest_actions())
         .chain(signing_in())
         .chain(queueing())
-        .chain(keeping())
+        .chain(kv_actions())
         .chain(emptying())
         .chain([("set-sleep", set_sleep()), ("set-gateway", set_gateway())]);
     let [_, admit, allow] = with_devices();

@@ -15,7 +15,7 @@ use super::matches_golden;
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 /// Returns the actions whose results stay in the state.
-fn coming() -> Vec<(&'static str, Action)> {
+fn additions() -> Vec<(&'static str, Action)> {
     let code = || "silver-otter".to_owned();
     let shop = Namespace {
         labels: BTreeMap::from([("team".to_owned(), "shop".to_owned())]),
@@ -112,7 +112,7 @@ fn coming() -> Vec<(&'static str, Action)> {
     ]
 }
 
-fn going() -> Vec<(&'static str, Action)> {
+fn removals() -> Vec<(&'static str, Action)> {
     let zoe = Pupil {
         lesson: "silver-otter".to_owned(),
         name: "Zoë".to_owned(),
@@ -167,12 +167,12 @@ fn going() -> Vec<(&'static str, Action)> {
 
 #[test]
 fn users_namespaces_and_lessons_match_their_golden_files() {
-    for (kind, action) in coming().into_iter().chain(going()) {
+    for (kind, action) in additions().into_iter().chain(removals()) {
         let command = Command::by_user("ada", AT, action);
         matches_golden(&format!("command-{kind}"), &command);
     }
     let mut state = State::default();
-    for (_, action) in coming() {
+    for (_, action) in additions() {
         let outcome = state.apply(Command::by_bramble(AT, action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
     }

@@ -4,7 +4,7 @@ use api::{NodeId, Revision, Timestamp, versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};
 
 use super::{
-    actions, assign, change_source, deploy_source, emptying, ended, facts, id, image_facts, keeping,
+    actions, assign, change_source, deploy_source, emptying, ended, facts, id, image_facts, kv_actions,
     later_actions, matches_golden, newest_actions, pin_image, put, queueing, set_sleep, signing_in,
     take_card_password, with_devices,
 };
@@ -99,7 +99,7 @@ fn a_state_with_queued_calls_matches_its_golden_file() {
 #[test]
 fn a_state_with_key_value_data_matches_its_golden_file() {
     let mut state = State::default();
-    for (_, action) in keeping() {
+    for (_, action) in kv_actions() {
         let at = Timestamp::from_millis(1_795_228_830_000);
         let outcome = state.apply(Command::by_bramble(at, action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
