@@ -3,6 +3,9 @@
 //!
 //! `PROPTEST_CASES=10000 cargo test -p cluster --test cluster histories::` runs more cases.
 
+mod events;
+mod invariants;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -20,126 +23,18 @@ use cluster::{
     AccessAction, Action, Command, FunctionAction, LessonAction, NodeAction, Observed, Outcome,
     PlacementAction, Refusal, State,
     access::namespaces::Namespace,
-    leader::sync::desired,
     lessons::{Lesson, Pupil},
     nodes::NodePhase,
     placement::{
         PhaseChange,
         capacity::{self, Amounts},
-        routes::routes,
     },
     plan,
     state::{command::Expect, outcome::Stale},
 };
 use proptest::prelude::*;
 
-/// One event. Numbers are taken modulo the number of existing items.
-#[derive(Clone, Debug)]
-enum Event {
-    Admit {
-        node: u8,
-        mib: u32,
-    },
-    Shrink {
-        node: u8,
-        mib: u32,
-    },
-    Mark {
-        node: u8,
-        up: bool,
-    },
-    Cordon {
-        node: u8,
-        cordoned: bool,
-    },
-    /// Drains a node or shuts it down.
-    Empty {
-        node: u8,
-        off: bool,
-    },
-    Remove {
-        node: u8,
-    },
-    Put {
-        function: u8,
-        mib: u32,
-        min: Option<u32>,
-    },
-    /// Deploys a function with source code, or changes only its code.
-    Write {
-        function: u8,
-        mib: Option<u32>,
-        text: u8,
-    },
-    Scale {
-        function: u8,
-        replicas: u32,
-    },
-    RemoveFunction {
-        function: u8,
-    },
-    /// Changes the quota and egress of one of the two namespaces.
-    Limit {
-        function: u8,
-        replicas: Option<u32>,
-        mib: Option<u32>,
-        egress: &'static str,
-        /// Whether to apply it immediately, as earlier versions do.
-        at_once: bool,
-    },
-    /// Pauses or resumes the lesson that the last function belongs to.
-    Pause {
-        paused: bool,
-    },
-    /// The leader plans; its proposals are pending.
-    Plan {
-        waiting: Option<u8>,
-    },
-    /// A pending proposal arrives, not always the oldest.
-    Arrive {
-        which: u8,
-    },
-    /// A node reports: some replicas change, some draining ones are gone.
-    Report {
-        node: u8,
-        phases: Vec<u8>,
-        gone: bool,
-    },
-}
-
-fn events() -> impl Strategy<Value = Event> {
-    let node = 0..5_u8;
-    let function = 0..4_u8;
-    prop_oneof![
-        2 => (node.clone(), 200..1000_u32).prop_map(|(node, mib)| Event::Admit { node, mib }),
-        1 => (node.clone(), 150..1000_u32).prop_map(|(node, mib)| Event::Shrink { node, mib }),
-        3 => (node.clone(), any::<bool>()).prop_map(|(node, up)| Event::Mark { node, up }),
-        1 => (node.clone(), any::<bool>()).prop_map(|(node, cordoned)| Event::Cordon { node, cordoned }),
-        1 => (node.clone(), any::<bool>()).prop_map(|(node, off)| Event::Empty { node, off }),
-        1 => node.clone().prop_map(|node| Event::Remove { node }),
-        3 => (function.clone(), 1..300_u32, proptest::option::of(0..4_u32))
-            .prop_map(|(function, mib, min)| Event::Put { function, mib, min }),
-        4 => (function.clone(), proptest::option::of(60..62_u32), 0..3_u8)
-            .prop_map(|(function, mib, text)| Event::Write { function, mib, text }),
-        3 => (function.clone(), 0..9_u32).prop_map(|(function, replicas)| Event::Scale { function, replicas }),
-        1 => function.clone().prop_map(|function| Event::RemoveFunction { function }),
-        2 => (
-            function.clone(),
-            proptest::option::of(0..9_u32),
-            proptest::option::of(0..900_u32),
-            prop::sample::select(vec!["none", "lan", "internet,lan"]),
-            any::<bool>(),
-        )
-            .prop_map(|(function, replicas, mib, egress, at_once)| {
-                Event::Limit { function, replicas, mib, egress, at_once }
-            }),
-        1 => any::<bool>().prop_map(|paused| Event::Pause { paused }),
-        8 => proptest::option::of(function).prop_map(|waiting| Event::Plan { waiting }),
-        12 => any::<u8>().prop_map(|which| Event::Arrive { which }),
-        8 => (node, proptest::collection::vec(any::<u8>(), 0..8), any::<bool>())
-            .prop_map(|(node, phases, gone)| Event::Report { node, phases, gone }),
-    ]
-}
+use self::events::{Event, events};
 
 fn node_id(node: u8) -> NodeId {
     NodeId::from_number(u128::from(node) + 1)
@@ -442,88 +337,6 @@ impl History {
         outcome
     }
 
-    fn check_room(&self, nodes: BTreeSet<NodeId>, outcome: &Outcome) {
-        if matches!(outcome, Outcome::Refused(_)) {
-            return;
-        }
-        for id in nodes {
-            let node = self
-                .state
-                .node(id)
-                .expect("replicas are placed only on existing nodes");
-            assert!(
-                node.phase == NodePhase::Up && !node.cordoned && !node.is_emptied(),
-                "placed on a node that accepts no replicas"
-            );
-            self.check_capacity(id);
-        }
-    }
-
-    fn check_capacity(&self, id: NodeId) {
-        let room = capacity::for_replicas(&self.state.node(id).unwrap().facts);
-        let asked = capacity::requested(&self.state)
-            .get(&id)
-            .copied()
-            .unwrap_or_default();
-        assert!(
-            asked.fits(room),
-            "{id} has {room:?}, but its replicas request {asked:?}"
-        );
-    }
-
-    /// Checks that a node's generation grows exactly when its desired set changes, and the route revision at least
-    /// when the routes change.
-    fn check_versions(&self, before: &State) {
-        for id in self.state.nodes().keys() {
-            let (was, is) = (before.generation(*id), self.state.generation(*id));
-            if was.is_some() && desired(before, *id) == desired(&self.state, *id) {
-                assert_eq!(was, is, "the same set has the same generation");
-            } else {
-                assert!(is > was, "a changed set has a later generation");
-            }
-        }
-        let (mut was, is) = (routes(before), routes(&self.state));
-        assert!(was.revision <= is.revision);
-        if was.revision != is.revision {
-            was.revision = is.revision;
-        } else {
-            assert_eq!(was, is, "changed routes have a later revision");
-        }
-    }
-
-    /// Checks that functions exceed their quota only if it was lowered, and then use no more than before.
-    fn check_quotas(&self, before: &State) {
-        for (name, namespace) in self.state.namespaces() {
-            let (quota, was, is) = (namespace.quota, before.used(&name), self.state.used(&name));
-            assert!(
-                quota.replicas.is_none() || is.replicas <= quota.replicas.max(was.replicas),
-                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
-            );
-            assert!(
-                quota.memory.is_none() || is.memory <= quota.memory.max(was.memory),
-                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
-            );
-        }
-    }
-
-    fn check_ids(&mut self, before: &State) {
-        for id in self.state.replicas().keys() {
-            if before.replica(*id).is_none() {
-                assert!(self.seen.insert(*id), "{id} was used before");
-            }
-        }
-        for (id, replica) in self.state.replicas() {
-            let known = self
-                .state
-                .function(&replica.function)
-                .and_then(|f| f.spec_of(replica.version));
-            assert!(
-                known.is_some() || replica.is_draining(),
-                "{id} is desired but has no spec"
-            );
-        }
-    }
-
     /// Plans until there is nothing to do.
     fn converge(&mut self) {
         for _ in 0..100 {
@@ -556,43 +369,6 @@ impl History {
             }
         }
         panic!("the bramble does not settle");
-    }
-
-    /// Every function runs as wanted, or every node gives a reason why not.
-    fn check_settled(&self) {
-        let ids: Vec<NodeId> = self.state.nodes().keys().copied().collect();
-        for id in ids
-            .iter()
-            .filter(|id| self.state.node(**id).unwrap().phase == NodePhase::Up)
-        {
-            self.check_capacity(*id);
-        }
-        let observed = Observed {
-            leader: node_id(0),
-            ..Observed::default()
-        };
-        let refusals = plan(&self.state, &observed).refusals;
-        for (name, function) in self.state.functions() {
-            let serving = self
-                .state
-                .replicas_of(name)
-                .filter(|(_, replica)| self.state.is_serving(replica));
-            let versions: Vec<u64> = serving.map(|(_, replica)| replica.version).collect();
-            let current = versions
-                .iter()
-                .filter(|version| **version == function.version)
-                .count();
-            let wanted = self.state.wanted(function) as usize;
-            if current != wanted || versions.len() != current {
-                let reasons = refusals.get(name).map_or(0, BTreeMap::len);
-                assert_eq!(
-                    reasons,
-                    ids.len(),
-                    "{name}: {versions:?} of {wanted} and no reason"
-                );
-                assert!(versions.len() <= wanted);
-            }
-        }
     }
 }
 

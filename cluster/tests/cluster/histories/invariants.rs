@@ -1,0 +1,135 @@
+//! The invariants that must hold after every step, and once a history has settled.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::NodeId;
+use cluster::{
+    Observed, Outcome, State,
+    leader::sync::desired,
+    nodes::NodePhase,
+    placement::{capacity, routes::routes},
+    plan,
+};
+
+use super::{History, node_id};
+
+impl History {
+    pub(super) fn check_room(&self, nodes: BTreeSet<NodeId>, outcome: &Outcome) {
+        if matches!(outcome, Outcome::Refused(_)) {
+            return;
+        }
+        for id in nodes {
+            let node = self
+                .state
+                .node(id)
+                .expect("replicas are placed only on existing nodes");
+            assert!(
+                node.phase == NodePhase::Up && !node.cordoned && !node.is_emptied(),
+                "placed on a node that accepts no replicas"
+            );
+            self.check_capacity(id);
+        }
+    }
+
+    fn check_capacity(&self, id: NodeId) {
+        let room = capacity::for_replicas(&self.state.node(id).unwrap().facts);
+        let asked = capacity::requested(&self.state)
+            .get(&id)
+            .copied()
+            .unwrap_or_default();
+        assert!(
+            asked.fits(room),
+            "{id} has {room:?}, but its replicas request {asked:?}"
+        );
+    }
+
+    /// Checks that a node's generation grows exactly when its desired set changes, and the route revision at least
+    /// when the routes change.
+    pub(super) fn check_versions(&self, before: &State) {
+        for id in self.state.nodes().keys() {
+            let (was, is) = (before.generation(*id), self.state.generation(*id));
+            if was.is_some() && desired(before, *id) == desired(&self.state, *id) {
+                assert_eq!(was, is, "the same set has the same generation");
+            } else {
+                assert!(is > was, "a changed set has a later generation");
+            }
+        }
+        let (mut was, is) = (routes(before), routes(&self.state));
+        assert!(was.revision <= is.revision);
+        if was.revision != is.revision {
+            was.revision = is.revision;
+        } else {
+            assert_eq!(was, is, "changed routes have a later revision");
+        }
+    }
+
+    /// Checks that functions exceed their quota only if it was lowered, and then use no more than before.
+    pub(super) fn check_quotas(&self, before: &State) {
+        for (name, namespace) in self.state.namespaces() {
+            let (quota, was, is) = (namespace.quota, before.used(&name), self.state.used(&name));
+            assert!(
+                quota.replicas.is_none() || is.replicas <= quota.replicas.max(was.replicas),
+                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
+            );
+            assert!(
+                quota.memory.is_none() || is.memory <= quota.memory.max(was.memory),
+                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
+            );
+        }
+    }
+
+    pub(super) fn check_ids(&mut self, before: &State) {
+        for id in self.state.replicas().keys() {
+            if before.replica(*id).is_none() {
+                assert!(self.seen.insert(*id), "{id} was used before");
+            }
+        }
+        for (id, replica) in self.state.replicas() {
+            let known = self
+                .state
+                .function(&replica.function)
+                .and_then(|f| f.spec_of(replica.version));
+            assert!(
+                known.is_some() || replica.is_draining(),
+                "{id} is desired but has no spec"
+            );
+        }
+    }
+
+    /// Checks that every function has its desired replicas, or that every node has a reason to refuse one.
+    pub(super) fn check_settled(&self) {
+        let ids: Vec<NodeId> = self.state.nodes().keys().copied().collect();
+        for id in ids
+            .iter()
+            .filter(|id| self.state.node(**id).unwrap().phase == NodePhase::Up)
+        {
+            self.check_capacity(*id);
+        }
+        let observed = Observed {
+            leader: node_id(0),
+            ..Observed::default()
+        };
+        let refusals = plan(&self.state, &observed).refusals;
+        for (name, function) in self.state.functions() {
+            let serving = self
+                .state
+                .replicas_of(name)
+                .filter(|(_, replica)| self.state.is_serving(replica));
+            let versions: Vec<u64> = serving.map(|(_, replica)| replica.version).collect();
+            let current = versions
+                .iter()
+                .filter(|version| **version == function.version)
+                .count();
+            let wanted = self.state.wanted(function) as usize;
+            if current != wanted || versions.len() != current {
+                let reasons = refusals.get(name).map_or(0, BTreeMap::len);
+                assert_eq!(
+                    reasons,
+                    ids.len(),
+                    "{name}: {versions:?} of {wanted} and no reason"
+                );
+                assert!(versions.len() <= wanted);
+            }
+        }
+    }
+}
