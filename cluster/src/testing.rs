@@ -119,7 +119,7 @@ impl World {
         })
     }
 
-    /// Adds a node that runs this version of the program.
+    /// Adds a node that runs the current version.
     pub(crate) fn current_node(self, number: u128) -> Self {
         self.node_with(number, 924, |facts| {
             env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);

@@ -12,7 +12,7 @@ use super::*;
 const KEY: KeyTag = KeyTag::from_bytes([1; 8]);
 const OTHER_KEY: KeyTag = KeyTag::from_bytes([2; 8]);
 
-/// Seconds after the start of the program.
+/// Returns the moment `seconds` after the process started.
 fn at(seconds: u64) -> Moment {
     Moment::new(Duration::from_secs(seconds))
 }

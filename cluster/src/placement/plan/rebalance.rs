@@ -83,7 +83,7 @@ impl Rebalancer {
         self.moving.as_ref().map(|moving| &moving.function)
     }
 
-    /// The next move, if it is time for one. The nodes in `unavailable` take no new replicas.
+    /// Returns the next move, if one is due. The `unavailable` nodes accept no new replicas.
     pub fn decide(&mut self, state: &State, unavailable: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
         if let Some(last) = self.moving.take_if(|last| !last.is_under_way(state))
             && last.has_succeeded(state)

@@ -82,7 +82,7 @@ impl Record {
         id
     }
 
-    /// Notes whether `filter` certainly exists. A newly granted subscription becomes the youngest.
+    /// Records whether `filter` is known to exist. A newly granted subscription becomes the newest.
     pub(super) fn set_granted(&mut self, filter: &str, granted: bool) {
         let changes = |one: &Subscription| one.filter == filter && one.granted != granted;
         if let Some(index) = self.subscriptions.iter().position(changes) {

@@ -116,7 +116,7 @@ fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     was_version_1(include_str!("../../golden/state-sleep.json"), &state);
 }
 
-/// Versions 0.2 and 0.3 of the program wrote such a state as version 1.
+/// Versions 0.2 and 0.3 wrote such a state as version 1.
 fn was_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
     let read = decode::<State>(written.as_bytes()).unwrap();
