@@ -3,7 +3,10 @@
 //! `process_engine sandbox …` is the sandbox program that the engine needs, as `bramble sandbox` is in a node.
 //! `process_engine BUILTIN_DIR RUN_DIR` prints one line per replica, process id and address, and waits.
 
-#![expect(clippy::print_stdout, reason = "what it prints is what it is for")]
+#![expect(
+    clippy::print_stdout,
+    reason = "this example reports its replicas on standard output"
+)]
 
 use std::{env, error::Error, ffi::OsString, net::Ipv4Addr, sync::Arc};
 

@@ -18,15 +18,15 @@ use crate::engine::{
     Step, Written, egress,
 };
 
-/// Replicas that are only in memory.
+/// Simulates replicas in memory.
 #[derive(Clone, Debug, Default)]
 pub struct FakeEngine {
     replicas: BTreeMap<ReplicaId, Seen>,
     starts: u64,
     address: Option<SocketAddr>,
-    /// Processor time that replicas have used.
+    /// The CPU time that each replica has used.
     worked: BTreeMap<ReplicaId, Duration>,
-    /// Its images. That they change is noticed only by who looks.
+    /// The engine's images. Changes are not signalled, so they are noticed only on the next listing.
     pub images: Vec<HeldImage>,
     /// The value reported in [`EngineFacts`].
     pub is_open: bool,
@@ -49,12 +49,12 @@ impl FakeEngine {
         }
     }
 
-    /// All present replicas.
+    /// Lists all replicas.
     pub fn list(&self) -> BTreeMap<ReplicaId, Seen> {
         self.replicas.clone()
     }
 
-    /// Carries out one step at once.
+    /// Executes one step immediately.
     pub fn run(&mut self, step: &Step) {
         match step {
             Step::Start {
@@ -113,7 +113,7 @@ impl FakeEngine {
         }
     }
 
-    /// Lets a replica die, if it is there.
+    /// Kills a replica, if it exists.
     pub fn kill(&mut self, replica: ReplicaId, ending: Ending) {
         self.change(replica, |_| State::Ended(ending));
     }
@@ -137,7 +137,7 @@ struct Inner {
 }
 
 impl SharedFakeEngine {
-    /// `engine`, shared.
+    /// Wraps `engine` for sharing.
     pub fn new(engine: FakeEngine) -> Self {
         Self(Arc::new(Inner {
             engine: Mutex::new(engine),
@@ -145,14 +145,14 @@ impl SharedFakeEngine {
         }))
     }
 
-    /// The engine itself.
+    /// Locks the engine.
     pub fn lock(&self) -> MutexGuard<'_, FakeEngine> {
-        self.0.engine.lock().expect("no panic while held")
+        self.0.engine.lock().expect("the lock is not poisoned")
     }
 
     /// Sets whether the engine responds.
     pub fn set_reachable(&self, reachable: bool) {
-        *self.0.unreachable.lock().expect("no panic while held") = !reachable;
+        *self.0.unreachable.lock().expect("the lock is not poisoned") = !reachable;
         self.0.changed.notify_one();
     }
 
@@ -162,7 +162,7 @@ impl SharedFakeEngine {
     }
 
     fn reach(&self) -> Result<MutexGuard<'_, FakeEngine>, EngineError> {
-        if *self.0.unreachable.lock().expect("no panic while held") {
+        if *self.0.unreachable.lock().expect("the lock is not poisoned") {
             return Err(EngineError::Unreachable {
                 what: "the fake engine is not responding".into(),
                 source: "simulated outage".into(),

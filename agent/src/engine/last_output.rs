@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn last_words_are_the_last_lines_in_one() {
+    fn the_last_lines_are_joined_into_one() {
         assert_eq!(of(b"one\ntwo\n\n  three\x1b[0m\nfour\n"), "two / three[0m / four");
         assert_eq!(of(b""), "");
         assert_eq!(of(&[b'x'; 1000]).chars().count(), CHARACTERS + 1);

@@ -37,10 +37,10 @@ pub trait Engine: Send + Sync + 'static {
     /// Fails with a message for users if the engine cannot be reached.
     fn open(&self) -> impl Future<Output = Result<EngineFacts, EngineError>> + Send;
 
-    /// Every present replica of this node.
+    /// Lists all replicas on this node.
     ///
     /// # Errors
-    /// Where the engine cannot be reached.
+    /// Fails if the engine cannot be reached.
     fn list(&self) -> impl Future<Output = Result<BTreeMap<ReplicaId, Seen>, EngineError>> + Send;
 
     /// Executes one step, concurrently with others and without a time limit, because an image may have to be pulled.
@@ -50,13 +50,13 @@ pub trait Engine: Send + Sync + 'static {
     /// Fails with a message for users.
     fn run(&self, step: &Step, progress: &Progress) -> impl Future<Output = Result<(), EngineError>> + Send;
 
-    /// Every image here that has a name, or was brought by Bramble.
+    /// Lists the local images that have a name or were added by Bramble.
     ///
     /// # Errors
-    /// Where the engine cannot be reached.
+    /// Fails if the engine cannot be reached.
     fn images(&self) -> impl Future<Output = Result<Vec<HeldImage>, EngineError>> + Send;
 
-    /// Returns when something may have changed among the images since the last call.
+    /// Completes when the images may have changed since the last call.
     fn images_changed(&self) -> impl Future<Output = ()> + Send;
 
     /// Streams the output of `replica`, oldest line first. The stream ends when the replica exits or, unless it is
@@ -70,7 +70,7 @@ pub trait Engine: Send + Sync + 'static {
         wanted: LogsWanted,
     ) -> impl Future<Output = Result<BoxStream<'static, Written>, EngineError>> + Send;
 
-    /// Whether the replica has written `/tmp/.lock`, the older way of saying that it is ready.
+    /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
 
     /// Returns when something may have changed since the last call.
@@ -101,7 +101,7 @@ pub enum CallerIdentity<'a> {
 /// The resource usage of all processes of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measured {
-    /// Processor time since its start.
+    /// The CPU time used since the replica started.
     pub cpu_time: Duration,
     /// Current memory, excluding what the kernel can reclaim immediately. Zero if memory is not accounted.
     pub memory: Memory,
@@ -120,24 +120,24 @@ const UNLOAD_GRACE: Duration = Duration::from_secs(2);
 /// Makes the kernel kill replicas first when the node runs out of memory. The node's own score is negative.
 const OOM_SCORE: i16 = 500;
 
-/// Most files that each process of a function with source code may have open: enough for a thousand calls at a time.
+/// The limit on open files for each process of a function with source code. It allows a thousand concurrent calls.
 const SOURCE_FILES: u64 = 1024;
 
 /// The capabilities of an engine on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EngineFacts {
-    /// Platforms that it runs, where it supports fewer than the board; empty where it does not restrict them.
+    /// The supported platforms, if the engine supports fewer than the board. Otherwise empty.
     pub platforms: Vec<Platform>,
     /// Problems and missing features, each with its fix.
     pub warnings: BTreeSet<Message>,
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
     pub gateway: Option<IpAddr>,
-    /// Whether replicas reach whatever this node reaches, also those that should not.
+    /// Whether all replicas can reach everything that this node can, including those that should be restricted.
     pub is_open: bool,
 }
 
-/// Takes descriptions of a start's progress: `fetching image: 45 %`.
+/// Receives progress messages during a start, such as `fetching image: 45 %`.
 pub type Progress = Arc<dyn Fn(Message) + Send + Sync>;
 
 /// Selects lines of a replica's output.
@@ -151,7 +151,7 @@ pub struct LogsWanted {
     pub follow: bool,
 }
 
-/// Returns the time that is `age` ago by this node's own clock, which also stamps its lines.
+/// Returns the time `age` ago on this node's clock, which also timestamps its log lines.
 pub(crate) fn ago(age: Duration) -> Timestamp {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
@@ -175,7 +175,7 @@ pub enum EngineError {
     /// The engine cannot be reached.
     #[error("{what}")]
     Unreachable {
-        /// The engine, and what would help.
+        /// Describes the engine and the fix.
         what: Message,
         /// The cause.
         #[source]
@@ -226,21 +226,21 @@ pub struct Seen {
     pub version: u64,
     /// Generation of the orders that created it.
     pub generation: Generation,
-    /// How long it may take to finish its invocations when it is stopped.
+    /// The time allowed for finishing invocations when the replica is stopped.
     pub grace: Duration,
     /// The memory that it requests.
     pub memory: Memory,
     /// The destinations that it was allowed at its start, besides the gateway.
     pub egress: Egress,
-    /// Differs for each start of the program: the container's id, the process' number.
+    /// Identifies one run of the program: the container id or process id.
     pub run: String,
     /// Its state.
     pub state: State,
 }
 
 impl Seen {
-    /// Whether it is the replica that was ordered. One of another version, or that reaches something else, is another replica,
-    /// even under the same number.
+    /// Returns whether this is the desired replica. A different version or egress makes it a different replica, even
+    /// with the same number.
     pub fn is(&self, desired: &DesiredReplica) -> bool {
         self.version == desired.version && self.egress == egress(desired)
     }
@@ -260,17 +260,17 @@ pub enum State {
     Made,
     /// Running, although only a probe shows whether it responds.
     Running {
-        /// The address at which it takes HTTP.
+        /// Its HTTP address.
         address: SocketAddr,
     },
     /// Paused.
     Frozen {
-        /// The address at which it will take HTTP again.
+        /// Its HTTP address once it is resumed.
         address: SocketAddr,
     },
     /// Stopped for being idle. It still exists, but uses no memory.
     Unloaded,
-    /// Not running any more.
+    /// No longer running.
     Ended(Ending),
 }
 
@@ -279,15 +279,15 @@ pub enum State {
 pub struct Ending {
     /// The exit code, or 128 plus the signal number.
     pub code: i32,
-    /// Whether the kernel killed it for its use of memory.
+    /// Whether the kernel killed it for using too much memory.
     pub out_of_memory: bool,
-    /// Its memory limit, where it had one.
+    /// Its memory limit, if it had one.
     pub memory_limit: Option<Memory>,
     /// The last few lines of its output.
     pub last_words: String,
 }
 
-/// The host name that a replica sees, at most the 63 characters that names may have: `env-r7`.
+/// Returns a replica's host name, such as `env-r7`, within the limit of 63 characters.
 fn hostname(replica: ReplicaId, name: &str) -> String {
     let tail = format!("-{replica}");
     let head = &name[..name.len().min(63 - tail.len())];
@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replicas_host_name_tells_function_and_replica_and_is_short_enough() {
+    fn host_names_include_function_and_replica_within_the_length_limit() {
         assert_eq!(hostname(ReplicaId(7), "env"), "env-r7");
         assert_eq!(hostname(ReplicaId(12), &"a".repeat(63)).len(), 63);
     }

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn platforms_are_those_of_the_board_that_the_engine_fetches() {
+    fn platforms_must_be_supported_by_both_board_and_engine() {
         let pi_4 = ["linux/arm64", "linux/arm/v7", "linux/arm/v6"];
         assert_eq!(run_by(&pi_4, "linux/arm64"), pi_4);
         assert_eq!(run_by(&pi_4, "linux/arm/v7"), ["linux/arm/v7", "linux/arm/v6"]);

@@ -7,7 +7,7 @@ use api::{FunctionName, Generation, ReplicaId, sync::DesiredReplica};
 /// One step. Every step is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Start it: find or fetch the image, create and start the container, after removing the remains of an earlier run.
+    /// Remove any leftovers from an earlier run, find or fetch the image, and create and start the container.
     Start {
         /// The replica.
         replica: ReplicaId,
@@ -20,7 +20,7 @@ pub enum Step {
     Stop {
         /// The replica.
         replica: ReplicaId,
-        /// How long it may take to finish its invocations.
+        /// The time allowed for finishing its invocations.
         grace: Duration,
     },
     /// Freeze the replica. It retains its memory and uses no CPU.
@@ -28,7 +28,7 @@ pub enum Step {
         /// The replica.
         replica: ReplicaId,
     },
-    /// Resume a paused one.
+    /// Resume a frozen replica.
     Thaw {
         /// The replica.
         replica: ReplicaId,
@@ -42,7 +42,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// The replica that it concerns.
+    /// Returns the replica that the step applies to.
     pub fn replica(&self) -> ReplicaId {
         match self {
             Self::Start { replica, .. }
@@ -64,7 +64,7 @@ impl Step {
         }
     }
 
-    /// The replica's function, where the step names it.
+    /// Returns the replica's function, if the step specifies it.
     pub fn function(&self) -> Option<&FunctionName> {
         match self {
             Self::Start { desired, .. } => Some(&desired.spec.name),

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-/// Uses modules that need shared libraries, files besides these, or many other modules.
+/// Uses modules that need shared libraries, additional files or many other modules.
 const PYTHON: &str = r#"
 import json, sqlite3, ssl, urllib.request
 
@@ -24,14 +24,14 @@ done >"${TMPDIR:-/tmp}/lines"
 cat "${TMPDIR:-/tmp}/lines"
 "#;
 
-/// Writes its source code below `sources`, as a node does it.
+/// Writes the function's source code under `sources`, as a node would.
 pub(crate) fn write(sources: &Path, function: &str) {
     let home = sources.join(function);
     fs::create_dir_all(home.join("1")).unwrap();
     fs::write(home.join("1/handler.py"), PYTHON).unwrap();
     fs::write(home.join("1/handler.sh"), SHELL).unwrap();
     fs::write(home.join("current"), "1").unwrap();
-    // Replicas are other users, whatever the umask.
+    // Replicas run as other users, and need access regardless of the umask.
     for (name, mode) in [
         (".", 0o755),
         ("1", 0o755),

@@ -15,7 +15,7 @@ use api::{FunctionName, ReplicaId};
 use super::usage;
 use crate::engine::{Seen, State};
 
-/// The containers that were listed last, by address.
+/// The containers from the latest listing, by address.
 #[derive(Debug)]
 pub(super) struct Callers {
     cgroups: PathBuf,
@@ -26,7 +26,7 @@ pub(super) struct Callers {
 struct Known {
     /// The function and the id of each container.
     containers: HashMap<IpAddr, (FunctionName, String)>,
-    /// Whether control groups are found at all. A Docker without root has them elsewhere.
+    /// Whether any control groups were found. Rootless Docker puts them elsewhere.
     finds_groups: bool,
 }
 
@@ -49,14 +49,14 @@ impl Callers {
         });
         let containers: HashMap<_, _> = containers.collect();
         let has_group = |(_, id): &(_, String)| usage::has_group(&self.cgroups, id);
-        let mut known = self.known.lock().expect("no panic while held");
+        let mut known = self.known.lock().expect("the lock is not poisoned");
         known.finds_groups |= containers.values().any(has_group);
         known.containers = containers;
     }
 
     /// The function whose container has this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<FunctionName> {
-        let known = self.known.lock().expect("no panic while held");
+        let known = self.known.lock().expect("the lock is not poisoned");
         let (function, id) = known.containers.get(&address)?;
         let is_there = !known.finds_groups || usage::has_group(&self.cgroups, id);
         is_there.then(|| function.clone())
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_that_of_its_container_only_while_that_runs() {
+    fn an_address_identifies_its_container_only_while_it_runs() {
         let cgroups = tempfile::tempdir().unwrap();
         let group = cgroups.path().join("system.slice/docker-id-1.scope");
         fs::create_dir_all(&group).unwrap();
@@ -102,18 +102,18 @@ mod tests {
         assert_eq!(
             callers.at(ADDRESS.into()),
             None,
-            "the next container may have it by now"
+            "the address may already have been reused"
         );
         callers.renew(&[running(1, "a")].into());
         assert_eq!(
             callers.at(ADDRESS.into()),
             None,
-            "Docker lists it a little longer"
+            "Docker still lists the container briefly"
         );
     }
 
     #[test]
-    fn where_control_groups_are_elsewhere_the_list_counts() {
+    fn the_listing_is_trusted_if_no_control_groups_are_found() {
         let cgroups = tempfile::tempdir().unwrap();
         let callers = Callers::new(cgroups.path());
         callers.renew(&[running(1, "a")].into());

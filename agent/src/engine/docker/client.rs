@@ -13,10 +13,10 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(120);
 /// The time limit for the first request.
 const GREETING_LIMIT: Duration = Duration::from_secs(10);
 
-/// Docker's address where none is configured.
+/// Docker's default address.
 const USUAL_SOCKET: &str = "unix:///var/run/docker.sock";
 
-/// Docker's address: the configured one, else that of `DOCKER_HOST`, else the usual one.
+/// Returns Docker's address: the configured one, `DOCKER_HOST` or the default, in that order.
 pub(super) fn place(told: Option<&str>) -> String {
     let from_environment = || std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
     told.map(str::to_owned)
@@ -59,7 +59,7 @@ pub(super) fn unreachable(place: &str, source: Error) -> EngineError {
     }
 }
 
-/// Whether Docker itself is gone, and not only this request refused.
+/// Returns whether Docker is unreachable, as opposed to having rejected one request.
 pub(super) fn is_gone(error: &Error) -> bool {
     !matches!(
         error,
@@ -72,7 +72,7 @@ pub(super) fn is_gone(error: &Error) -> bool {
     )
 }
 
-/// The HTTP status with which Docker refused.
+/// Returns the HTTP status of an error from Docker.
 pub(super) fn status(error: &Error) -> Option<u16> {
     match error {
         Error::DockerResponseServerError { status_code, .. } => Some(*status_code),
@@ -80,7 +80,8 @@ pub(super) fn status(error: &Error) -> Option<u16> {
     }
 }
 
-/// Ignores the statuses of requests that change nothing: 304 not modified, 404 not there, 409 under way.
+/// Ignores the statuses of requests that had no effect: 304 (not modified), 404 (not found) and 409 (already in
+/// progress).
 pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Result<(), Error> {
     match result {
         Err(error) if status(&error).is_some_and(|s| statuses.contains(&s)) => Ok(()),
@@ -88,7 +89,7 @@ pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Re
     }
 }
 
-/// Docker's own message, without its wrapping.
+/// Extracts Docker's own message from an error.
 pub(super) fn said(error: &Error) -> Option<&str> {
     match error {
         Error::DockerResponseServerError { message, .. } => Some(message),
@@ -97,7 +98,7 @@ pub(super) fn said(error: &Error) -> Option<&str> {
     }
 }
 
-/// Why an image could not be fetched.
+/// Explains why an image could not be pulled.
 pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineError {
     let Some(said) = said(&error) else {
         return EngineError::Failed {
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_fetch_is_told_with_what_to_do() {
+    fn pull_errors_include_the_fix() {
         let cases = [
             (
                 "manifest for nope:latest not found: manifest unknown: manifest unknown",
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_start_is_told_by_what_it_is_about() {
+    fn start_errors_name_the_cause() {
         let message = "OCI runtime create failed: container_linux.go:380: starting container process caused: exec: \"nope\": executable file not found in $PATH: unknown";
         let text = start_failed("x", "linux/arm64", refused(message)).message();
         assert_eq!(

@@ -16,20 +16,20 @@ use bollard::models::{
 use super::labels::Labels;
 use crate::engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_FILES};
 
-/// Most processes and threads of one replica: a runaway function must not use up the node's.
+/// The maximum number of processes and threads per replica, so that a runaway function cannot exhaust the node's.
 const PIDS: i64 = 512;
 
-/// Capabilities that Docker grants by default, and that no program needs to step down from root: creating device files,
-/// and sending packets with forged senders.
+/// Capabilities that Docker grants by default, but that no program needs for dropping root privileges: creating device
+/// files, and spoofing packets.
 const NEVER: [&str; 2] = ["MKNOD", "NET_RAW"];
 
-/// Options of a `/tmp` in memory. Docker adds `noexec` by default, and programs unpack others there.
+/// The mount options for an in-memory `/tmp`. Docker defaults to `noexec`, but some programs unpack executables there.
 const IN_MEMORY: &str = "rw,exec,nosuid,nodev,mode=1777";
 
 /// The features of Docker on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Capabilities {
-    /// Whether it has the log driver `local`, which limits and compresses what functions write.
+    /// Whether Docker has the `local` log driver, which limits and compresses logs.
     pub(super) log_local: bool,
     /// Whether it can limit CPU time.
     pub(super) cpu_quota: bool,
@@ -39,7 +39,7 @@ pub(super) struct Capabilities {
     pub(super) memory: Option<Memory>,
 }
 
-/// Name of the container of a replica.
+/// Returns the name of a replica's container.
 pub(super) fn container_name(replica: ReplicaId, spec_name: &str, node: NodeId) -> String {
     format!("bramble-{spec_name}-{replica}-{}", node.tail())
 }
@@ -56,7 +56,8 @@ pub(super) fn body(
 ) -> ContainerCreateBody {
     let mut host = host_config(network, gateway, spec, can);
     if labels.egress == Egress::default() {
-        // Docker may ask the node's name servers from where no rule sees it. These are the container's own, and do not exist.
+        // Docker may forward DNS queries to the node's name servers from outside the firewall rules. This address is
+        // the container's own, where no name server exists.
         host.dns = Some(vec!["127.0.0.1".to_owned()]);
     }
     let mut written = labels.write(node, bramble);
@@ -71,7 +72,7 @@ pub(super) fn body(
         user: spec.user().map(|user| user.to_string()),
         env: Some(env(spec)),
         labels: Some(written),
-        // The agent probes replicas itself. Templates have Docker start a program for that every three seconds.
+        // The agent probes replicas itself. The templates' health check would start a process every three seconds.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()
@@ -114,8 +115,9 @@ fn mount(body: &mut ContainerCreateBody, directory: &Path, inside: &str) {
         .push(format!("{}:{inside}:ro", directory.display()));
 }
 
-/// Grants the capabilities that programs need which start as the image's `user`, or as the one that the function names. Many images
-/// start as root only to change the owner of files and to switch to another user; an ordinary user needs no capability.
+/// Grants the capabilities needed by a program that starts as the image's `user`, or as the user that the function
+/// specifies. Many images start as root only to change file ownership and switch users. An ordinary user needs no
+/// capabilities.
 pub(super) fn allow(body: &mut ContainerCreateBody, user: &str) {
     let user = body.user.as_deref().unwrap_or(user);
     let name = user.split(':').next().unwrap_or_default();
@@ -125,7 +127,7 @@ pub(super) fn allow(body: &mut ContainerCreateBody, user: &str) {
     }
 }
 
-/// Environment of a replica of `spec`, besides what its image brings.
+/// Returns the environment variables that a replica of `spec` gets in addition to its image's.
 fn env(spec: &FunctionSpec) -> Vec<String> {
     let own = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
@@ -193,7 +195,7 @@ fn host_config(
     }
 }
 
-/// Limited, since a card is small and a talkative function must not fill it.
+/// Limits the logs, so that a verbose function cannot fill the small SD card.
 fn log_config(can: &Capabilities) -> HostConfigLogConfig {
     let options = [("max-size", "1m"), ("max-file", "2")];
     HostConfigLogConfig {
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_reaches_nothing_has_no_name_server() {
+    fn only_containers_without_egress_have_no_name_server() {
         let servers = |egress: &str| {
             let mut desired = desired("");
             desired.egress = Some(egress.parse().unwrap());
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_starts_as_root_keeps_capabilities() {
+    fn only_containers_that_start_as_root_keep_capabilities() {
         let dropped = |user: &str| {
             let mut body = made("");
             allow(&mut body, user);
@@ -306,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_with_source_code_reads_it_beside_its_secrets_and_opens_a_thousand_files() {
+    fn source_code_is_mounted_alongside_secrets_and_open_files_are_limited() {
         let mut body = made("");
         mount_secrets(&mut body, Path::new("/run/secrets/env"));
         mount_source(&mut body, Path::new("/run/sources/env"));
@@ -338,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_leave_no_way_round_by_swap_and_stay_within_the_node() {
+    fn limits_cannot_be_bypassed_with_swap_or_exceed_the_node() {
         let host = made(r#","limits":{"memory":"64Mi","cpu":"64"},"readOnlyRootFilesystem":true"#)
             .host_config
             .unwrap();
@@ -349,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn no_replica_gets_more_memory_than_the_node_has_and_all_go_before_the_node_does() {
+    fn replica_memory_is_capped_and_replicas_are_killed_before_the_node() {
         let limits = |extra: &str| {
             let host = made_with(extra, Some(Memory::from_mib(724))).host_config.unwrap();
             assert!(host.oom_score_adj.unwrap() > 0);
@@ -361,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_is_the_users_with_the_command_in_its_own_field() {
+    fn user_variables_win_except_for_the_command() {
         let env = made(r#","envProcess":"cat","envVars":{"A":"1","fprocess":"other"}"#)
             .env
             .unwrap();
@@ -379,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn names_tell_function_replica_and_node() {
+    fn container_names_include_function_replica_and_node() {
         assert_eq!(container_name(ReplicaId(7), "env", NODE), "bramble-env-r7-7f2a");
         assert_eq!(made("").hostname.as_deref(), Some("env-r7"));
     }

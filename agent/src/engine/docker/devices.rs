@@ -16,7 +16,7 @@ use bollard::models::{ContainerCreateBody, DeviceMapping};
 
 use crate::engine::EngineError;
 
-/// One file of a device.
+/// A device file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DeviceFile {
     /// Its path on this node, with links resolved.
@@ -30,7 +30,7 @@ pub(super) struct DeviceFile {
 /// The files of the devices that a replica requests and is allowed.
 ///
 /// # Errors
-/// Where something that it asks for was not allowed, or is not there.
+/// Fails if a requested device is not allowed or does not exist.
 pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Vec<DeviceFile>, EngineError> {
     let refused = asked.without(allowed);
     if !refused.is_empty() {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_is_given_what_was_asked_for_under_its_own_name() {
+    fn requested_devices_keep_their_host_names() {
         let root = tree(&["gpiochip0", "i2c-1", "null"]);
         std::os::unix::fs::symlink("gpiochip0", root.path().join("dev/gpiochip4")).unwrap();
         let given = find(root.path(), &devices("gpio"), &devices("gpio,i2c")).unwrap();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_given_that_was_not_allowed_or_is_not_there() {
+    fn forbidden_or_missing_devices_are_refused() {
         let root = tree(&["gpiochip0"]);
         let words = refusal(root.path(), "gpio,i2c", "i2c");
         assert!(
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_for_nothing_is_given_nothing_whatever_is_allowed() {
+    fn allowed_devices_are_not_added_unless_requested() {
         let root = tree(&["gpiochip0"]);
         let given = find(root.path(), &Devices::default(), &devices("gpio")).unwrap();
         let mut body = ContainerCreateBody::default();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_joins_the_groups_of_its_devices_each_once_and_never_roots() {
+    fn a_replica_joins_each_device_group_once_but_never_the_root_group() {
         let of = |name: &str, group| DeviceFile {
             host: format!("/dev/{name}").into(),
             inside: format!("/dev/{name}"),

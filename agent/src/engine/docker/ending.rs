@@ -13,12 +13,12 @@ use futures_util::StreamExt;
 
 use crate::engine::{Ending, last_output};
 
-/// The known endings of the present containers.
+/// The cached exit details of existing containers.
 #[derive(Debug, Default)]
 pub(super) struct Endings(Mutex<HashMap<String, Ending>>);
 
 impl Endings {
-    /// Forgets containers that are gone, or were started again.
+    /// Forgets containers that were removed or restarted.
     pub(super) fn keep_only(&self, containers: &[ContainerSummary]) {
         let is_at_rest = |c: &ContainerSummary| c.state != Some(Shown::RUNNING);
         let ended = |id: &String| {
@@ -28,13 +28,13 @@ impl Endings {
         };
         self.0
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .retain(|id, _| ended(id));
     }
 
     /// Returns how the container exited.
     pub(super) async fn of(&self, docker: &Docker, id: &str) -> Result<Ending, Error> {
-        if let Some(known) = self.0.lock().expect("no panic while held").get(id) {
+        if let Some(known) = self.0.lock().expect("the lock is not poisoned").get(id) {
             return Ok(known.clone());
         }
         let found = docker
@@ -56,7 +56,7 @@ impl Endings {
         };
         self.0
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .insert(id.to_owned(), ending.clone());
         Ok(ending)
     }
@@ -69,7 +69,7 @@ fn function_was_killed(last_words: &str) -> bool {
     last_words.ends_with("Forked function has terminated: signal: killed")
 }
 
-/// Empty where they cannot be read: a log driver of the user's may not let us.
+/// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
 async fn last_words(docker: &Docker, id: &str) -> String {
     let options = LogsOptionsBuilder::default()
         .stdout(true)
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_function_that_was_killed_is_told_from_one_that_crashed_though_docker_does_not() {
+    fn a_killed_function_is_distinguished_from_a_crashed_one_without_docker() {
         let ended = "Listening on port: 8080 / 2026/12/18 22:04:51 Forked function has terminated: signal: ";
         assert!(function_was_killed(&format!("{ended}killed")));
         assert!(!function_was_killed(&format!("{ended}terminated")));

@@ -16,8 +16,8 @@ use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
 use super::{client::status, labels};
 
-/// Docker reports a death before its list shows it: it frees the container's network first. An immediate look sees it
-/// running, so there is another look this long after the last event, and one more.
+/// The delays after the last event at which the containers are listed again. Docker reports an exit before it has
+/// released the container's network, so an immediate listing still shows the container as running.
 const AFTERTHOUGHTS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
 
 /// Listens until it is dropped or Docker stops.
@@ -66,7 +66,7 @@ impl Listener {
                 ("label".to_owned(), vec![format!("{}={node}", labels::NODE)]),
             ]);
             let options = EventsOptionsBuilder::default().filters(&filters).build();
-            // A Docker that refuses to send events is still there, and the agent's timer has to do.
+            // If Docker refuses to send events, it is still running, and the agent falls back on its timer.
             let mut is_refused = false;
             let events = docker.events(Some(options)).take_while(|event| {
                 is_refused = event.as_ref().err().and_then(status).is_some();
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_event_wakes_at_once_and_twice_more_for_what_the_list_shows_late() {
+    async fn an_event_wakes_the_agent_immediately_and_twice_more_later() {
         let later = stream::once(tokio::time::sleep(Duration::from_secs(60)));
         let woken = woken_at(stream::iter([()]).chain(later)).await;
         assert_eq!(woken, [0, 300, 2300, 60_000, 60_300, 62_300]);
@@ -159,13 +159,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_end_of_the_events_is_the_end_of_docker_unless_it_refused_to_send_them() {
+    async fn a_closed_event_stream_means_docker_stopped_unless_it_refused_the_request() {
         assert!(has_ended_after("200 OK").await);
         assert!(!has_ended_after("403 Forbidden").await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_events_nobody_is_woken() {
+    async fn the_agent_is_not_woken_without_events() {
         assert!(woken_at(stream::pending::<()>()).await.is_empty());
     }
 }

@@ -10,7 +10,7 @@ use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 use super::rules::{Surroundings, hooks, name_servers, own, transaction};
 use crate::engine::last_output;
 
-/// Longest that a program may take: `iptables-restore` waits for others that change the firewall.
+/// The time limit for a firewall command. `iptables-restore` waits while other programs change the firewall.
 const LIMIT: Duration = Duration::from_secs(8);
 
 /// The kernel setting that sends packets between containers on one bridge through the firewall.
@@ -25,7 +25,8 @@ pub(super) async fn forget_rules(node: NodeId) {
 #[derive(Debug)]
 pub(super) struct Firewall {
     chain: String,
-    /// The rules that were set last, and how they are listed since: anything else is others' work.
+    /// The rules that were last installed, and how they were listed afterwards. Any difference was caused by another
+    /// program.
     known: Option<(Vec<String>, Vec<String>)>,
 }
 
@@ -68,7 +69,7 @@ impl Firewall {
 }
 
 impl Surroundings {
-    /// Looks at this machine, on which functions reach the gateway at this address.
+    /// Inspects this machine. `gateway` is the address at which functions reach the gateway.
     pub(super) fn look(gateway: Option<IpAddr>) -> Self {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
         let networks = interfaces.filter_map(|interface| match interface.addr {
@@ -88,7 +89,7 @@ impl Surroundings {
     /// Checks whether this machine's firewall sees the packets that come through one of these interfaces.
     ///
     /// # Errors
-    /// Why it does not, and what would help.
+    /// Returns the cause and its fix if it does not.
     pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
         let is_here = |interface: &String| self.networks.iter().any(|(name, _)| name == interface);
         if !interfaces.into_iter().any(is_here) {

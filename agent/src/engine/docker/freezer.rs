@@ -25,7 +25,7 @@ impl Freezer {
         Self(cgroups.to_owned())
     }
 
-    /// The file by which the container `id` is frozen.
+    /// Returns the file that freezes the container `id`.
     fn file(&self, id: &str) -> Option<(PathBuf, Words)> {
         let mut files = groups(id).into_iter().flat_map(|group| {
             let file = self.0.join(&group).join("cgroup.freeze");
@@ -46,7 +46,7 @@ impl Freezer {
     /// Freezes the container `id`, or resumes it.
     ///
     /// # Errors
-    /// Where its control group is elsewhere (a Docker without root, or in a container), or may not be written.
+    /// Fails if the control group is not writable, or is elsewhere because Docker is rootless or runs in a container.
     pub(super) async fn set(&self, id: &str, freeze: bool) -> io::Result<()> {
         let (file, words) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The kernel changes one control group at a time, and may be starting a container.
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_container_is_frozen_and_resumed_by_both_versions_of_control_groups() {
+    async fn freezing_and_resuming_work_with_cgroup_v1_and_v2() {
         for (file, awake, frozen) in [(V2, "0", "1"), (V1, "THAWED", "FROZEN")] {
             let root = cgroups(file, &format!("{awake}\n"));
             let freezer = Freezer::new(root.path());
@@ -85,13 +85,13 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_about_to_be_frozen_counts_as_frozen() {
+    fn a_container_that_is_still_freezing_is_reported_as_frozen() {
         let root = cgroups(V1, "FREEZING\n");
         assert!(Freezer::new(root.path()).is_frozen("c0ffee"));
     }
 
     #[tokio::test]
-    async fn one_whose_control_group_is_elsewhere_is_left_to_docker() {
+    async fn a_container_with_an_unknown_control_group_is_left_to_docker() {
         let root = cgroups(V2, "1\n");
         let freezer = Freezer::new(root.path());
         assert!(!freezer.is_frozen("another"));

@@ -41,17 +41,17 @@ use api::{Platform, ToMessage, message, sync::DesiredReplica};
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
-/// Progress is reported not more often than this, and not for steps smaller than a tenth.
+/// The minimum interval between progress reports. Steps of less than 10% are not reported.
 const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
 const PROGRESS_STEP: i64 = 10;
 
-/// Longest that Docker may take to load the built-in images: seconds on a worn card.
+/// The time limit for loading the built-in images, which takes seconds on a worn card.
 const LOAD_LIMIT: Duration = Duration::from_secs(300);
 
-/// Bytes of an archive that are sent at a time: as many as a pipe holds.
+/// The size of each archive chunk, equal to the capacity of a pipe.
 const PIECE: usize = 64 << 10;
 
-/// How often they are loaded again when another node on this Docker interfered.
+/// The number of times a load is retried when it conflicts with another node on the same Docker.
 const LOAD_AGAIN: u32 = 8;
 
 /// Finds, pulls and creates images.
@@ -65,7 +65,7 @@ pub(super) struct Images {
     making: Mutex<()>,
     image_store: DockerImageStore,
     sources: Sources,
-    /// One at a time.
+    /// Serialises image downloads.
     bringing: Mutex<()>,
 }
 
@@ -101,7 +101,7 @@ impl Images {
                 };
                 return self.ensure_pinned(docker, &wanted, progress).await;
             }
-            // Deployed before images were looked up.
+            // The function was deployed before images were resolved to digests.
             (None, None) if inspect(docker, image).await?.is_some() => {}
             (None, None) => {
                 let best = platforms.first().map(ToString::to_string).unwrap_or_default();
@@ -166,7 +166,8 @@ impl Images {
         let archive = Arc::new(archive);
         let mut again = 0..LOAD_AGAIN;
         while let Err(error) = load(&docker, archive.clone()).await {
-            // Another node on this Docker loads them as well: containerd's store refuses one of two simultaneous loads.
+            // Another node on this Docker is also loading them, and containerd's store rejects one of two concurrent
+            // loads.
             let collided = said(&error).is_some_and(|said| said.contains("already exists"));
             if !collided || again.next().is_none() {
                 return Err(failed(Box::new(error)));
@@ -176,7 +177,7 @@ impl Images {
         Ok(())
     }
 
-    /// The built-in functions; read when first needed, and again after a failure.
+    /// Returns the built-in functions. They are loaded on first use, and again after a failure.
     async fn builtins(&self) -> Result<Arc<Builtins>, EngineError> {
         let load = || async {
             let directory = self.builtin_dir.clone();
@@ -206,18 +207,18 @@ async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
 async fn remove_replaced(docker: &Docker) {
     let filters = HashMap::from([("dangling", vec!["true"]), ("label", vec![builtin::LABEL])]);
     let options = PruneImagesOptionsBuilder::default().filters(&filters).build();
-    // They only take up space: the next time is soon enough.
+    // They only take up space, so a failure can wait until next time.
     _ = docker.prune_images(Some(options)).await;
 }
 
-/// Runs briefly blocking work on a separate thread.
+/// Runs a short blocking task on a separate thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work)
         .await
-        .expect("reads files and does not panic")
+        .expect("reading files does not panic")
 }
 
-/// Docker's description of an image; `None` where it has none of that name.
+/// Returns Docker's description of an image, or `None` if it does not exist.
 pub(super) async fn inspect(docker: &Docker, image: &str) -> Result<Option<ImageInspect>, EngineError> {
     match docker.inspect_image(image).await {
         Ok(found) => Ok(Some(found)),
@@ -232,7 +233,7 @@ pub(super) async fn inspect(docker: &Docker, image: &str) -> Result<Option<Image
 async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress) -> Result<(), EngineError> {
     progress(message!("images.pulling", "pulling the image"));
     info!(image, "pulling an image");
-    // Without a tag Docker would fetch every tag there is.
+    // Without a tag, Docker would pull every tag.
     let (name, tag) = match image.rsplit_once(':') {
         _ if image.contains('@') => (image, ""),
         Some((name, tag)) if !tag.contains('/') => (name, tag),
@@ -257,7 +258,7 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
     Ok(())
 }
 
-/// Sums up Docker's progress on each layer.
+/// Aggregates Docker's progress across layers.
 #[derive(Debug, Default)]
 struct Meter {
     layers: HashMap<String, (i64, i64)>,
@@ -265,7 +266,7 @@ struct Meter {
 }
 
 impl Meter {
-    /// The share fetched so far in percent, if it is worth another report.
+    /// Returns the percentage downloaded, if it has changed enough to report.
     fn add(&mut self, message: CreateImageInfo, now: Instant) -> Option<i64> {
         let (id, detail) = (message.id?, message.progress_detail?);
         // Unpacking counts the same bytes again.
@@ -304,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_told_over_all_layers_and_not_too_often() {
+    fn progress_covers_all_layers_and_is_rate_limited() {
         let mut meter = Meter::default();
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);

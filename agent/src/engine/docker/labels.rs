@@ -12,7 +12,7 @@ use crate::engine::egress;
 
 /// The node that a container belongs to. Containers without it are never touched.
 pub const NODE: &str = "bramble.node";
-/// The bramble that the node was part of.
+/// The bramble that the node belonged to.
 pub const BRAMBLE: &str = "bramble.bramble";
 /// The replica.
 pub const REPLICA: &str = "bramble.replica";
@@ -22,7 +22,7 @@ pub const FUNCTION: &str = "bramble.function";
 pub const VERSION: &str = "bramble.version";
 /// Generation of the orders that created it.
 pub const GENERATION: &str = "bramble.generation";
-/// How long it may take to stop, in seconds.
+/// The grace period for stopping, in seconds.
 pub const GRACE: &str = "bramble.grace";
 /// The memory that it requests, in bytes; absent before version 0.6.
 pub const MEMORY: &str = "bramble.memory";
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_read_back_what_they_say_and_only_in_their_own_bramble() {
+    fn labels_round_trip_only_within_their_own_bramble() {
         let mut labels = Labels {
             replica: ReplicaId(7),
             function: "env.class-4b".parse().unwrap(),
@@ -115,7 +115,7 @@ mod tests {
         let written = labels.write(NodeId::from_number(1), "hedge");
         assert!(
             !written.contains_key(EGRESS),
-            "as before there were closed networks"
+            "labels that predate closed networks"
         );
         assert_eq!(Labels::read(&written, "hedge").as_ref(), Some(&labels));
         labels.egress = Egress::INTERNET;

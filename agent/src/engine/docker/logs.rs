@@ -28,7 +28,7 @@ pub(super) fn of(docker: &Docker, id: &str, wanted: LogsWanted) -> BoxStream<'st
         .boxed()
 }
 
-/// `2026-11-21T10:20:30.123456789Z what was written`.
+/// Parses a line such as `2026-11-21T10:20:30.123456789Z some output`.
 fn read(line: &LogOutput) -> Written {
     let bytes = match line {
         LogOutput::StdErr { message }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_taken_apart_into_time_and_text() {
+    fn a_line_is_split_into_time_and_text() {
         let line = LogOutput::StdOut {
             message: "2026-11-21T10:20:30.5Z two  words \r\n".into(),
         };

@@ -79,28 +79,28 @@ use network::{ClosedInterfaces, Networks};
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
 
-/// The folder of the control groups.
+/// The root of the control group hierarchy.
 const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// Containers that are created and started at the same time: more only slow each other down on a card.
+/// The maximum number of containers started concurrently. More would only compete for the SD card.
 const STARTS_AT_ONCE: usize = 3;
 
-/// The engine's settings on its node.
+/// The configuration of the Docker engine.
 #[derive(Clone, Debug)]
 pub struct DockerConfig {
     /// Docker's address; see [`connect`].
     pub place: Option<String>,
     /// The node that owns these containers.
     pub node: NodeId,
-    /// Identity of the bramble.
+    /// The id of the bramble.
     pub bramble: String,
-    /// The directory of the built-in functions' files.
+    /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The directory that holds each function's secrets, in a directory of its name.
+    /// The directory for secrets, with one subdirectory per function.
     pub secrets_dir: PathBuf,
-    /// The directory that holds each function's source code, in a directory of its name.
+    /// The directory for source code, with one subdirectory per function.
     pub sources_dir: PathBuf,
-    /// The root of this machine's files, whose devices are given to containers: `/`.
+    /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
     /// Docker's images.
     pub image_store: DockerImageStore,
@@ -117,7 +117,7 @@ pub struct DockerEngine {
     endings: Endings,
     starting: Semaphore,
     freezer: Freezer,
-    /// The containers that were frozen here: a call waits while one is resumed.
+    /// The containers that this engine froze. Their ids are cached, because a call waits while one is resumed.
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
     callers: Callers,
     log_shares: LogShares,
@@ -133,14 +133,14 @@ struct Open {
     docker: Docker,
     can: Arc<Capabilities>,
     platform: Arc<str>,
-    /// The platforms that this node runs, the best first.
+    /// The platforms that this node supports, best first.
     platforms: Arc<[Platform]>,
     /// Stops when the last clone is dropped.
     events: Arc<events::Listener>,
 }
 
 impl DockerEngine {
-    /// An engine that is not connected yet.
+    /// Creates an engine that is not connected yet.
     pub fn new(config: DockerConfig) -> Self {
         let closed = ClosedInterfaces::default();
         Self {
@@ -165,15 +165,15 @@ impl DockerEngine {
     }
 
     fn opened(&self) -> Result<Open, EngineError> {
-        let open = self.open.lock().expect("no panic while held").clone();
+        let open = self.open.lock().expect("the lock is not poisoned").clone();
         let place = || client::place(self.config.place.as_deref());
         open.ok_or_else(|| unreachable(&place(), Error::SocketNotFoundError(place())))
     }
 
-    /// Describes an error; a lost connection is noted as lost.
+    /// Converts a Docker error, and drops the connection if it was lost.
     fn failed(&self, what: Message, error: Error) -> EngineError {
         if is_gone(&error) {
-            *self.open.lock().expect("no panic while held") = None;
+            *self.open.lock().expect("the lock is not poisoned") = None;
             return unreachable(&client::place(self.config.place.as_deref()), error);
         }
         EngineError::Failed {
@@ -182,7 +182,7 @@ impl DockerEngine {
         }
     }
 
-    /// Containers of this node, running or not; only those of `replica` if one is named.
+    /// Lists this node's containers, running or not, optionally only those of `replica`.
     async fn containers(
         &self,
         docker: &Docker,
@@ -206,8 +206,8 @@ impl DockerEngine {
         })
     }
 
-    /// Removes objects that carry this node's label and are no replica of this bramble: the remains after a node moves
-    /// from one bramble to another.
+    /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
+    /// moves to another bramble.
     async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
         for container in self.containers(docker, None).await? {
             let labels = container.labels.unwrap_or_default();
@@ -226,9 +226,9 @@ impl DockerEngine {
 
     async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
         self.log_shares.detach(id);
-        // By version 1 of control groups, a frozen program cannot even be killed.
+        // With cgroup v1, a frozen process cannot even be killed.
         _ = self.freezer.set(id, false).await;
-        // Anonymous volumes of the image go along.
+        // This also removes the image's anonymous volumes.
         let options = RemoveContainerOptionsBuilder::default()
             .force(true)
             .v(true)
@@ -272,7 +272,11 @@ impl DockerEngine {
             .ensure(&open.docker, desired, &open.platforms, progress)
             .await?;
         progress(Message::default());
-        let _turn = self.starting.acquire().await.expect("never closed");
+        let _turn = self
+            .starting
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
         let labels = Labels::new(replica, desired, generation);
         // Recreates the network if it was removed.
         let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
@@ -327,7 +331,7 @@ impl DockerEngine {
             .await
         {
             let error = refused(error);
-            // A container that could not start would only be in the way of the next attempt.
+            // A container that failed to start would block the next attempt.
             _ = self.remove(&open.docker, &id).await;
             return Err(error);
         }
@@ -360,7 +364,10 @@ impl DockerEngine {
     }
 
     async fn stop(&self, open: &Open, replica: ReplicaId, grace: Duration) -> Result<(), EngineError> {
-        self.frozen.lock().expect("no panic while held").remove(&replica);
+        self.frozen
+            .lock()
+            .expect("the lock is not poisoned")
+            .remove(&replica);
         for container in self.containers(&open.docker, Some(replica)).await? {
             self.end(open, &container, grace).await?;
             self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
@@ -377,7 +384,7 @@ impl DockerEngine {
         grace: Duration,
     ) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
-        // A frozen program receives no signal.
+        // A frozen process does not receive signals.
         _ = self.resume(open, container).await;
         if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
             let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
@@ -396,7 +403,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// The replica that a container runs; `None` where it runs none, or is about to be removed.
+    /// Returns the replica that a container runs, or `None` if it is not a replica or is being removed.
     async fn seen(
         &self,
         open: &Open,
@@ -425,7 +432,7 @@ impl DockerEngine {
                         error,
                     )
                 })?;
-                // A limit that is not the function's own.
+                // The node-wide limit is not reported as the function's own.
                 ending
                     .memory_limit
                     .take_if(|limit| Some(*limit) == open.can.memory);
@@ -514,7 +521,7 @@ impl Engine for DockerEngine {
             self.changed.clone(),
             self.images_changed.clone(),
         );
-        *self.open.lock().expect("no panic while held") = Some(Open {
+        *self.open.lock().expect("the lock is not poisoned") = Some(Open {
             docker,
             can: Arc::new(can),
             platform: platform.to_string().into(),

@@ -31,10 +31,10 @@ use super::{
 };
 use crate::engine::{EngineError, Seen};
 
-/// Time between checks of the rules while no container starts: others may have reloaded their firewall.
+/// The interval between checks of the rules while no container starts. Another program may have reloaded the firewall.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Name of the node's network for replicas that reach this.
+/// Returns the name of the node's network for replicas with this egress.
 pub(super) fn name(node: NodeId, egress: &Egress) -> String {
     let name = format!("bramble-{}", node.tail());
     if egress.is_all() {
@@ -73,7 +73,7 @@ impl DockerEngine {
         Ok(gateway)
     }
 
-    /// Removes networks that no replica is on any more, and looks after the rules of the others.
+    /// Removes unused networks, and maintains the rules of the others.
     pub(super) async fn tend_networks(&self, docker: &Docker, list: &BTreeMap<ReplicaId, Seen>) {
         // The lock may be held for longer than a listing should take.
         let Ok(mut networks) = self.networks.try_lock() else {
@@ -92,10 +92,11 @@ impl DockerEngine {
 pub(super) struct ClosedInterfaces(Arc<Mutex<Option<Vec<String>>>>);
 
 impl ClosedInterfaces {
-    /// Whether `address` is behind one of them. Until they are known, every Docker network counts.
+    /// Returns whether `address` is behind one of these interfaces. Until they are known, all Docker networks are
+    /// treated as closed.
     pub(super) fn contain(&self, address: IpAddr) -> bool {
         let networks = Surroundings::look(None).networks;
-        let closed = self.0.lock().expect("no panic while held");
+        let closed = self.0.lock().expect("the lock is not poisoned");
         networks.iter().any(|(interface, network)| {
             let is_closed = closed
                 .as_ref()
@@ -105,15 +106,15 @@ impl ClosedInterfaces {
     }
 }
 
-/// The node's networks. Used by one at a time: Docker before 25 creates as many networks of one name as are requested, and
-/// then starts no container on any of them.
+/// The node's networks. Access is serialised, because Docker before version 25 allows duplicate network names, and then
+/// cannot start containers on any of the duplicates.
 #[derive(Debug)]
 pub(super) struct Networks {
     node: NodeId,
     bramble: String,
     /// The open network's last addresses. They are reused if the network is pruned, because the node listens there.
     addresses: Option<Ipam>,
-    /// The closed ones, by the interface through which their packets come.
+    /// The closed networks, by interface.
     closed: BTreeMap<String, Egress>,
     published: ClosedInterfaces,
     firewall: Firewall,
@@ -136,7 +137,7 @@ impl Networks {
         }
     }
 
-    /// Creates the first network if it is not there; returns the bridge's own address on it.
+    /// Creates the open network if necessary, and returns its bridge address.
     pub(super) async fn open(&mut self, docker: &Docker) -> Result<Option<IpAddr>, Error> {
         let network = self.ensure(docker, &Egress::ALL, self.addresses.clone()).await?;
         self.addresses = network.and_then(|network| network.ipam);
@@ -162,7 +163,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Creates the closed network for replicas that reach only this, if it is not there.
+    /// Creates the closed network for this egress if necessary.
     pub(super) async fn close(&mut self, docker: &Docker, egress: &Egress) -> Result<(), Error> {
         let network = self.ensure(docker, egress, None).await?;
         self.closed.retain(|_, other| other != egress);
@@ -178,7 +179,8 @@ impl Networks {
     /// Returns the cause of the failure and its fix.
     pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
-        *self.published.0.lock().expect("no panic while held") = Some(self.closed.keys().cloned().collect());
+        *self.published.0.lock().expect("the lock is not poisoned") =
+            Some(self.closed.keys().cloned().collect());
         let surroundings = Surroundings::look(self.gateway());
         if !self.closed.is_empty() {
             surroundings.check(self.closed.keys())?;
@@ -218,7 +220,7 @@ impl Networks {
         self.complaint = problem;
     }
 
-    /// The bridge's own address on the first network.
+    /// Returns the bridge address of the open network.
     fn gateway(&self) -> Option<IpAddr> {
         let configs = self.addresses.iter().flat_map(|ipam| &ipam.config).flatten();
         let mut gateways =
@@ -226,7 +228,7 @@ impl Networks {
         gateways.find(IpAddr::is_ipv4)
     }
 
-    /// The network for replicas that reach this; created, if possible with these addresses, if it is not there.
+    /// Returns the network for this egress. Creates it if necessary, with these addresses if possible.
     async fn ensure(
         &self,
         docker: &Docker,
@@ -239,10 +241,10 @@ impl Networks {
             let had_addresses = addresses.is_some();
             let mut made = self.make(docker, egress, addresses).await;
             if made.is_err() && had_addresses {
-                // Another network has these addresses by now.
+                // Another network has taken these addresses.
                 made = self.make(docker, egress, None).await;
             }
-            // 409: created at the same moment.
+            // Status 409 means that it was created concurrently.
             ignore_statuses(made, &[409])?;
             found = called(docker, &name).await?;
         }
@@ -269,7 +271,7 @@ impl Networks {
         let is_closed = !egress.is_all();
         if is_closed {
             labels.insert(labels::EGRESS.to_owned(), egress.to_string());
-            // Its containers do not reach each other.
+            // Containers on this network cannot reach each other.
             options.insert(
                 "com.docker.network.bridge.enable_icc".to_owned(),
                 "false".to_owned(),
@@ -294,7 +296,7 @@ impl Networks {
     }
 }
 
-/// The networks of this name.
+/// Returns the networks with this name.
 async fn called(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
     // Docker also returns networks whose names contain this one.
     let filters = HashMap::from([("name", vec![name])]);
@@ -304,7 +306,7 @@ async fn called(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
     Ok(found)
 }
 
-/// The interface of the node through which packets of this network's containers come, as Docker names it.
+/// Returns the name that Docker gives this network's interface on the node.
 fn interface(network: &Network) -> Option<String> {
     Some(format!("br-{}", network.id.as_ref()?.get(..12)?))
 }

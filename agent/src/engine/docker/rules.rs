@@ -12,7 +12,7 @@ const GATEWAY_PORT: u16 = 8080;
 pub(super) struct Surroundings {
     /// The address at which functions reach the gateway.
     pub(super) gateway: Option<IpAddr>,
-    /// The node's name servers. Docker before 26 asks them from within the container.
+    /// The node's name servers. Docker before version 26 queries them from inside the container.
     pub(super) name_servers: Vec<IpAddr>,
     /// The networks that the node is on, by interface.
     pub(super) networks: Vec<(String, Network)>,
@@ -67,7 +67,7 @@ fn is_ipv4(network: &Network) -> bool {
     network.first().is_ipv4()
 }
 
-/// The name servers in the text of `/etc/resolv.conf`, but for those on the node itself: Docker asks these from there.
+/// Parses the name servers in `/etc/resolv.conf`. Omits local ones, which Docker queries from the node itself.
 pub(super) fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
     let servers = resolv_conf.lines().filter_map(|line| {
         let mut words = line.split_whitespace();
@@ -76,14 +76,15 @@ pub(super) fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
     servers.filter(|server: &IpAddr| !server.is_loopback()).collect()
 }
 
-/// The rules in `chain` and those that lead to it, as `iptables-save` lists them.
+/// Returns the rules in `chain` and those that jump to it, as `iptables-save` lists them.
 pub(super) fn own<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<Item = &'a str> {
     let rules = listed.lines().filter(|line| line.starts_with("-A "));
     rules.filter(move |rule| rule.split(' ').any(|word| word == chain))
 }
 
-/// The chains that have to lead to ours. Packets for the node itself pass the first, all others the second. There, Docker puts
-/// rules before ours that accept packets, but those in `DOCKER-USER` come first; not every Docker has this chain.
+/// Returns the chains that must jump to ours. The first handles packets for the node itself, and the second handles all
+/// others. Docker inserts its own accept rules ahead of ours in the second, but `DOCKER-USER` takes precedence over
+/// them. Not every Docker has that chain.
 pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
     let has_own = listed.lines().any(|line| line.starts_with(":DOCKER-USER "));
     let dockers = has_own.then_some("DOCKER-USER");
@@ -130,7 +131,7 @@ mod tests {
         }
     }
 
-    /// The rules for containers that reach `egress`, without those for all.
+    /// Returns the rules specific to containers with this `egress`.
     fn rules_for(egress: &str) -> Vec<String> {
         let closed = [("br-1".to_owned(), egress.parse().unwrap())].into();
         let mut rules = rules(&closed, &around());
@@ -186,11 +187,14 @@ mod tests {
         ] {
             assert!(!passes(&rules, inside), "{inside}");
         }
-        assert!(!rules.iter().any(|rule| rule.contains("::")), "all are for IPv4");
+        assert!(
+            !rules.iter().any(|rule| rule.contains("::")),
+            "all rules should be for IPv4"
+        );
     }
 
     #[test]
-    fn an_address_can_be_opened_with_or_without_the_internet() {
+    fn an_address_can_be_allowed_with_or_without_internet_access() {
         for (egress, internet) in [("192.168.1.20", false), ("internet,192.168.1.20", true)] {
             let rules = rules_for(egress);
             assert!(passes(&rules, "192.168.1.20"), "{egress}");
@@ -208,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reaches_nothing_asks_no_name_server_either() {
+    fn dns_is_blocked_for_containers_without_egress() {
         let all = "-i br-1 -j REJECT --reject-with icmp-admin-prohibited";
         assert_eq!(rules_for("none"), [all]);
     }
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_put_before_those_of_others_and_replace_earlier_ones() {
+    fn rules_are_inserted_first_and_replace_earlier_ones() {
         let rules = ["-j RETURN".to_owned()];
         let without_docker = "*filter\n:INPUT ACCEPT [5:9]\n:FORWARD ACCEPT [0:0]\nCOMMIT\n";
         assert_eq!(
@@ -246,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_without_rules_and_those_of_other_nodes_stay() {
+    fn an_empty_chain_is_removed_without_affecting_other_nodes() {
         assert_eq!(
             transaction(CHAIN, &[], LISTED).unwrap(),
             "*filter\n\

@@ -20,12 +20,12 @@ pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
 
 fn name(container: &ContainerSummary) -> &str {
     let names = container.names.as_deref().unwrap_or_default();
-    // Docker puts a slash before it.
+    // Docker prefixes names with a slash.
     names.first().map_or("", |name| name.trim_start_matches('/'))
 }
 
 impl DockerEngine {
-    /// Freezes a replica: by its control group, or by Docker where that is out of reach.
+    /// Freezes a replica through its control group, or through Docker if the group is inaccessible.
     pub(super) async fn freeze(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
         for container in self.containers(&open.docker, Some(replica)).await? {
             if container.state == Some(Shown::RUNNING) {
@@ -39,20 +39,24 @@ impl DockerEngine {
                         )
                     })?;
                 }
-                let mut frozen = self.frozen.lock().expect("no panic while held");
+                let mut frozen = self.frozen.lock().expect("the lock is not poisoned");
                 frozen.insert(replica, id);
             }
         }
         Ok(())
     }
 
-    /// Resumes a replica. One that was frozen here needs no Docker for it, which may be slow, or away.
+    /// Resumes a replica. If this engine froze it, this bypasses Docker, which may be slow or unavailable.
     pub(super) async fn thaw(
         &self,
         open: Result<Open, EngineError>,
         replica: ReplicaId,
     ) -> Result<(), EngineError> {
-        let known = self.frozen.lock().expect("no panic while held").remove(&replica);
+        let known = self
+            .frozen
+            .lock()
+            .expect("the lock is not poisoned")
+            .remove(&replica);
         if let Some(id) = &known
             && self.freezer.set(id, false).await.is_ok()
         {
@@ -75,7 +79,7 @@ impl DockerEngine {
         let id = container.id.as_deref().unwrap_or_default();
         let what = message!("engine.resume-container", "failed to resume the container");
         if container.state == Some(Shown::PAUSED) {
-            // By its control group alone, it would stay paused for Docker.
+            // If only the control group were thawed, Docker would still consider the container paused.
             let resumed = open.docker.unpause_container(id).await;
             resumed.map_err(|error| self.failed(what, error))
         } else if self.freezer.is_frozen(id) {
@@ -91,7 +95,10 @@ impl DockerEngine {
 
     /// Stops a replica's container without removing it.
     pub(super) async fn unload(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
-        self.frozen.lock().expect("no panic while held").remove(&replica);
+        self.frozen
+            .lock()
+            .expect("the lock is not poisoned")
+            .remove(&replica);
         for container in self.containers(&open.docker, Some(replica)).await? {
             if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
                 // Renames first, so that the exit is not mistaken for a crash.
@@ -109,7 +116,11 @@ impl DockerEngine {
         container: &ContainerSummary,
         egress: &Egress,
     ) -> Result<(), EngineError> {
-        let _turn = self.starting.acquire().await.expect("never closed");
+        let _turn = self
+            .starting
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
         if !egress.is_all() {
             self.ensure_network(&open.docker, egress).await?;
         }
@@ -124,7 +135,7 @@ impl DockerEngine {
                 error,
             )
         })?;
-        // Afterwards, since a call waits for the start.
+        // The rename comes last, because a call is waiting for the start.
         self.rename(open, container, false).await
     }
 

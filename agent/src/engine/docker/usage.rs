@@ -8,7 +8,7 @@ use api::Memory;
 
 use crate::engine::Measured;
 
-/// The control group of the container `id`, as Docker names it with systemd, and without.
+/// Returns the names of the container's control group, with and without systemd.
 pub(super) fn groups(id: &str) -> [String; 2] {
     [format!("system.slice/docker-{id}.scope"), format!("docker/{id}")]
 }
@@ -29,7 +29,7 @@ pub(super) fn of(cgroups: &Path, id: &str) -> Option<Measured> {
         .find_map(|group| in_one_tree(&cgroups.join(group)).or_else(|| in_several_trees(cgroups, group)))
 }
 
-/// Version 2: one tree for everything.
+/// Reads cgroup v2, which has a single hierarchy.
 fn in_one_tree(group: &Path) -> Option<Measured> {
     let microseconds = entry(&group.join("cpu.stat"), "usage_usec")?;
     let (used, files) = (group.join("memory.current"), group.join("memory.stat"));
@@ -39,7 +39,7 @@ fn in_one_tree(group: &Path) -> Option<Measured> {
     })
 }
 
-/// Version 1: a tree for each kind of resource.
+/// Reads cgroup v1, which has one hierarchy per resource.
 fn in_several_trees(cgroups: &Path, group: &str) -> Option<Measured> {
     let nanoseconds = number(&cgroups.join("cpuacct").join(group).join("cpuacct.usage"))?;
     let group = cgroups.join("memory").join(group);
@@ -50,7 +50,7 @@ fn in_several_trees(cgroups: &Path, group: &str) -> Option<Measured> {
     })
 }
 
-/// Kernels for small boards may not count memory. Copies of files that were not read lately do not count.
+/// Returns the memory in use, excluding inactive file cache. Kernels for small boards may not account for memory.
 fn memory(used: Option<u64>, files: Option<u64>) -> Memory {
     Memory::from_bytes(used.unwrap_or(0).saturating_sub(files.unwrap_or(0)))
 }
@@ -59,7 +59,7 @@ fn number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// The number behind `key` in a file of keys and numbers.
+/// Returns the value of `key` in a file of keys and numbers.
 fn entry(file: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
     let mut numbers = text
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_is_measured_by_both_versions_of_control_groups() {
+    fn measuring_works_with_cgroup_v1_and_v2() {
         let scope = [
             (
                 "system.slice/docker-c0ffee.scope/cpu.stat",
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kernel_that_does_not_count_memory_still_counts_processor_time() {
+    fn cpu_time_is_measured_without_memory_accounting() {
         assert_eq!(
             measured(&[("docker/c0ffee/cpu.stat", "usage_usec 1000\n")]),
             Some((1, 0))

@@ -100,9 +100,9 @@ impl Running {
         let (sender, ended) = watch::channel(None);
         tokio::spawn(async move {
             let status = child.wait().await.ok();
-            // Processes that it left behind.
+            // Kills any processes that it left behind.
             _ = kill_process_group(group, Signal::KILL);
-            // Its last output may still be on its way; a grandchild that holds the pipe is not waited for.
+            // Waits briefly for the last output. A grandchild may hold the pipe open indefinitely.
             _ = timeout(Duration::from_millis(200), listener).await;
             sender.send_replace(Some(status.unwrap_or_default()));
             changed.notify_one();

@@ -27,7 +27,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// The directories below `run`, which belongs to this engine alone.
+    /// Uses the directory `run`, which must belong to this engine alone.
     pub(super) fn new(run: PathBuf) -> Self {
         Self { run }
     }
@@ -78,13 +78,13 @@ impl Files {
             }
         }
         for tool in &builtins.table.tools {
-            // Not a symbolic link, since a replica may have a program of this machine mounted in the place of a tool.
+            // A symbolic link would not work, because a replica may have a host program mounted over a tool.
             fs::hard_link(root.join("usr/bin/functions"), root.join("bin").join(tool))?;
         }
         open_to_all(&root)
     }
 
-    /// Adds the links to a program of this machine, and places at which its files are mounted.
+    /// Adds the links to a host program, and the mount points for its files.
     pub(super) fn add(&self, program: &Program) -> io::Result<()> {
         let root = self.root();
         let make_way = |path: &Path| path.parent().map_or(Ok(()), fs::create_dir_all);
@@ -92,7 +92,7 @@ impl Files {
             let link = below(&root, link);
             make_way(&link)?;
             if fs::read_link(&link).is_ok_and(|earlier| earlier != *target) {
-                // The system was upgraded, and the file has another name now.
+                // The file may have a different name after a system upgrade.
                 _ = fs::remove_file(&link);
             }
             match symlink(target, link) {
@@ -116,9 +116,9 @@ impl Files {
     pub(super) fn copy_resolver(&self) {
         let copy = self.root().join("etc/resolv.conf");
         let current = fs::read("/etc/resolv.conf").unwrap_or_default();
-        // Only where it differs: other replicas may be reading it.
+        // Writes only if it has changed, because other replicas may be reading it.
         if fs::read(&copy).ok().as_ref() != Some(&current) {
-            // Without it they know only this node's names.
+            // If this fails, replicas can resolve only this node's names.
             _ = fs::write(&copy, current).and_then(|()| open_to_all(&copy));
         }
     }
@@ -135,13 +135,13 @@ impl Files {
     }
 
     pub(super) fn remove_tmp(&self, replica: ReplicaId) {
-        // The remains take a little space until the next start.
+        // Any leftovers only use a little space until the next start.
         _ = fs::remove_dir_all(self.tmp(replica));
     }
 }
 
-/// Lets all users read these files and enter the directories: replicas run as another user, and on a card the node's
-/// umask leaves others no rights.
+/// Lets all users read these files and enter the directories. Replicas run as a different user, and the appliance's
+/// umask denies other users all access.
 fn open_to_all(path: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;
     if found.is_symlink() {

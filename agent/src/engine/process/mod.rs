@@ -44,19 +44,19 @@ use child::{Running, Spawner};
 use files::Files;
 use sandbox::Settings;
 
-/// User of replicas where the node is root: the number that OpenFaaS images use.
+/// The user id of replicas if the node runs as root. OpenFaaS images use the same id.
 const USER: u32 = 12_000;
 
-/// The engine's settings on its node.
+/// The configuration of the process engine.
 #[derive(Clone, Debug)]
 pub struct ProcessConfig {
-    /// The directory of the built-in functions' files.
+    /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The directory that holds each function's secrets, in a directory of its name.
+    /// The directory for secrets, with one subdirectory per function.
     pub secrets_dir: PathBuf,
-    /// The directory that holds each function's source code, in a directory of its name.
+    /// The directory for source code, with one subdirectory per function.
     pub sources_dir: PathBuf,
-    /// The address at which replicas reach this node's gateway, by the names that functions know.
+    /// The address that the gateway's host names resolve to inside replicas.
     pub gateway: IpAddr,
     /// A directory for this engine alone; its contents are removed.
     pub run_dir: PathBuf,
@@ -79,7 +79,7 @@ pub struct ProcessEngine {
 #[derive(Clone, Debug)]
 struct Open {
     builtins: Arc<Builtins>,
-    /// Whether replicas get their own view of files.
+    /// Whether replicas get a separate root directory.
     isolates: bool,
     user: Option<u32>,
 }
@@ -94,7 +94,7 @@ struct Replica {
     address: SocketAddr,
     /// Its [`CallerIdentity::Token`]: all replicas share this machine's address.
     token: String,
-    /// Processor time when it was last measured.
+    /// The CPU time at the last measurement.
     cpu_time: Duration,
 }
 
@@ -113,7 +113,7 @@ impl ProcessEngine {
     }
 
     fn opened(&self) -> Result<Open, EngineError> {
-        let open = self.open.lock().expect("no panic while held").clone();
+        let open = self.open.lock().expect("the lock is not poisoned").clone();
         open.ok_or_else(|| {
             EngineError::Refused(message!(
                 "engine.built-ins-not-loaded",
@@ -232,7 +232,7 @@ impl ProcessEngine {
         let mut command = self.sandbox(&settings);
         command
             .envs(image_env)
-            // By its address, which is known in every view of names.
+            // Uses the IP address, which works regardless of name resolution.
             .env(
                 "kv_url",
                 format!("http://{}:8080/kv/~{token}", self.config.gateway),
@@ -299,12 +299,12 @@ impl ProcessEngine {
         };
         self.replicas
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .insert(replica, entry);
         Ok(())
     }
 
-    /// The program with its full path, which the sandbox needs: it does not search.
+    /// Returns the command with the program's full path, because the sandbox does not search `PATH`.
     fn program(&self, words: &[String], isolates: bool) -> Vec<OsString> {
         let directory = if isolates {
             PathBuf::from("/usr/bin")
@@ -319,7 +319,7 @@ impl ProcessEngine {
     }
 
     fn is_running(&self, replica: ReplicaId, version: u64) -> bool {
-        let replicas = self.replicas.lock().expect("no panic while held");
+        let replicas = self.replicas.lock().expect("the lock is not poisoned");
         replicas.get(&replica).is_some_and(|entry| {
             let is_at_rest = entry.frozen || entry.unloaded;
             entry.seen.version == version && !is_at_rest && entry.running.code().is_none()
@@ -328,14 +328,14 @@ impl ProcessEngine {
 
     async fn stop(&self, replica: ReplicaId, grace: Duration) {
         let end = {
-            let replicas = self.replicas.lock().expect("no panic while held");
+            let replicas = self.replicas.lock().expect("the lock is not poisoned");
             replicas.get(&replica).map(|entry| entry.running.end())
         };
         if let Some(end) = end {
             end.bring_about(grace).await;
             self.replicas
                 .lock()
-                .expect("no panic while held")
+                .expect("the lock is not poisoned")
                 .remove(&replica);
             self.files.remove_tmp(replica);
         }
@@ -344,7 +344,7 @@ impl ProcessEngine {
     /// Stops a replica's process but retains its entry. The next start replaces both.
     async fn unload(&self, replica: ReplicaId) {
         let end = {
-            let mut replicas = self.replicas.lock().expect("no panic while held");
+            let mut replicas = self.replicas.lock().expect("the lock is not poisoned");
             replicas.get_mut(&replica).map(|entry| {
                 entry.unloaded = true;
                 entry.running.end()
@@ -359,7 +359,7 @@ impl ProcessEngine {
         if let Some(entry) = self
             .replicas
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .get_mut(&replica)
         {
             entry
@@ -370,7 +370,7 @@ impl ProcessEngine {
     }
 }
 
-/// Environment of a replica of `spec`, besides what its image brings.
+/// Returns the environment variables that a replica of `spec` gets in addition to its image's.
 fn environment(spec: &FunctionSpec) -> impl Iterator<Item = (&str, &str)> {
     let own = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
@@ -407,7 +407,8 @@ impl Replica {
         } else if let Some(code) = self.running.code() {
             let last_words = last_output::of(&self.running.output().tail());
             seen.state = State::Ended(Ending {
-                // The allocator's own last message: the kernel kills no process for reaching this kind of limit.
+                // The kernel does not kill processes for exceeding this kind of limit, so the allocator's error is the
+                // only sign.
                 out_of_memory: self.memory_limit.is_some() && last_words.contains("memory allocation of"),
                 code,
                 memory_limit: self.memory_limit,
@@ -453,7 +454,7 @@ impl Engine for ProcessEngine {
             ),
         };
         let platform = builtins.platform.clone();
-        *self.open.lock().expect("no panic while held") = Some(Open {
+        *self.open.lock().expect("the lock is not poisoned") = Some(Open {
             builtins,
             isolates: isolation.is_ok(),
             // Without a separate root, another user could not access the program.
@@ -468,7 +469,7 @@ impl Engine for ProcessEngine {
     }
 
     async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
-        let replicas = self.replicas.lock().expect("no panic while held");
+        let replicas = self.replicas.lock().expect("the lock is not poisoned");
         Ok(replicas
             .iter()
             .map(|(replica, entry)| (*replica, entry.seen()))
@@ -503,7 +504,7 @@ impl Engine for ProcessEngine {
         replica: ReplicaId,
         wanted: LogsWanted,
     ) -> Result<BoxStream<'static, Written>, EngineError> {
-        let replicas = self.replicas.lock().expect("no panic while held");
+        let replicas = self.replicas.lock().expect("the lock is not poisoned");
         let lines = replicas
             .get(&replica)
             .map(|replica| replica.running.output().read(wanted));
@@ -522,7 +523,7 @@ impl Engine for ProcessEngine {
         let CallerIdentity::Token(token) = identity else {
             return None;
         };
-        let replicas = self.replicas.lock().expect("no panic while held");
+        let replicas = self.replicas.lock().expect("the lock is not poisoned");
         let mut found = replicas.values().filter(|replica| replica.token == token);
         Some(found.next()?.seen.function.clone())
     }
@@ -532,7 +533,7 @@ impl Engine for ProcessEngine {
             .iter()
             .filter_map(|(replica, run)| Some((run.parse().ok()?, *replica)));
         let mut measured = usage::of(Path::new("/proc"), &leaders.collect());
-        let mut replicas = self.replicas.lock().expect("no panic while held");
+        let mut replicas = self.replicas.lock().expect("the lock is not poisoned");
         for (replica, measured) in &mut measured {
             if let Some(entry) = replicas.get_mut(replica) {
                 // The CPU time of a process that was never reaped disappears from the total.

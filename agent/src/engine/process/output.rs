@@ -75,7 +75,7 @@ impl Output {
     /// Appends output.
     pub(super) fn write(&self, mut bytes: &[u8]) {
         let at = now();
-        let mut lines = self.0.lines.lock().expect("no panic while held");
+        let mut lines = self.0.lines.lock().expect("the lock is not poisoned");
         while !bytes.is_empty() {
             let room = MAX_LINE_BYTES - lines.open.len();
             let end = bytes.iter().take(room).position(|byte| *byte == b'\n');
@@ -95,7 +95,7 @@ impl Output {
 
     /// Marks the end of the output.
     pub(super) fn end(&self) {
-        let mut lines = self.0.lines.lock().expect("no panic while held");
+        let mut lines = self.0.lines.lock().expect("the lock is not poisoned");
         if !lines.open.is_empty() {
             let line = std::mem::take(&mut lines.open);
             lines.push(&line, now());
@@ -105,7 +105,7 @@ impl Output {
 
     /// Returns the most recent output, unmodified.
     pub(super) fn tail(&self) -> Vec<u8> {
-        let lines = self.0.lines.lock().expect("no panic while held");
+        let lines = self.0.lines.lock().expect("the lock is not poisoned");
         let last = lines.kept.iter().rev().take(8).rev();
         let mut text: Vec<u8> = last
             .flat_map(|(_, text)| [text.as_bytes(), b"\n"].concat())
@@ -114,10 +114,10 @@ impl Output {
         text
     }
 
-    /// The requested lines, as long as there are any.
+    /// Streams the requested lines.
     pub(super) fn read(&self, wanted: LogsWanted) -> BoxStream<'static, Written> {
         let first = {
-            let lines = self.0.lines.lock().expect("no panic while held");
+            let lines = self.0.lines.lock().expect("the lock is not poisoned");
             let before = |(at, _): &&(Timestamp, String)| wanted.since.is_some_and(|since| *at < since);
             let too_old = u64::try_from(lines.kept.iter().take_while(before).count()).unwrap_or(0);
             let tail = wanted
@@ -131,7 +131,7 @@ impl Output {
             loop {
                 let ended = *news.borrow_and_update() == u64::MAX;
                 let (lines, next) = {
-                    let lines = output.0.lines.lock().expect("no panic while held");
+                    let lines = output.0.lines.lock().expect("the lock is not poisoned");
                     (lines.from(from), lines.next)
                 };
                 if ended || !wanted.follow {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_are_put_together_from_pieces() {
+    async fn lines_are_assembled_from_chunks() {
         let output = Output::default();
         output.write(b"one\ntw");
         output.write(b"o\r\n\nthr");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_talkative_child_costs_bounded_memory_and_its_last_lines_stay() {
+    async fn the_buffer_is_bounded_and_retains_the_last_lines() {
         let output = Output::default();
         for number in 0..100_000 {
             output.write(format!("line {number}\n").as_bytes());
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_follows_gets_what_is_written_later_and_the_end() {
+    async fn a_follower_receives_later_lines_until_the_output_ends() {
         let output = Output::default();
         output.write(b"before\n");
         let follow = LogsWanted {

@@ -26,7 +26,7 @@ use crate::engine::OOM_SCORE;
 /// Devices that programs expect.
 pub(super) const DEVICES: [&str; 4] = ["null", "zero", "random", "urandom"];
 
-/// Names of a process's standard streams, which programs expect beside them, and their targets.
+/// The names that programs expect for the standard streams in `/dev`, and their targets.
 pub(super) const STREAMS: [(&str, &str); 4] = [
     ("fd", "/proc/self/fd"),
     ("stdin", "/proc/self/fd/0"),
@@ -46,9 +46,9 @@ const PROCESSES: u64 = 4096;
 /// The settings of the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
-    /// Most memory of each process, in bytes.
+    /// The memory limit per process, in bytes.
     pub(super) memory: Option<u64>,
-    /// Most files that each process may have open.
+    /// The limit on open files per process.
     pub(super) files: Option<u64>,
     /// The directory that becomes its root, in new namespaces.
     pub(super) root: Option<PathBuf>,
@@ -58,7 +58,7 @@ pub(super) struct Settings {
     pub(super) secrets: Option<PathBuf>,
     /// Directory that is mounted as its `/home/app/function`.
     pub(super) source: Option<PathBuf>,
-    /// Files and directories of this machine that it can read at the same paths.
+    /// Host files and directories that the process can read at the same paths.
     pub(super) shared: Vec<PathBuf>,
     /// Its host name in the namespaces.
     pub(super) hostname: Option<String>,
@@ -136,7 +136,7 @@ impl Settings {
     }
 }
 
-/// Confines this process and replaces it by the program that `arguments` name; returns only where that fails.
+/// Confines this process, and executes the program in `arguments`. Returns only on failure.
 pub fn exec(arguments: impl IntoIterator<Item = OsString>) -> io::Error {
     match Settings::parse(arguments).and_then(|settings| confine(&settings).map(|()| settings)) {
         Ok(Settings { program, .. }) => Command::new(&program[0]).args(&program[1..]).exec(),
@@ -189,7 +189,7 @@ fn confine(settings: &Settings) -> io::Result<()> {
             .map_err(during("limit memory"))?;
     }
     if let Some(parent) = settings.die_with {
-        // After the change of user, which would undo it.
+        // This must follow the change of user, which would reset it.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)
             .map_err(during("set the parent-death signal"))?;
@@ -201,7 +201,7 @@ fn confine(settings: &Settings) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the process its own view of files, host name and inter-process communication, as root or not.
+/// Gives the process separate mount, UTS and IPC namespaces, with or without root privileges.
 fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     let (user, group) = (getuid(), getgid());
     let mut views = UnshareFlags::NEWNS | UnshareFlags::NEWUTS | UnshareFlags::NEWIPC;
@@ -244,15 +244,15 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     Ok(())
 }
 
-/// The place below `root` at which a replica finds `path`.
+/// Returns the location under `root` that a replica sees as `path`.
 pub(super) fn below(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }
 
-/// Mounts a file or directory so that nothing in it can be changed there, also by its owner.
+/// Mounts a file or directory read-only, even for its owner.
 fn mount_to_read(from: &Path, to: &Path) -> io::Result<()> {
     mount_bind_recursive(from, to)?;
-    // In a user namespace, what its file system forbids already must stay forbidden.
+    // In a user namespace, the file system's existing restrictions must be retained.
     let forbidden = statvfs(to)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY;
     flags.set(MountFlags::NOSUID, forbidden.contains(StatVfsMountFlags::NOSUID));
@@ -280,7 +280,7 @@ fn give_pipes(user: u32) -> io::Result<()> {
     let (input, output, errors) = (io::stdin(), io::stdout(), io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
         let mode = rustix::fs::fstat(stream)?.st_mode;
-        // Anything else, such as `/dev/null`, is not ours to hand over.
+        // Anything else, such as `/dev/null`, must keep its owner.
         if FileType::from_raw_mode(mode) == FileType::Fifo {
             fchown(stream, Some(user), Some(user))?;
         }
@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_read_back_from_their_arguments() {
+    fn settings_round_trip_through_arguments() {
         let settings = Settings {
             memory: Some(64 << 20),
             files: Some(1024),
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_that_make_no_sense_are_refused() {
+    fn invalid_arguments_are_rejected() {
         for arguments in [
             vec![],
             vec!["--"],

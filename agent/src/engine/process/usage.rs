@@ -37,7 +37,7 @@ pub(super) fn of(proc: &Path, leaders: &BTreeMap<u32, ReplicaId>) -> BTreeMap<Re
     sums
 }
 
-/// Reads `/proc/PID/stat`: the name is in brackets and may have any character.
+/// Parses `/proc/PID/stat`. The name is in parentheses, and may contain any character.
 fn read(stat: &str) -> Option<Process> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_has_used_what_its_processes_have_and_those_that_ended() {
+    fn usage_includes_running_and_exited_processes() {
         let proc = tempfile::tempdir().unwrap();
         let second = rustix::param::clock_ticks_per_second();
         // (id, name, parent, own seconds, seconds of reaped children, pages)

@@ -1,4 +1,4 @@
-//! Tests images that come from another node, on the real Docker: this test plays the node.
+//! Tests copying images from another node into a real Docker. The test acts as the other node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -160,7 +160,7 @@ pub(crate) async fn load(world: &World, archive: Vec<u8>) {
     }
 }
 
-/// Identifies the image's content: Docker loads it, and removes it again.
+/// Returns the image's content hash, by loading it into Docker and removing it again.
 async fn content_of(world: &World, mark: &str) -> String {
     let name = format!("bramble-test/{mark}:1");
     load(
@@ -208,7 +208,7 @@ fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
             total_bytes: 8_000_000_000,
             free_bytes: 0,
         };
-        // Images of other tests on this Docker do not concern this one.
+        // Protects the images of other tests on this Docker.
         let mut used = ids(world).await;
         used.remove(&copy.id);
         let cleaned = make_room(&world.config.image_store, &used, full).await;
@@ -225,7 +225,7 @@ fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
     });
 }
 
-/// The tags by which Bramble knows the image `id`.
+/// Returns Bramble's tags on the image `id`.
 async fn marks(world: &World, id: &str) -> Vec<String> {
     let tags = world.docker.inspect_image(id).await.unwrap().repo_tags.unwrap();
     tags.into_iter()
@@ -234,7 +234,7 @@ async fn marks(world: &World, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_last_use_of_a_copy_is_noted_whatever_version_noted_it_before() {
+fn the_last_use_of_a_copy_is_recorded_even_over_an_old_mark() {
     let _turn = fixtures::lock(COPIES);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
@@ -271,7 +271,7 @@ fn the_last_use_of_a_copy_is_noted_whatever_version_noted_it_before() {
 }
 
 #[test]
-fn a_copy_that_is_another_image_than_its_holder_says_is_refused_and_removed() {
+fn a_copy_that_does_not_match_the_deployed_image_is_rejected_and_removed() {
     with_docker(async |world| {
         let mark = format!("other-{}", world.config.node.tail());
         let other = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);

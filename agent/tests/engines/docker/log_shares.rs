@@ -1,4 +1,4 @@
-//! The share of the card that a namespace's logs get.
+//! Tests the limit on each namespace's share of the card for logs.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::{
 };
 
 #[test]
-fn a_container_that_floods_its_log_is_slowed_down_told_why_and_can_still_be_stopped() {
+fn a_container_that_floods_its_log_is_throttled_with_a_notice_and_can_be_stopped() {
     with_docker(async |world| {
         // Without prefixes, the output goes straight to Docker, as that of any other image does.
         let limited = r#","labels":{"bramble.log-share":"16384"},"envVars":{"prefix_logs":"false","exec_timeout":"5m","write_timeout":"5m"}"#;

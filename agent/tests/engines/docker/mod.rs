@@ -37,7 +37,7 @@ pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, 
     let head_end = answer
         .windows(4)
         .position(|four| four == b"\r\n\r\n")
-        .expect("a head")
+        .expect("the response should have headers")
         + 4;
     let head = String::from_utf8(answer[..head_end].to_vec()).unwrap();
     (head[9..12].parse().unwrap(), answer[head_end..].to_vec())
@@ -52,7 +52,7 @@ fn sh(fprocess: &str, extra: &str) -> api::sync::DesiredReplica {
 }
 
 #[test]
-fn a_built_in_function_answers_in_a_confined_container_with_its_labels() {
+fn a_built_in_function_runs_in_a_confined_and_labelled_container() {
     with_docker(async |world| {
         let limits = r#","limits":{"memory":"64Mi","cpu":"500m"},"envVars":{"colour":"red"}"#;
         world
@@ -68,7 +68,10 @@ fn a_built_in_function_answers_in_a_confined_container_with_its_labels() {
             "OPENFAAS_NAMESPACE=openfaas-fn",
             "Http_Method=POST",
         ] {
-            assert!(answer.lines().any(|l| l == line), "{line} is missing in {answer}");
+            assert!(
+                answer.lines().any(|l| l == line),
+                "{line} is missing from {answer}"
+            );
         }
 
         let found = world.inspect(R1).await;
@@ -104,7 +107,7 @@ fn a_built_in_function_answers_in_a_confined_container_with_its_labels() {
 }
 
 #[test]
-fn a_container_is_recognised_by_its_address_as_long_as_it_is_there() {
+fn a_container_is_identified_by_its_address_while_it_exists() {
     with_docker(async |world| {
         for (replica, name) in [(R1, "one"), (R2, "two")] {
             world
@@ -147,7 +150,7 @@ fn bodies_go_through_pipelines_of_small_tools_intact() {
 }
 
 #[test]
-fn starting_twice_is_starting_once() {
+fn starting_is_idempotent() {
     with_docker(async |world| {
         let env = desired("env", "bramble/env:latest", "");
         world.run(start(R1, env.clone())).await;
@@ -176,7 +179,7 @@ fn a_restarted_agent_finds_its_containers_again() {
 }
 
 #[test]
-fn only_this_nodes_containers_are_seen_and_only_its_strangers_removed() {
+fn listing_and_cleanup_affect_only_containers_of_this_node() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -189,7 +192,7 @@ fn only_this_nodes_containers_are_seen_and_only_its_strangers_removed() {
         neighbour.open().await.unwrap();
         assert!(neighbour.list().await.unwrap().is_empty());
 
-        // This node moves to another bramble: its replicas of the old one are removed, the neighbour's stay.
+        // This node moves to another bramble. Its old replicas are removed, but the neighbour's remain.
         let progress: agent::engine::Progress = std::sync::Arc::new(|_| {});
         neighbour
             .run(&start(R2, desired("env", "bramble/env:latest", "")), &progress)
@@ -204,7 +207,7 @@ fn only_this_nodes_containers_are_seen_and_only_its_strangers_removed() {
 }
 
 #[test]
-fn a_program_that_ends_is_told_with_its_last_words() {
+fn an_exit_is_reported_with_the_last_output() {
     with_docker(async |world| {
         // The watchdog refuses to start without a valid mode, and logs the reason.
         let broken = desired(
@@ -230,7 +233,7 @@ fn a_program_that_ends_is_told_with_its_last_words() {
 }
 
 #[test]
-fn a_replica_that_takes_too_much_memory_is_told_from_one_that_crashed() {
+fn an_oom_kill_is_distinguished_from_a_crash() {
     with_docker(async |world| {
         // `tac` buffers its entire input, and /dev/zero is endless.
         let mut greedy = sh(
@@ -246,7 +249,7 @@ fn a_replica_that_takes_too_much_memory_is_told_from_one_that_crashed() {
 }
 
 #[test]
-fn a_stopped_replica_finishes_what_it_has() {
+fn a_stopping_replica_finishes_its_calls() {
     with_docker(async |world| {
         let slow = desired("slow", "bramble/sleep:latest", "");
         world.run(start(R1, slow)).await;
@@ -258,7 +261,10 @@ fn a_stopped_replica_finishes_what_it_has() {
         let began = Instant::now();
         world.run(end).await;
         assert_eq!(invocation.await.unwrap(), 200);
-        assert!(began.elapsed() < grace, "it was killed after its grace");
+        assert!(
+            began.elapsed() < grace,
+            "the replica did not exit within its grace period"
+        );
         assert!(world.list().await.is_empty());
         // Stopping an absent replica is not an error.
         world.run(stop(R1)).await;
@@ -266,7 +272,7 @@ fn a_stopped_replica_finishes_what_it_has() {
 }
 
 #[test]
-fn an_image_that_cannot_be_had_is_refused_in_words() {
+fn an_unavailable_image_is_reported_with_the_reason() {
     with_docker(async |world| {
         let words = world
             .refusal(start(R1, desired("x", "bramble/nonsense:latest", "")))
@@ -292,7 +298,7 @@ fn an_image_that_cannot_be_had_is_refused_in_words() {
 }
 
 #[test]
-fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
+fn an_image_is_pulled_once_and_then_reused() {
     with_docker(async |world| {
         let registry = registry::start().await;
         let image = format!("{registry}/team/env:1");
@@ -329,7 +335,7 @@ fn an_image_is_fetched_from_its_registry_and_then_used_from_here() {
 }
 
 #[test]
-fn built_in_images_are_made_once() {
+fn built_in_images_are_created_once() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -357,7 +363,7 @@ fn built_in_images_are_made_once() {
 }
 
 #[test]
-fn a_function_has_its_source_code_and_pythons_whole_standard_library_or_a_real_shell() {
+fn a_function_gets_its_source_code_and_the_python_standard_library_or_a_real_shell() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
         written::write(sources.path(), "dice.openfaas-fn");
@@ -377,7 +383,7 @@ fn a_function_has_its_source_code_and_pythons_whole_standard_library_or_a_real_s
 }
 
 #[test]
-fn a_read_only_root_leaves_tmp_for_files_and_programs() {
+fn tmp_is_writable_and_executable_with_a_read_only_root() {
     with_docker(async |world| {
         let extra = r#","readOnlyRootFilesystem":true"#;
         world.run(start(R1, sh("tee /tmp/there", extra))).await;
@@ -417,7 +423,7 @@ fn events_wake_the_agent() {
 }
 
 #[test]
-fn a_watchdog_without_health_route_is_known_by_its_lock_file() {
+fn a_watchdog_without_a_health_route_is_ready_with_its_lock_file() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -429,7 +435,7 @@ fn a_watchdog_without_health_route_is_known_by_its_lock_file() {
 }
 
 #[test]
-fn a_docker_that_does_not_answer_is_told_in_words() {
+fn an_unresponsive_docker_is_reported_with_its_address() {
     let config = agent::engine::docker::DockerConfig {
         place: Some("unix:///nonexistent/docker.sock".to_owned()),
         node: NodeId::from_number(1),
@@ -455,8 +461,8 @@ fn a_docker_that_does_not_answer_is_told_in_words() {
     );
 }
 
-/// A root directory with a device of zeros under the name of the GPIO chip. Where the test may create devices, it has a
-/// group without members.
+/// Creates a root directory in which the GPIO chip is a device that yields zeros. If the test may create devices, the
+/// device belongs to a group without members.
 fn zeros_for_pins() -> tempfile::TempDir {
     use rustix::fs::{CWD, FileType, Mode, chown, makedev, mknodat};
 
@@ -481,7 +487,7 @@ fn zeros_for_pins() -> tempfile::TempDir {
 }
 
 #[test]
-fn a_replica_uses_the_device_that_it_was_allowed_as_an_ordinary_user() {
+fn a_replica_can_use_an_allowed_device_as_an_ordinary_user() {
     with_docker(async |world| {
         let root = zeros_for_pins();
         world.config.root = root.path().to_owned();
@@ -502,7 +508,7 @@ fn a_replica_uses_the_device_that_it_was_allowed_as_an_ordinary_user() {
         assert_eq!(host.cap_drop.unwrap(), ["ALL"]);
         assert_eq!(host.devices.unwrap()[0].cgroup_permissions.as_deref(), Some("rw"));
 
-        // One that requests no devices gets none, allowed or not.
+        // A replica that requests no devices gets none, even if they are allowed.
         let mut other = sh("head -c 3 /dev/gpiochip0", "");
         other.devices = "gpio".parse().unwrap();
         world.run(start(R2, other)).await;

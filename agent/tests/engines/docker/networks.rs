@@ -43,7 +43,7 @@ fn replicas_that_start_at_once_after_a_prune_share_one_network() {
 }
 
 #[test]
-fn a_second_network_of_the_same_name_is_in_nobodys_way() {
+fn a_duplicate_network_does_not_block_starts() {
     with_docker(async |world| {
         let first = networks(world).await.remove(0);
         let second = NetworkCreateRequest {
@@ -59,7 +59,7 @@ fn a_second_network_of_the_same_name_is_in_nobodys_way() {
 }
 
 #[test]
-fn the_node_keeps_its_address_for_functions_when_its_network_is_made_again() {
+fn the_gateway_address_is_kept_when_the_network_is_recreated() {
     with_docker(async |world| {
         let first = networks(world).await.remove(0);
         prune(world).await;

@@ -1,4 +1,4 @@
-//! A registry with one image, on loopback: Docker speaks plain HTTP to it there.
+//! A registry with one image. It listens on loopback, where Docker allows plain HTTP.
 
 use std::{convert::Infallible, io::Read, net::SocketAddr, sync::Arc};
 
@@ -27,7 +27,7 @@ fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
-/// Starts it; it has `team/env:1`, which is our `bramble/env`, and `team/foreign:1`, which runs nowhere here.
+/// Starts the registry with `team/env:1`, a copy of `bramble/env`, and `team/foreign:1`, which cannot run here.
 pub(crate) async fn start() -> SocketAddr {
     let builtins = Arc::new(Builtins::load(&crate::docker::world::builtin_dir()).unwrap());
     let mut archive = Vec::new();

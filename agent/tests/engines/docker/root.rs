@@ -10,11 +10,11 @@ use crate::docker::{
     world::{R1, desired, start, with_docker},
 };
 
-/// The image's entry point, much as redis' own does it.
+/// The image's entry point, modelled on that of redis.
 const ENTRYPOINT: &str = "chmod 1777 /tmp && chown 1000:1000 /data && chmod 700 /data && \
     exec setpriv --reuid 1000 --regid 1000 --clear-groups --inh-caps=-all --bounding-set=-all fwatchdog";
 
-/// These programs of this machine, with the libraries that they need.
+/// Returns these host programs and the libraries that they need.
 fn programs(names: &[&str]) -> BTreeSet<String> {
     let find = |name: &&str| format!("/usr/bin/{name}");
     let programs: BTreeSet<String> = names.iter().map(find).collect();
@@ -27,7 +27,7 @@ fn programs(names: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn an_image_that_starts_as_root_and_steps_down_runs_and_its_health_check_does_not() {
+fn an_image_that_drops_root_privileges_runs_without_its_health_check() {
     with_docker(async |world| {
         let name = format!("bramble-test/root-{}:1", world.config.node.tail());
         let config = json!({

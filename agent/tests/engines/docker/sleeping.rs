@@ -12,7 +12,7 @@ use super::{
 };
 
 #[test]
-fn a_frozen_replica_answers_again_when_it_is_thawed() {
+fn a_frozen_replica_responds_again_after_thawing() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -37,7 +37,7 @@ fn a_frozen_replica_answers_again_when_it_is_thawed() {
 }
 
 #[test]
-fn a_new_agent_resumes_what_is_frozen_whoever_froze_it() {
+fn a_new_agent_resumes_replicas_however_they_were_frozen() {
     with_docker(async |world| {
         for replica in [R1, R2] {
             world
@@ -48,7 +48,7 @@ fn a_new_agent_resumes_what_is_frozen_whoever_froze_it() {
         world
             .run(agent::replicas::plan::Step::Freeze { replica: R1 })
             .await;
-        // As an agent does that may not write control groups.
+        // This is how an agent without write access to control groups freezes a container.
         let id = world.list().await[&R2].run.clone();
         world.docker.pause_container(&id).await.unwrap();
         world.restart_agent().await;
@@ -62,7 +62,7 @@ fn a_new_agent_resumes_what_is_frozen_whoever_froze_it() {
 }
 
 #[test]
-fn a_frozen_replica_ends_as_well_as_any_other() {
+fn a_frozen_replica_stops_gracefully() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -71,19 +71,22 @@ fn a_frozen_replica_ends_as_well_as_any_other() {
         world
             .run(agent::replicas::plan::Step::Freeze { replica: R1 })
             .await;
-        // Also by an agent that did not freeze it.
+        // This also works for an agent that did not freeze it.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
         let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
         let began = Instant::now();
         world.run(end).await;
-        assert!(began.elapsed() < grace, "it was killed after its grace");
+        assert!(
+            began.elapsed() < grace,
+            "the replica did not exit within its grace period"
+        );
         assert!(world.list().await.is_empty());
     });
 }
 
 #[test]
-fn what_a_container_uses_is_measured_also_while_it_is_frozen() {
+fn usage_is_measured_even_while_a_container_is_frozen() {
     with_docker(async |world| {
         world.run(start(R1, sh("cat | rev", ""))).await;
         let address = world.ready(R1).await;
@@ -103,7 +106,7 @@ fn what_a_container_uses_is_measured_also_while_it_is_frozen() {
 }
 
 #[test]
-fn a_replica_that_was_stopped_because_nobody_called_it_is_started_again_as_it_was() {
+fn an_unloaded_replica_restarts_unchanged() {
     with_docker(async |world| {
         let env = || start(R1, desired("env", "bramble/env:latest", ""));
         let unload = || agent::replicas::plan::Step::Unload { replica: R1 };

@@ -1,4 +1,4 @@
-//! A separate node on the real Docker, cleaned up in any case.
+//! A separate node on a real Docker, which is always cleaned up.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -46,10 +46,10 @@ pub(crate) struct World {
     pub(crate) images: Vec<String>,
 }
 
-/// Runs `test` with a separate node, and removes everything that the node had, also when the test fails.
+/// Runs `test` with a separate node, and cleans up afterwards even if the test fails.
 pub(crate) fn with_docker(test: impl AsyncFnOnce(&mut World)) {
     if std::env::var("BRAMBLE_TEST_WITHOUT_DOCKER").is_ok_and(|value| value == "1") {
-        // Not by `println!`, which is only shown of tests that fail.
+        // `println!` would not work, because its output is shown only for failing tests.
         _ = std::io::stderr()
             .write_all(b"\nnot run: the agent's tests on real Docker (BRAMBLE_TEST_WITHOUT_DOCKER=1)\n");
         return;
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// The agent starts again: a new engine that knows nothing.
+    /// Simulates an agent restart by creating a new engine without any state.
     pub(crate) async fn restart_agent(&mut self) {
         self.engine = DockerEngine::new(self.config.clone());
         self.engine.open().await.unwrap();
@@ -159,7 +159,7 @@ impl World {
         self.list().await[&replica].state.clone()
     }
 
-    /// Waits until Docker's list shows this state of the replica: it follows a moment later.
+    /// Waits until Docker's listing, which lags slightly, shows the replica in this state.
     pub(crate) async fn shows(&self, replica: ReplicaId, state: &State) {
         let began = Instant::now();
         while self.state(replica).await != *state {

@@ -21,7 +21,7 @@ fn is_alive(pid: &str) -> bool {
 }
 
 #[tokio::test]
-async fn children_end_when_their_node_is_killed() {
+async fn children_exit_when_their_node_is_killed() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node(
         Command::new(example())
@@ -63,7 +63,7 @@ async fn children_end_when_their_node_is_killed() {
 }
 
 #[tokio::test]
-async fn a_replica_without_any_grace_ends_with_what_it_has_started() {
+async fn a_replica_without_a_grace_period_is_killed_with_its_children() {
     let world = World::new().await;
     let address = world
         .start(R1, "bramble/sh", r#","envProcess":"sleep 1000""#)
@@ -107,7 +107,7 @@ async fn keep_busy(address: SocketAddr, pid: &str) -> (TcpStream, Vec<String>) {
     (invocation, started)
 }
 
-/// A node that is killed at the latest when its test ends.
+/// A node that is killed when its test ends, if not before.
 struct Node(std::process::Child);
 
 impl Drop for Node {
@@ -123,7 +123,7 @@ fn children_of(pid: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn an_end_is_told_with_its_last_words() {
+async fn an_exit_is_reported_with_the_last_output() {
     let world = World::new().await;
     world
         .try_start(R1, "bramble/env", r#","envVars":{"mode":"carrier-pigeon"}"#)
@@ -139,12 +139,12 @@ async fn an_end_is_told_with_its_last_words() {
         ending.code != 0 && ending.last_words.contains("carrier-pigeon"),
         "{ending:?}"
     );
-    // The next start begins afresh.
+    // The next start succeeds.
     world.start(R1, "bramble/env", "").await;
 }
 
 #[tokio::test]
-async fn the_kernel_ends_a_replica_before_the_node() {
+async fn the_kernel_kills_a_replica_before_the_node() {
     let world = World::new().await;
     let fprocess = r#","envProcess":"cat /proc/self/oom_score_adj""#;
     let address = world.start(R1, "bramble/sh", fprocess).await;
@@ -152,7 +152,7 @@ async fn the_kernel_ends_a_replica_before_the_node() {
 }
 
 #[tokio::test]
-async fn a_stopped_replica_finishes_what_it_has() {
+async fn a_stopping_replica_finishes_its_calls() {
     let world = World::new().await;
     let address = world.start(R1, "bramble/sleep", "").await;
     let invocation = tokio::spawn(async move { invoke(address, b"").await.0 });
@@ -170,7 +170,7 @@ async fn a_stopped_replica_finishes_what_it_has() {
 }
 
 #[tokio::test]
-async fn a_replica_that_will_not_end_is_ended_after_its_grace() {
+async fn a_replica_that_does_not_exit_is_killed_after_its_grace_period() {
     let world = World::new().await;
     let address = world
         .start(

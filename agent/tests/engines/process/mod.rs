@@ -34,7 +34,7 @@ use crate::written;
 
 const R1: ReplicaId = ReplicaId(1);
 
-/// The example of this name, which cargo builds along with the tests.
+/// Returns the path of the example program, which cargo builds along with the tests.
 fn example() -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let example = own
@@ -170,14 +170,14 @@ async fn invoke(address: SocketAddr, body: &[u8]) -> (u16, Vec<u8>) {
     let head_end = answer
         .windows(4)
         .position(|four| four == b"\r\n\r\n")
-        .expect("a head")
+        .expect("the response should have headers")
         + 4;
     let status = String::from_utf8_lossy(&answer[9..12]).parse().unwrap();
     (status, answer[head_end..].to_vec())
 }
 
 #[tokio::test]
-async fn a_built_in_function_answers_with_a_clean_environment() {
+async fn a_built_in_function_runs_with_a_clean_environment() {
     let world = World::new().await;
     let address = world
         .start(R1, "bramble/env:latest", r#","envVars":{"colour":"red"}"#)
@@ -197,7 +197,7 @@ async fn a_built_in_function_answers_with_a_clean_environment() {
 }
 
 #[tokio::test]
-async fn a_replica_is_recognised_by_the_address_of_its_store_as_long_as_it_runs() {
+async fn a_replica_is_identified_by_its_store_url_while_it_runs() {
     let world = World::new().await;
     let mut tokens = Vec::new();
     for number in 1..=2 {
@@ -219,7 +219,7 @@ async fn a_replica_is_recognised_by_the_address_of_its_store_as_long_as_it_runs(
     assert_eq!(
         world.engine.caller(CallerIdentity::Address(here)),
         None,
-        "everybody has it"
+        "all replicas share this address"
     );
     let stop = Step::Stop {
         replica: R1,
@@ -258,7 +258,7 @@ async fn a_body_of_5_mb_comes_back_intact_and_pipelines_work() {
 }
 
 #[tokio::test]
-async fn what_a_replica_uses_is_measured_with_the_processes_of_its_invocations() {
+async fn usage_includes_the_processes_of_invocations() {
     let world = World::new().await;
     let address = world
         .start(R1, "bramble/sh", r#","envProcess":"cat | rev""#)
@@ -274,7 +274,7 @@ async fn what_a_replica_uses_is_measured_with_the_processes_of_its_invocations()
 }
 
 #[tokio::test]
-async fn a_function_can_write_to_its_streams_by_their_names() {
+async fn a_function_can_open_its_standard_streams_by_name() {
     let world = World::new().await;
     // Its own streams, and those that the watchdog relays.
     for (number, relayed) in [(1, "true"), (2, "false")] {
@@ -300,7 +300,7 @@ async fn a_function_can_write_to_its_streams_by_their_names() {
 }
 
 #[tokio::test]
-async fn replicas_have_files_and_names_of_their_own_where_the_kernel_lets_them() {
+async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
     let world = World::new().await;
     let isolated = world.isolates();
     println!("{}", world.warnings[0]);
@@ -348,14 +348,14 @@ async fn a_replica_reads_the_source_code_of_its_function_and_cannot_change_it() 
 async fn a_function_has_pythons_whole_standard_library_or_a_real_shell() {
     let world = World::new().await;
     world.runs_what_is_written().await;
-    // Others have the built-in shell as before.
+    // Other functions still get the built-in shell.
     let torn = r#","envProcess":"sh -c 'cat | rev'""#;
     let address = world.start(ReplicaId(7), "bramble/sh", torn).await;
     assert_eq!(invoke(address, b"hello").await, (200, b"olleh".to_vec()));
 }
 
 #[tokio::test]
-async fn a_kernel_that_forbids_namespaces_is_told_of_and_replicas_run_without() {
+async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
     let forbids =
         r#"case " $* " in *" --root "*) echo "not allowed here" >&2; exit 1;; esac; exec "$0" sandbox "$@""#;
     let world = World::with(vec![
@@ -381,7 +381,7 @@ async fn a_kernel_that_forbids_namespaces_is_told_of_and_replicas_run_without() 
 }
 
 #[tokio::test]
-async fn another_image_is_refused_with_the_cure() {
+async fn other_images_are_rejected_with_the_fix() {
     let world = World::new().await;
     let words = world
         .try_start(R1, "ghcr.io/openfaas/figlet:latest", "")
@@ -395,7 +395,7 @@ async fn another_image_is_refused_with_the_cure() {
 }
 
 #[tokio::test]
-async fn the_memory_limit_acts() {
+async fn the_memory_limit_is_enforced() {
     let world = World::new().await;
     let limited = r#","envProcess":"tac /dev/zero","limits":{"memory":"32Mi"}"#;
     let address = world.start(R1, "bramble/sh", limited).await;
@@ -405,7 +405,7 @@ async fn the_memory_limit_acts() {
 }
 
 #[tokio::test]
-async fn a_frozen_replica_answers_again_when_it_is_thawed() {
+async fn a_frozen_replica_responds_again_after_thawing() {
     let world = World::new().await;
     let address = world.start(R1, "bramble/echo", "").await;
     world.run(Step::Freeze { replica: R1 }).await.unwrap();
@@ -432,7 +432,7 @@ async fn a_frozen_replica_answers_again_when_it_is_thawed() {
 }
 
 #[tokio::test]
-async fn a_replica_that_was_stopped_because_nobody_called_it_is_started_again() {
+async fn an_unloaded_replica_can_be_restarted() {
     let world = World::new().await;
     world.start(R1, "bramble/env", "").await;
     world.run(Step::Freeze { replica: R1 }).await.unwrap();

@@ -44,13 +44,13 @@ use crate::{
     images::{Bytestream, ImageBuilder, Sources},
 };
 
-/// Longest build: some packages for Python are compiled, which takes long on a Pi.
+/// The time limit for a build. Some Python packages must be compiled, which is slow on a Pi.
 const LIMIT: Duration = Duration::from_secs(2 * 3600);
 
-/// Longest order: the build arguments are in it.
+/// The maximum size of a build order, including its build arguments.
 const MAX_ORDER_BYTES: usize = 1 << 20;
 
-/// Share of the processor beside replicas, which have 1024 each where all want more than there is.
+/// The CPU weight of a build under contention. Each replica has a weight of 1024.
 const CPU_SHARES: i32 = 256;
 
 /// Builds images with Docker, one at a time.
@@ -175,7 +175,7 @@ impl Images {
     }
 }
 
-/// The order at the beginning of `request`, and the build context after it.
+/// Splits `request` into the build order and the build context that follows it.
 async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Message> {
     let mut line = Vec::new();
     while line.len() <= MAX_ORDER_BYTES {
@@ -212,7 +212,7 @@ fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
         .forcerm(true)
         .buildargs(&args)
         .cpushares(CPU_SHARES)
-        // The client knows no larger number than 2 GiB. Zero means no limit.
+        // The client library cannot express more than 2 GiB. Zero means no limit.
         .memory(i32::try_from(memory).unwrap_or(i32::MAX))
         .build()
 }
@@ -220,15 +220,15 @@ fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
 /// Parses Docker's build output.
 #[derive(Debug, Default)]
 struct Output {
-    /// The images that were there before, by their ids.
+    /// The ids of the images that existed before the build.
     before: BTreeSet<String>,
     /// The abbreviated ids of the images that the build used or created.
     images: BTreeSet<String>,
     /// The node's architecture, as the kernel calls it.
     architecture: String,
-    /// The instruction that is carried out.
+    /// The instruction that is currently running.
     step: String,
-    /// The beginning of the next line.
+    /// The incomplete last line.
     rest: String,
 }
 
@@ -241,7 +241,7 @@ impl Output {
                 Some(id) if status.starts_with("Pulling from") || status == "Pull complete" => {
                     vec![format!("{id}: {status}")]
                 }
-                // Each layer reports all that it does.
+                // Progress messages for individual layers are too verbose.
                 Some(_) => Vec::new(),
             };
         }
@@ -257,7 +257,7 @@ impl Output {
                 None => break,
             };
             let line: String = self.rest.drain(..end).collect();
-            // Of a bar that grows, the last state.
+            // Keeps only the last state of a progress bar.
             let line = line.trim_end().rsplit('\r').next().unwrap_or_default();
             if let Some(step) = line.strip_prefix("Step ") {
                 step.clone_into(&mut self.step);
@@ -272,7 +272,7 @@ impl Output {
         lines
     }
 
-    /// Why the build failed, with what helps where that is known.
+    /// Explains why the build failed, including the fix if one is known.
     fn reason(&self, error: Error) -> Message {
         let base = self.step.split_once(" : FROM ").map(|(_, base)| base);
         match base.and_then(|base| base.split_whitespace().next()) {
@@ -282,7 +282,7 @@ impl Output {
     }
 }
 
-/// Whether this is an image's id, as Docker abbreviates it.
+/// Returns whether `text` is an abbreviated image id.
 fn is_id(text: &str) -> bool {
     text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_of_output_become_lines() {
+    fn output_chunks_are_joined_into_lines() {
         let mut output = Output::default();
         assert!(says(&mut output, "\u{1b}[91mnpm wa").is_empty());
         assert_eq!(
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_fetched_image_only_the_steps_are_told() {
+    fn pull_output_omits_layer_progress() {
         let mut output = Output::default();
         let mut status = |id: Option<&str>, text: &str| {
             output.add(&BuildInfo {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn the_images_of_a_build_are_known_from_what_docker_says() {
+    fn image_ids_are_parsed_from_build_output() {
         let mut output = Output::default();
         let text = "Step 1/2 : FROM x\n ---> 0123456789ab\nStep 2/2 : RUN y\n ---> Running in 0123456789cd\nhi ---> ba9876543210\n";
         says(&mut output, text);
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_base_that_cannot_be_fetched_is_told_with_the_cure() {
+    fn the_error_for_an_unavailable_base_image_includes_the_fix() {
         let failed = |step: &str, error: &str| {
             let mut output = Output::default();
             says(&mut output, step);

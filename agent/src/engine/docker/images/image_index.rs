@@ -37,19 +37,19 @@ struct Fixed {
 #[derive(Debug, Default)]
 pub(in super::super) struct ImageIndex {
     fixed: Mutex<HashMap<String, Fixed>>,
-    /// Largest memory pages that an image's program can run with, by the image's id.
+    /// The largest page size that each image's program supports, by image id.
     page_bytes: Mutex<HashMap<String, u32>>,
 }
 
 impl ImageIndex {
-    /// Every image that has a name, or that Bramble brought.
+    /// Lists the images that have a name or were added by Bramble.
     pub(in super::super) async fn list(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
         let mut held = self.list_all(docker).await?;
         held.retain(|image| !image.names.is_empty() || !image.digests.is_empty() || image.brought.is_some());
         Ok(held)
     }
 
-    /// Every image.
+    /// Lists all images.
     pub(in super::super) async fn list_all(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
         let all = docker.list_images(None::<ListImagesOptions>).await?;
         let present: BTreeSet<String> = all.iter().map(|image| image.id.clone()).collect();
@@ -62,11 +62,11 @@ impl ImageIndex {
         let gone = |id: &String| present.contains(id);
         self.fixed
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .retain(|id, _| gone(id));
         self.page_bytes
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .retain(|id, _| gone(id));
         held.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(held)
@@ -78,7 +78,7 @@ impl ImageIndex {
         let known = self
             .fixed
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .get(&image.id)
             .cloned();
         let fixed = match known {
@@ -91,13 +91,13 @@ impl ImageIndex {
                     Err(error) => return Err(error),
                 };
                 let Some(fixed) = fixed else { return Ok(None) };
-                let mut all = self.fixed.lock().expect("no panic while held");
+                let mut all = self.fixed.lock().expect("the lock is not poisoned");
                 all.insert(image.id.clone(), fixed.clone());
                 fixed
             }
         };
         let (names, digests) = names(&image, &fixed.repositories);
-        let page_bytes = self.page_bytes.lock().expect("no panic while held");
+        let page_bytes = self.page_bytes.lock().expect("the lock is not poisoned");
         Ok(Some(HeldImage {
             content: fixed.content,
             platform: fixed.platform,
@@ -111,17 +111,17 @@ impl ImageIndex {
         }))
     }
 
-    /// Notes the largest memory pages that the program of the image `id` can run with.
+    /// Records the largest page size that the program in image `id` supports.
     pub(in super::super) fn set_page_bytes(&self, id: &str, bytes: u32) {
-        let mut all = self.page_bytes.lock().expect("no panic while held");
+        let mut all = self.page_bytes.lock().expect("the lock is not poisoned");
         all.insert(id.to_owned(), bytes);
     }
 
-    /// The largest memory pages noted for the image `id`.
+    /// Returns the page size recorded for image `id`.
     pub(in super::super) fn page_bytes(&self, id: &str) -> Option<u32> {
         self.page_bytes
             .lock()
-            .expect("no panic while held")
+            .expect("the lock is not poisoned")
             .get(id)
             .copied()
     }
@@ -145,7 +145,7 @@ pub(in super::super) fn platform(image: &ImageInspect) -> Option<Platform> {
         .then(|| Platform::new(&os, &architecture, &text(&image.variant)))
 }
 
-/// Identifies an image's content, in one form for all kinds of stores.
+/// Identifies an image's content independently of the image store.
 #[derive(Serialize)]
 struct Content<'a> {
     platform: Option<Platform>,
@@ -192,7 +192,7 @@ pub(in super::super) fn content(image: &ImageInspect) -> String {
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect(),
     };
-    let bytes = serde_json::to_vec(&content).expect("plain texts and maps with text keys");
+    let bytes = serde_json::to_vec(&content).expect("strings and maps with string keys always serialise");
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
@@ -206,11 +206,11 @@ fn repositories(image: &ImageInspect) -> Vec<String> {
     pulls.filter_map(|pull| pull.repository.clone()).collect()
 }
 
-/// The names of an image, and where it was fetched from: `ghcr.io/x/y@sha256:…`.
+/// Returns an image's names and registry digests, such as `ghcr.io/x/y@sha256:…`.
 ///
-/// Docker's own store gives a digest only to images that a registry has. Containerd's calls every image by its digest,
-/// locally built ones too: there the digests among the tags show which were fetched by digest, and `repositories` the
-/// rest.
+/// Docker's classic store assigns digests only to images that are in a registry. Containerd's store assigns them to all
+/// images, including locally built ones. With that store, digests among the tags identify images that were pulled by
+/// digest, and `repositories` identifies the other pulled images.
 fn names(image: &ImageSummary, repositories: &[String]) -> (BTreeSet<String>, BTreeSet<String>) {
     let familiar = |tag: &String| {
         let reference = tag.parse::<Reference>().ok().filter(|_| !marks::is_ours(tag));
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_image_has_the_same_content_whatever_its_engine_calls_it() {
+    fn the_content_hash_does_not_depend_on_the_image_id() {
         let mut other_store = image("sha256:layer");
         other_store.id = Some("sha256:2".to_owned());
         other_store.variant = Some("v8".to_owned());
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_as_people_write_them_and_our_own_tags_are_none() {
+    fn names_are_shortened_and_exclude_our_own_tags() {
         let tags = [
             "docker.io/library/figlet",
             "bramble.local/copied:0a-1",
@@ -307,9 +307,9 @@ mod tests {
     }
 
     #[test]
-    fn in_containerds_store_only_what_was_fetched_has_a_digest() {
+    fn only_pulled_images_have_a_digest_in_the_containerd_store() {
         let id = format!("sha256:{}", "0a".repeat(32));
-        // Recorded from Engine 28.5: of an image with several names, the list gives the digest for one.
+        // Recorded from Engine 28.5, which lists the digest for only one of an image's names.
         let own = listed(&id, &["hello:1", "other:2"], &[&format!("other@{id}")]);
         assert_eq!(
             told(names(&own, &[])),
@@ -322,7 +322,7 @@ mod tests {
             &[&format!("bramble.local/fetched@{id}")],
         );
         assert_eq!(told(names(&fetched, &[])), (String::new(), by_digest));
-        // By the documentation of Engine API 1.53.
+        // Based on the documentation of Engine API 1.53.
         let by_tag = listed(&id, &["hello:1"], &[&format!("hello@{id}")]);
         let from = ["docker.io/library/hello".to_owned()];
         assert_eq!(

@@ -35,13 +35,13 @@ use crate::{
     },
 };
 
-/// Longest that Docker may take to export or load an image; a stalled transfer is noticed much earlier.
+/// The time limit for Docker to export or load an image. A stalled transfer is detected much earlier.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(6 * 3600);
 
-/// Pieces of an archive that wait to be sent.
+/// The number of archive chunks buffered for sending.
 const PIECES: usize = 4;
 
-/// Docker's images, for their transfer and removal. Clones share everything.
+/// Transfers and removes Docker's images. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct DockerImageStore {
     place: Option<String>,
@@ -49,7 +49,7 @@ pub struct DockerImageStore {
 }
 
 impl DockerImageStore {
-    /// The store of the Docker at `place`; see [`connect`].
+    /// Creates a store for the Docker daemon at `place`; see [`connect`].
     pub fn new(place: Option<String>) -> Self {
         Self {
             place,
@@ -62,13 +62,13 @@ impl DockerImageStore {
         Ok(connect(self.place.as_deref()).await?.with_timeout(TRANSFER_LIMIT))
     }
 
-    /// The needed image, if it is here.
+    /// Finds the needed image locally.
     pub(super) async fn find(&self, docker: &Docker, need: &NeededImage) -> Result<Option<HeldImage>, Error> {
         let all = self.image_index.list_all(docker).await?;
         Ok(all.into_iter().find(|held| need.is(held)))
     }
 
-    /// The image `id` as an archive, without any of its names.
+    /// Exports the image `id` as an archive without names.
     fn archive(docker: &Docker, id: &str) -> Bytestream {
         // The stream borrows from the connection, so both move into a separate task.
         let (docker, id) = (docker.clone(), id.to_owned());
@@ -148,8 +148,8 @@ impl DockerImageStore {
         Ok(Loaded { images })
     }
 
-    /// Protects the images that now have these `names`, because a user sent them or had them built: they stay until they
-    /// are removed by name. `before` is the list from before that.
+    /// Protects the images that now have these `names`, which a user uploaded or built. They stay until they are
+    /// removed by name. `before` lists the images from before the upload or build.
     pub(super) async fn keep(
         &self,
         docker: &Docker,
@@ -187,10 +187,10 @@ impl DockerImageStore {
         }
     }
 
-    /// Removes an image that Bramble brought, with all its names.
+    /// Removes an image that Bramble added, with all its names.
     ///
     /// # Errors
-    /// Why it stays, as a sentence.
+    /// Returns a message that explains why the image was not removed.
     pub(super) async fn remove_image(&self, id: &str) -> Result<(), Message> {
         let docker = self.docker().await.map_err(|error| error.message())?;
         let failed = |error: Error| match status(&error) {
@@ -212,11 +212,11 @@ impl DockerImageStore {
         for name in held.names.iter().chain(&held.digests) {
             untag(&docker, name).await.map_err(failed)?;
         }
-        // The marks go last: after a failure in between, the image is found again.
+        // The marks are removed last, so that the image can still be found after a partial failure.
         marks::remove(&docker, marks).await.map_err(failed)
     }
 
-    /// All images, and those that containers use, by the engine's ids.
+    /// Lists all images, and the engine's ids of those that containers use.
     async fn read_inventory(&self) -> Result<Inventory, EngineError> {
         let docker = self.docker().await?;
         let failed = |error: Error| EngineError::Failed {
@@ -336,7 +336,7 @@ fn load_failed(error: Error) -> LoadError {
     }
 }
 
-/// Checks the first bytes: a tar, or one in a compression that Docker unpacks.
+/// Checks that the first bytes are those of a tar archive, or of a compression format that Docker supports.
 async fn looks_like_an_archive(mut archive: Bytestream) -> Result<Bytestream, LoadError> {
     let broken = |error: BoxError| {
         LoadError::Archive(message!(
@@ -376,7 +376,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_docker_loaded_is_read_from_what_it_says() {
+    fn loaded_images_are_parsed_from_docker_output() {
         let lines = ["Loaded image: figlet:1\n", "Loaded image ID: sha256:0a\n", "{}"].map(str::to_owned);
         let (names, ids) = loaded(&lines);
         assert_eq!(names, ["figlet:1".to_owned()].into());
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_archive_is_told_with_what_to_do() {
+    fn the_error_for_a_rejected_archive_includes_the_fix() {
         let failed = |message: &str| {
             load_failed(Error::DockerStreamError {
                 error: message.to_owned(),

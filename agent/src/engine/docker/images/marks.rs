@@ -16,20 +16,20 @@ use super::super::client::status;
 /// Prefix of our tags. No registry has this name.
 const OURS: &str = "bramble.local";
 
-/// Precision of the last use, in seconds: a write to the card for each start would be too many.
+/// The precision of the last-use time, in seconds. Writing to the card on every start would wear it out.
 const PRECISION: i64 = 3600;
 
 /// The content of one of our tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mark {
-    /// How the image came here.
+    /// The image's origin.
     pub(super) brought: ImageOrigin,
-    /// When it was last used, in seconds since 1970; `None` where an earlier version of this program set the tag.
+    /// The time of last use, in seconds since 1970. `None` if an earlier version set the tag.
     pub(super) used: Option<i64>,
 }
 
 impl Mark {
-    /// Reads a tag; `None` where it is a user's name for the image.
+    /// Parses a tag. Returns `None` if it is a name that a user gave the image.
     pub(super) fn read(tag: &str) -> Option<Self> {
         let (word, which) = tag.strip_prefix(OURS)?.strip_prefix('/')?.split_once(':')?;
         let brought = [ImageOrigin::Fetched, ImageOrigin::Copied, ImageOrigin::Pushed]
@@ -56,20 +56,20 @@ fn word(brought: ImageOrigin) -> &'static str {
     }
 }
 
-/// Whether a tag is one of ours, and not a name.
+/// Returns whether a tag is one of our marks rather than a name.
 pub(super) fn is_ours(tag: &str) -> bool {
     tag.starts_with(OURS)
 }
 
-/// Our tags of the image `id`, with their content.
+/// Returns our tags on the image `id`, with their parsed contents.
 pub(super) async fn of(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)>, Error> {
     let tags = docker.inspect_image(id).await?.repo_tags.unwrap_or_default();
     let marks = tags.into_iter().filter_map(|tag| Some((Mark::read(&tag)?, tag)));
     Ok(marks.collect())
 }
 
-/// When the image was last used, in seconds since 1970. Marks of earlier versions have no time: for these it is when
-/// Docker last tagged it.
+/// Returns the time of last use, in seconds since 1970. Marks from earlier versions have no time, so the time at which
+/// Docker last tagged the image is used instead.
 pub(super) fn last_used(image: &ImageInspect) -> i64 {
     let tags = image.repo_tags.iter().flatten();
     let marked = tags.filter_map(|tag| Mark::read(tag)?.used).max();
@@ -80,7 +80,7 @@ pub(super) fn last_used(image: &ImageInspect) -> i64 {
     marked.or_else(tagged).unwrap_or(0)
 }
 
-/// Marks the image `id` as brought by Bramble, and as used now.
+/// Marks the image `id` as added by Bramble and used now.
 pub(super) async fn mark(docker: &Docker, id: &str, brought: ImageOrigin) -> Result<(), Error> {
     let now = jiff::Timestamp::now().as_second();
     let known = of(docker, id).await?;
@@ -93,7 +93,7 @@ pub(super) async fn mark(docker: &Docker, id: &str, brought: ImageOrigin) -> Res
         .tag(&tag)
         .build();
     docker.tag_image(id, Some(options)).await?;
-    // The new one first: an image goes with its last tag.
+    // The new mark is set first, because removing an image's last tag deletes it.
     remove(
         docker,
         known.into_iter().filter(|(mark, _)| mark.brought == brought),
@@ -101,7 +101,7 @@ pub(super) async fn mark(docker: &Docker, id: &str, brought: ImageOrigin) -> Res
     .await
 }
 
-/// Removes these marks, the strongest last: after a failure in between, the image is found again.
+/// Removes these marks. The strongest is removed last, so that the image can still be found after a partial failure.
 pub(super) async fn remove(
     docker: &Docker,
     marks: impl IntoIterator<Item = (Mark, String)>,
@@ -114,7 +114,7 @@ pub(super) async fn remove(
     Ok(())
 }
 
-/// Removes one name; with the last one the image goes.
+/// Removes one name. Removing the last name deletes the image.
 pub(super) async fn untag(docker: &Docker, name: &str) -> Result<(), Error> {
     match docker.remove_image(name, None::<RemoveImageOptions>, None).await {
         Ok(_) => Ok(()),
@@ -129,7 +129,7 @@ mod tests {
     use bollard::models::ImageInspectMetadata;
 
     #[test]
-    fn a_mark_says_how_an_image_came_and_when_it_was_used() {
+    fn a_mark_records_origin_and_last_use() {
         let read = |tag| Mark::read(tag).map(|mark| (mark.brought, mark.used));
         assert_eq!(
             read("bramble.local/fetched:0a-1800000000"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_use_is_what_the_marks_say_and_without_a_time_when_docker_set_them() {
+    fn last_use_comes_from_marks_or_else_from_the_tag_time() {
         let image = |tags: &[&str]| ImageInspect {
             repo_tags: Some(tags.iter().map(|tag| (*tag).to_owned()).collect()),
             metadata: Some(ImageInspectMetadata {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_set_again_when_it_is_an_hour_old_or_from_a_clock_that_was_wrong() {
+    fn a_mark_is_renewed_after_an_hour_or_a_clock_error() {
         let fresh = |used, now| {
             let mark = Mark {
                 brought: ImageOrigin::Copied,

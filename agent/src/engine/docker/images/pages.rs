@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use super::image_store::DockerImageStore;
 use crate::images::builtin::elf;
 
-/// How much of a program is read: its segment table is at the beginning.
+/// The number of bytes to read from a program. Its segment table is at the start.
 const HEAD_BYTES: usize = 64 << 10;
 
 /// Length of the header before the file in Docker's archive.
@@ -18,7 +18,7 @@ const TAR_HEADER: usize = 512;
 /// Offset of the entry type in a tar header, and its values for a regular file.
 const KIND: (usize, [u8; 2]) = (156, [b'0', 0]);
 
-/// The search path for programs named without a directory, where the image sets none.
+/// The default search path, for images that do not set one.
 const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Returns the largest page size in bytes that the program of image `id` supports, if it can be determined. `container`
@@ -43,7 +43,7 @@ pub(in super::super) async fn largest(
     None
 }
 
-/// The paths at which the image's entry point may be.
+/// Returns the possible paths of the image's entry point.
 fn places(image: &ImageInspect) -> Vec<String> {
     let config = image.config.as_ref();
     let first = |words: Option<&Vec<String>>| words.and_then(|words| words.first()).cloned();
@@ -63,7 +63,7 @@ fn places(image: &ImageInspect) -> Vec<String> {
         .collect()
 }
 
-/// The beginning of a file of `container`.
+/// Reads the first bytes of a file in `container`.
 async fn head(docker: &Docker, container: &str, path: &str) -> Option<Vec<u8>> {
     let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
     let mut archive = std::pin::pin!(docker.download_from_container(container, Some(options)));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_program_is_looked_for_as_the_engine_does() {
+    fn the_entry_point_is_resolved_in_the_same_way_as_by_docker() {
         assert_eq!(places(&image(&["/bin/a", "b"], &["c"], &[])), ["/bin/a"]);
         assert_eq!(
             places(&image(&[], &["c"], &["A=1", "PATH=/x/:/y"])),

@@ -22,11 +22,11 @@ use crate::{
     images::{NeededImage, copy},
 };
 
-/// The image to provide, and for which function.
+/// The image to provide, and the function that needs it.
 pub(in super::super) struct RequestedImage<'a> {
     pub(in super::super) spec: &'a FunctionSpec,
     pub(in super::super) facts: &'a ImageFacts,
-    /// The platforms that this node runs, the best first.
+    /// The platforms that this node supports, best first.
     pub(in super::super) platforms: &'a [Platform],
 }
 
@@ -56,7 +56,7 @@ impl Images {
         let held = match here {
             Some(held) => held,
             None => {
-                // One at a time: the network and the card are no faster for two.
+                // Downloads run one at a time, because concurrent ones would only share the same network and card.
                 let _turn = self.bringing.lock().await;
                 match self.find(docker, &need, wanted).await? {
                     Some(held) => held,
@@ -65,7 +65,7 @@ impl Images {
             }
         };
         if let Some(brought) = held.brought {
-            // The mark's time is that of the last use. After a failure the image only looks older.
+            // The mark records the time of last use. If this fails, the image only appears older.
             _ = mark(docker, &held.id, brought).await;
         }
         Ok(held.id)
@@ -281,8 +281,8 @@ impl Images {
     }
 }
 
-/// Whether a copy is the requested image. Another kind of store gives it another id: then it must be the one that its
-/// holder knew by the right id, with the same content here as there.
+/// Returns whether a copy is the requested image. A different kind of store assigns a different id. In that case, the
+/// holder must have known the image by the right id, and its content must be the same on both nodes.
 fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
     need.is(copy) || (need.content.is_none() && copy.platform == need.platform)
 }
