@@ -86,7 +86,7 @@ pub struct Agent {
     members: Members,
     gateway: Gateway,
     client: Client,
-    /// Reaches other nodes for long transfers.
+    /// The client for long transfers between nodes.
     bulk: Client,
     replicas: SharedReplicas,
     sync_outputs: channels::Outputs,

@@ -19,18 +19,19 @@ pub struct AgentConfig {
     pub node: NodeId,
     /// Its name: `pi-3b-plus-7f2a`.
     pub name: String,
-    /// Identity of the bramble that the node is part of.
+    /// The id of the bramble that the node belongs to.
     pub bramble: String,
     /// Version of this program.
     pub version: String,
     /// The address of this node's node-to-node port.
     pub address: OwnAddress,
-    /// The node's directory: it holds the files that replicas need while they run, the measured speed of the card, and
-    /// from a planned stop to the next start the latest invocation totals.
+    /// The node's directory. It holds the files that running replicas need, the measured speed of the card and, between
+    /// a planned stop and the next start, the latest invocation totals.
     pub state_dir: PathBuf,
-    /// The directory of the built-in functions' files.
+    /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The root of this machine's files: `/`; for tests and virtual Pis a small tree of the kernel's files.
+    /// The root of this machine's file system: `/`, or a small imitation of the kernel's files for tests and virtual
+    /// Pis.
     pub root: PathBuf,
     /// How replicas are run.
     pub engine: EngineConfig,
@@ -53,7 +54,8 @@ impl AgentConfig {
 pub enum EngineConfig {
     /// As containers.
     Docker {
-        /// Address of Docker: a path, `unix://…` or `tcp://…`; `None` means `DOCKER_HOST`, else the usual socket.
+        /// Docker's address: a path, `unix://…` or `tcp://…`. Defaults to `DOCKER_HOST`, and then to the standard
+        /// socket.
         place: Option<String>,
     },
     /// As child processes.
@@ -61,11 +63,11 @@ pub enum EngineConfig {
         /// Program and first arguments that run [`crate::engine::process::sandbox::exec`]: `bramble sandbox`.
         sandbox: Vec<OsString>,
     },
-    /// In memory only: for whole brambles inside a test.
+    /// In memory only, for tests that run whole brambles.
     Fake(SharedFakeEngine),
 }
 
-/// The board that a virtual Pi imitates. Its architecture stays that of the machine it runs on.
+/// The board that a virtual Pi imitates. The architecture is always the host's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VirtualBoard {
     /// The board's display name.

@@ -15,15 +15,15 @@ use bytes::Bytes;
 /// The number of backups retained per bramble.
 const KEPT: usize = 7;
 
-/// Length of the day at the end of a name, with the hyphen before it.
+/// The length of the date suffix of a name, including its hyphen.
 const DAY: usize = "-2026-11-21".len();
 
-/// The name of a backup without its day.
+/// Returns a backup's name without its date.
 fn bramble_of(name: &str) -> &str {
     &name[..name.len().saturating_sub(DAY)]
 }
 
-/// Whether the file `other` is a backup of the bramble whose newest one is called `name`.
+/// Returns whether the file `other` is a backup of the same bramble as the backup `name`.
 fn is_of_same_bramble(other: &str, name: &str) -> bool {
     let day = other
         .strip_suffix(ENDING)
@@ -31,7 +31,7 @@ fn is_of_same_bramble(other: &str, name: &str) -> bool {
     day.is_some_and(|day| day.len() == DAY && day.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
 }
 
-/// The files of `folder`, by name.
+/// Returns the names of the files in `folder`.
 fn files(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -59,7 +59,7 @@ pub(super) fn save(
 ) -> io::Result<Option<Header>> {
     let name = &header.name;
     let mut earlier = files(folder)?;
-    // Left by a stick that was pulled out too early.
+    // These files remain if a stick is removed too early.
     let is_half = |file: &&String| {
         file.strip_prefix('.')
             .is_some_and(|file| is_of_same_bramble(file, name))
@@ -117,7 +117,7 @@ mod tests {
         }
     }
 
-    /// The beginning of its file.
+    /// Returns the first bytes of a backup file with this header.
     fn head(header: &Header) -> Vec<u8> {
         [MAGIC.as_bytes(), b"00000000\n", &encode(header), b"\n"].concat()
     }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stick_gets_what_has_changed_and_keeps_the_last_backups_of_seven_days() {
+    fn saves_changed_backups_and_retains_the_last_seven_days() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         for other in [
@@ -144,7 +144,10 @@ mod tests {
         for day in 10..20 {
             let name = format!("class-4b-2026-11-{day}");
             assert!(saved(folder, &name, "before the lesson"));
-            assert!(saved(folder, &name, &name), "plugged in again after it");
+            assert!(
+                saved(folder, &name, &name),
+                "the stick is plugged in again after the lesson"
+            );
         }
         assert!(
             !saved(folder, "class-4b-2026-11-20", "class-4b-2026-11-19"),
@@ -159,11 +162,15 @@ mod tests {
         assert_eq!(its[0], "class-4b-2026-11-13.bramble");
         let replaced = header_of(&folder.join("class-4b-replaced.bramble")).unwrap();
         assert_eq!(replaced, Some(header("class-4b-2026-11-19", "before the lesson")));
-        assert_eq!(files.len(), 7 + 1 + 4, "all else stays: {files:?}");
+        assert_eq!(
+            files.len(),
+            7 + 1 + 4,
+            "other files should be untouched: {files:?}"
+        );
     }
 
     #[test]
-    fn a_backup_that_another_passphrase_opens_is_never_removed() {
+    fn a_backup_with_a_different_passphrase_is_never_removed() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         let mut other = header("class-4b-2026-10-01", "a");
@@ -181,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_backup_never_counts_and_goes_with_the_next_one() {
+    fn a_partial_backup_is_ignored_and_removed_by_the_next_save() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         let pieces = [

@@ -1,9 +1,9 @@
 //! Asks the system to mount a USB stick, because the node is not allowed to mount anything itself.
 //!
 //! ```text
-//! /run/bramble-stick/asked/sda1   made by the node, and taken away when it is done
-//! /run/bramble-stick/lent         made by the system: the stick, as long as it is mounted
-//! /run/bramble-stick/refused      in its place, if the stick cannot be mounted
+//! /run/bramble-stick/asked/sda1   created by the node, and removed when it has finished
+//! /run/bramble-stick/lent         created by the system: the mount point, while the stick is mounted
+//! /run/bramble-stick/refused      created instead if the stick cannot be mounted
 //! ```
 //!
 //! The appliance's `bramble-stick.service` handles these requests.
@@ -20,10 +20,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Time between two looks whether the system has done what it was asked for.
+/// The interval between checks of whether the system has handled a request.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// How long it may take. A slow stick is mounted and unmounted within seconds.
+/// The time limit for a request. Even a slow stick is mounted or unmounted within seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The system service that mounts sticks. Clones share one lock.
@@ -34,7 +34,7 @@ pub(crate) struct Lender {
 }
 
 impl Lender {
-    /// On the machine whose files are below `root`.
+    /// Creates a handle for the machine whose file system is at `root`.
     pub(crate) fn new(root: &Path) -> Self {
         Self {
             folder: root.join("run/bramble-stick"),
@@ -47,7 +47,7 @@ impl Lender {
         self.turn.lock().await
     }
 
-    /// Whether the system lends sticks at all.
+    /// Returns whether the system offers this service.
     pub(super) fn is_there(&self) -> bool {
         self.folder.join("asked").is_dir()
     }
@@ -63,14 +63,14 @@ impl Lender {
         }
     }
 
-    /// Whether there is a file, a folder or a link of this name.
+    /// Returns whether a file, folder or link with this name exists.
     fn has(&self, name: &str) -> bool {
         self.folder.join(name).symlink_metadata().is_ok()
     }
 
     /// Borrows the stick `device`; `None` if it cannot be mounted.
     pub(super) async fn borrow(&self, device: &str) -> Option<Loan<'_>> {
-        // The last one may be on its way back.
+        // The previous stick may still be unmounting.
         if !wait(|| !self.has("lent") && !self.has("refused")).await {
             return None;
         }
@@ -104,7 +104,7 @@ impl Loan<'_> {
         self.lender.folder.join("lent")
     }
 
-    /// Gives it back; returns whether it can be taken out now.
+    /// Releases the stick. Returns whether it is now safe to remove.
     pub(super) async fn give_back(self) -> bool {
         let lender = self.lender;
         drop(self);

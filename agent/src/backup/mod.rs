@@ -42,16 +42,16 @@ use transport::{Answer, Body, Client, Peer};
 use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
 pub(crate) use loan::Lender;
 
-/// Time between two looks for sticks.
+/// The interval between scans for sticks.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Time until the leader is asked again while a stick stays plugged in: if it offered no backup, if it offered one, and if the stick
-/// would not take it.
+/// The delays before asking the leader again while a stick stays plugged in: after it offered no backup, after it
+/// offered one, and after saving failed.
 const UNTIL_OFFERED: Duration = Duration::from_secs(60);
 const UNTIL_NEWS: Duration = Duration::from_secs(3600);
 const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 
-/// Pieces of a backup that wait for a slow stick.
+/// The number of chunks buffered for a slow stick.
 const WAITING: usize = 4;
 
 /// The problem reported for a stick that cannot be mounted, or whose files belong to system users.
@@ -69,7 +69,7 @@ struct Offer {
     rest: Answer,
 }
 
-/// A stick that stays plugged in.
+/// A stick that is plugged in.
 #[derive(Debug, Default)]
 struct Known {
     /// The newest version in the update files on it.
@@ -95,7 +95,8 @@ pub struct Sticks {
 }
 
 impl Sticks {
-    /// The leader is reached by `bulk`, and `light` shows when a stick must not be taken out. Updates on sticks are for `updates`.
+    /// Creates a handle that reaches the leader through `bulk`, and passes updates on sticks to `updates`. `light`
+    /// shows when a stick must not be removed.
     pub(crate) fn new(
         config: &AgentConfig,
         lender: Lender,
@@ -117,11 +118,11 @@ impl Sticks {
         }
     }
 
-    /// Looks for sticks until `stop`. A virtual Pi leaves those of the computer alone.
+    /// Watches for sticks until `stop` is cancelled. A virtual Pi ignores the host's sticks.
     pub(crate) async fn run(self, stop: CancellationToken) {
         if self.is_own_machine {
             stop.run_until_cancelled(self.watch_forever()).await;
-            // It may have been interrupted.
+            // A write may have been interrupted.
             self.light.keep_plugged(false);
         }
     }
@@ -164,7 +165,7 @@ impl Sticks {
             return UNTIL_OFFERED;
         };
         let header = offer.header.clone();
-        // A stick that stays is not mounted for nothing.
+        // Avoids mounting a stick that is already up to date.
         if latest.is_some() && !header.is_news_after(latest.as_ref()) {
             return UNTIL_NEWS;
         }
@@ -178,7 +179,7 @@ impl Sticks {
                 (saved, None, UNTIL_NEWS)
             }
             Err(Some(problem)) => (false, Some(problem), UNTIL_REMINDED),
-            // The leader was lost: the next one has a backup, too.
+            // The connection to the leader was lost. The next leader can also provide a backup.
             Err(None) => return UNTIL_OFFERED,
         };
         let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
@@ -226,7 +227,7 @@ impl Sticks {
         saved.map_err(|error| problem(&error))
     }
 
-    /// The present backup of the bramble, if sticks are to have it.
+    /// Requests the bramble's current backup, if backups to sticks are enabled.
     async fn offer(&self) -> Option<Offer> {
         let request = Request::get(BACKUP_PATH).body(Body::empty()).ok()?;
         let answer = self.bulk.request(self.leader()?, request).await.ok()?;
@@ -238,7 +239,7 @@ impl Sticks {
         loop {
             begin.extend_from_slice(&rest.frame().await?.ok()?.into_data().ok()?);
             match Header::find(&begin) {
-                // It becomes the name of a file.
+                // The name is used as a file name.
                 Some(header) if is_name(&header.name) => {
                     let begin = begin.into();
                     return Some(Offer { header, begin, rest });
@@ -308,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_whose_end_does_not_come_is_not_taken_for_a_whole_one() {
+    fn a_backup_without_an_end_marker_is_an_error() {
         for is_whole in [true, false] {
             let (give, take) = mpsc::channel(WAITING);
             give.blocking_send(Some(Ok(Bytes::from_static(b"half")))).unwrap();

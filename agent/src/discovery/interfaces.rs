@@ -9,12 +9,12 @@ use std::{
 
 use if_addrs::{IfOperStatus, Interface};
 
-/// Selects the network interfaces that count.
+/// Selects the network interfaces to use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Interfaces {
-    /// Only these, whatever they are; empty means "the real ones".
+    /// Restricts the selection to these interfaces, of any kind. If empty, all real interfaces are used.
     pub only: BTreeSet<String>,
-    /// Loopback too, for nodes that share a machine.
+    /// Whether to include loopback, for nodes that share a machine.
     pub loopback: bool,
 }
 
@@ -23,15 +23,15 @@ pub struct Interfaces {
 pub struct Facts<'a> {
     /// Its name.
     pub name: &'a str,
-    /// Whether it is the loopback.
+    /// Whether it is the loopback interface.
     pub loopback: bool,
     /// Whether it is a bridge.
     pub bridge: bool,
-    /// Whether it is a port of a bridge, which then has the address.
+    /// Whether it is a bridge port, in which case the address belongs to the bridge.
     pub member: bool,
 }
 
-/// Names of all interfaces of this machine, also those without an address.
+/// Returns the names of all interfaces on this machine, including those without an address.
 pub fn all() -> BTreeSet<String> {
     let listed = std::fs::read_dir("/sys/class/net")
         .into_iter()
@@ -46,7 +46,7 @@ pub fn all() -> BTreeSet<String> {
 const DOCKERS: [&str; 3] = ["docker", "br-", "veth"];
 
 impl Interfaces {
-    /// Whether this interface counts.
+    /// Returns whether this interface is selected.
     pub fn include(&self, facts: &Facts<'_>) -> bool {
         if !self.only.is_empty() {
             return self.only.contains(facts.name);
@@ -58,7 +58,8 @@ impl Interfaces {
         !(facts.bridge || facts.member || dockers)
     }
 
-    /// Whether an interface that counts is up and has an address: the state of the link for `cluster::nodes::bootstrap`.
+    /// Returns whether a selected interface is up and has an address. `cluster::nodes::bootstrap` uses this as the link
+    /// state.
     pub fn link_is_up(&self) -> bool {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         interfaces.iter().any(|interface| {
@@ -75,7 +76,8 @@ impl Interfaces {
         counting.map(Interface::ip).collect()
     }
 
-    /// The address that others are given: of a cable before one of Wi-Fi, IPv4 before IPv6, else the first by name.
+    /// Returns the address to advertise. Prefers Ethernet to Wi-Fi and IPv4 to IPv6, and otherwise takes the first by
+    /// name.
     pub(crate) fn best(&self, port: u16) -> SocketAddr {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         let counting = interfaces.iter().filter(|interface| self.counts(interface));
@@ -117,17 +119,17 @@ impl Interfaces {
     }
 }
 
-/// The address that this node gives to others.
+/// The address that this node advertises.
 #[derive(Clone, Debug)]
 pub enum OwnAddress {
-    /// Always this one.
+    /// A fixed address.
     Fixed(SocketAddr),
     /// The current address of these interfaces, with this port.
     Of(Interfaces, u16),
 }
 
 impl OwnAddress {
-    /// The current address; loopback where the machine has no other one.
+    /// Returns the current address, or loopback if the machine has no other.
     pub fn now(&self) -> SocketAddr {
         match self {
             Self::Fixed(address) => *address,
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn real_interfaces_count_and_dockers_do_not() {
+    fn real_interfaces_are_selected_and_docker_interfaces_are_not() {
         let usual = Interfaces::default();
         for real in ["eth0", "end0", "wlan0", "enx001122334455", "usb0", "bridge-less0"] {
             assert!(usual.include(&plain(real)), "{real}");
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn bridges_and_their_members_do_not_count_whatever_they_are_called() {
+    fn bridges_and_their_ports_are_excluded_regardless_of_name() {
         let usual = Interfaces::default();
         assert!(!usual.include(&Facts {
             bridge: true,
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_counts_only_if_asked_for() {
+    fn loopback_is_selected_only_on_request() {
         let lo = Facts {
             loopback: true,
             ..plain("lo")
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_taken_at_its_word() {
+    fn an_explicit_list_overrides_the_default_selection() {
         let list = Interfaces {
             only: BTreeSet::from(["veth1".to_owned(), "br-lan".to_owned()]),
             loopback: true,

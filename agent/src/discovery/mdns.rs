@@ -24,20 +24,20 @@ use super::{Discovery, DiscoveryError, Event, Interfaces, txt};
 /// The service by which nodes find each other.
 const SERVICE: &str = "_bramble._tcp.local.";
 
-/// Time between checks whether this machine's addresses have changed.
+/// The interval between checks for changes to this machine's addresses.
 const LOOK_AT_ADDRESSES: Duration = Duration::from_secs(3);
 
-/// How often everything is announced again after that. A new IPv6 address cannot send in its first two seconds, and
-/// peers that know the rest do not ask again for the announcement that was missed.
+/// The number of times that the announcement is repeated after an address change. A new IPv6 address cannot send for
+/// its first two seconds, and peers that have the other records do not ask for a missed announcement.
 const SAY_AGAIN: u8 = 2;
 
-/// Time between a goodbye and the announcement that replaces it: a goodbye is repeated after 120 ms.
+/// The delay between a goodbye packet and the announcement that replaces it. Goodbye packets are repeated after 120 ms.
 pub(super) const GOODBYE: Duration = Duration::from_millis(300);
 
 /// The time that a stopping node waits for its goodbye packets to be sent.
 const ENDING: Duration = Duration::from_millis(500);
 
-/// Most nodes that are tracked; more than that are invented by an attacker.
+/// The maximum number of tracked nodes. Only forged announcements can exceed it.
 const MAX_IN_SIGHT: usize = 1024;
 
 /// Discovers nodes by multicast DNS, and announces this one. Sends goodbye packets when dropped.
@@ -48,7 +48,7 @@ pub struct Mdns {
     hostname: String,
     port: u16,
     said: Option<Announcement>,
-    /// The addresses that were announced, and how often to announce them again.
+    /// The announced addresses, and the number of repeats remaining.
     addresses: (BTreeSet<IpAddr>, u8),
     look: Interval,
     /// When to announce everything under the new name.
@@ -103,7 +103,7 @@ impl Mdns {
             return;
         }
         if let Some(me) = self.me() {
-            // Takes back the addresses of the old name along with everything else.
+            // This also withdraws the addresses of the old name.
             _ = self.daemon.unregister(&format!("{me}.{SERVICE}"));
             self.renamed = Some(Instant::now() + GOODBYE);
         }
@@ -156,7 +156,7 @@ impl Mdns {
     fn resolved(&mut self, service: &ResolvedService) -> Option<Event> {
         let announcement = txt::read(|key| service.get_property_val_str(key))?;
         let node = announcement.node;
-        // A record that names another node than its instance does could never be withdrawn.
+        // A record whose node differs from its instance name could never be withdrawn.
         if self.me() == Some(node) || instance(&service.fullname)? != node {
             return None;
         }
@@ -187,7 +187,7 @@ impl Mdns {
 impl Discovery for Mdns {
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError> {
         self.in_sight.remove(&announcement.node);
-        // A goodbye that is under way would withdraw it.
+        // A pending goodbye packet would withdraw the announcement.
         if self.renamed.is_none() {
             self.say(announcement)?;
         }
@@ -228,7 +228,8 @@ impl Discovery for Mdns {
                     }
                 }
                 Ok(_) => {}
-                // Events arrive faster than we read them, or the daemon is ending: browse again, from its cache.
+                // Events are arriving faster than they are read, or the daemon is stopping. Browsing again replays its
+                // cache.
                 Err(_) => match self.daemon.browse(SERVICE) {
                     Ok(browser) => self.browser = browser,
                     Err(error) => {
@@ -253,7 +254,7 @@ impl Drop for Mdns {
     }
 }
 
-/// An mDNS responder on the interfaces that count, now and when they change.
+/// Creates an mDNS responder that follows the selected interfaces as they change.
 fn daemon(interfaces: &Interfaces) -> Result<ServiceDaemon, DiscoveryError> {
     let daemon = ServiceDaemon::new().map_err(DiscoveryError::Mdns)?;
     let interfaces = interfaces.clone();
@@ -292,7 +293,7 @@ fn reached(address: &ScopedIp, port: u16) -> Option<SocketAddr> {
         ScopedIp::V6(v6) => {
             let link_local = v6.addr().is_unicast_link_local();
             let scope = if link_local { v6.scope_id().index } else { 0 };
-            // Without its interface, a link-local address leads nowhere.
+            // A link-local address is unusable without its interface.
             (!link_local || scope != 0).then(|| SocketAddr::V6(SocketAddrV6::new(*v6.addr(), port, 0, scope)))
         }
         _ => None,
@@ -314,14 +315,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_is_known_by_the_id_in_its_name() {
+    fn an_instance_is_identified_by_the_id_in_its_name() {
         let node = NodeId::from_number(0xabc);
         assert_eq!(instance(&format!("{node}.{SERVICE}")), Some(node));
         assert_eq!(instance("somebody.else._bramble._tcp.local."), None);
     }
 
     #[test]
-    fn addresses_that_reach_furthest_come_first() {
+    fn addresses_with_the_widest_reach_come_first() {
         let mut addresses: Vec<SocketAddr> = [
             "[fe80::1%3]:1",
             "169.254.1.1:1",

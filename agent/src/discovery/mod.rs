@@ -1,9 +1,9 @@
 //! Finds the other nodes on the network.
 //!
 //! ```text
-//!   multicast (Mdns) ───┐                      ┌─► cluster::nodes::bootstrap, while this node is part of nothing
+//!   multicast (Mdns) ───┐                      ┌─► cluster::nodes::bootstrap, while this node has no bramble
 //!                       ├─► Event ──► node ────┤
-//!   addresses (Peers) ──┘                      └─► cluster::nodes::bootstrap::meet, and who claims to lead
+//!   addresses (Peers) ──┘                      └─► cluster::nodes::bootstrap::meet, and leadership claims
 //! ```
 //!
 //! There are two sources of [`Event`]s: multicast DNS, and a list of addresses for networks without multicast. Events
@@ -39,7 +39,7 @@ pub use peers::Peers;
 /// A node appeared, changed its announcement, or disappeared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A node is there, with all that is known of it.
+    /// A node was discovered. The sighting contains everything known about it.
     Sighted(Sighting),
     /// A node sent a goodbye packet or timed out.
     Lost(NodeId),
@@ -53,7 +53,7 @@ pub trait Discovery: Send {
     /// Fails if the announcement cannot be published.
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError>;
 
-    /// Waits for the next event. May be dropped and called again without losing anything.
+    /// Waits for the next event. This method is cancel safe.
     fn next(&mut self) -> impl Future<Output = Event> + Send;
 }
 

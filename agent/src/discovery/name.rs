@@ -41,7 +41,8 @@ impl std::fmt::Debug for BrambleName {
 }
 
 impl BrambleName {
-    /// For the bramble called `name`, whose portal is on `port`. Uses the responder of `mdns`, and must not outlive it.
+    /// Creates a publisher for the bramble `name`, whose portal is on `port`. It uses the responder of `mdns`, and must
+    /// not outlive it.
     pub fn new(mdns: &Mdns, name: &str, port: u16) -> Self {
         Self {
             daemon: mdns.daemon().clone(),
@@ -67,7 +68,7 @@ impl BrambleName {
     pub fn carry_out(&mut self, step: NameStep) -> Result<(), DiscoveryError> {
         match step {
             NameStep::Keep => match self.own_network.clone() {
-                // A goodbye that is under way would withdraw it.
+                // A pending goodbye packet would withdraw the name.
                 Some(interface)
                     if self.published.is_none() && self.withdrawn.is_none_or(|at| at.elapsed() > GOODBYE) =>
                 {

@@ -10,11 +10,11 @@ use api::{
     join::{Announcement, BrambleId, Role, Standing},
 };
 
-/// How long a claim with a later term is believed against this node's own Raft, which would learn within seconds that
-/// it no longer leads. A claim that lasts longer is forged.
+/// How long a claim with a later term overrides this node's own Raft state. Raft would notice a lost leadership within
+/// seconds, so a claim that lasts longer is forged.
 const DOUBT: Duration = Duration::from_secs(120);
 
-/// A step concerning the bramble's name.
+/// An action on the bramble's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameStep {
     /// Publish the name, as the leader since this term.
@@ -29,16 +29,16 @@ pub enum NameStep {
 #[derive(Clone, Debug)]
 pub struct OneName {
     bramble: BrambleId,
-    /// The term in which this node leads, if it does.
+    /// The term in which this node is the leader, if it is.
     leads: Option<u64>,
     /// The term under which the name is published.
     published: Option<u64>,
-    /// Other nodes that claim to lead this bramble: since which term, and when the claim was first heard.
+    /// The other nodes that claim to lead this bramble, each with its term and the time its claim was first received.
     claims: BTreeMap<NodeId, (u64, Duration)>,
 }
 
 impl OneName {
-    /// For a member of this bramble that does not lead yet.
+    /// Creates the state for a member of `bramble` that is not the leader yet.
     pub fn new(bramble: BrambleId) -> Self {
         Self {
             bramble,
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_while_it_leads_a_node_answers_for_the_brambles_name() {
+    fn only_the_leader_publishes_the_bramble_name() {
         let mut name = OneName::new(BRAMBLE);
         assert_eq!(name.decide(at(0)), NameStep::Keep);
         name.leads(Some(3));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_think_they_lead_the_later_term_is_right() {
+    fn the_later_term_wins_between_two_leaders() {
         let (mut old, mut new) = (OneName::new(BRAMBLE), OneName::new(BRAMBLE));
         old.leads(Some(3));
         new.leads(Some(4));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_is_taken_back_counts_no_longer() {
+    fn a_withdrawn_claim_is_ignored() {
         let mut name = OneName::new(BRAMBLE);
         name.leads(Some(3));
         name.sighted(&claims(2, BRAMBLE, Role::Leader(4)), at(0));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_of_other_brambles_are_none_of_our_business() {
+    fn leaders_of_other_brambles_are_ignored() {
         let mut name = OneName::new(BRAMBLE);
         name.leads(Some(3));
         name.sighted(&claims(2, BrambleId::from_number(2), Role::Leader(9)), at(0));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_false_claim_silences_the_leader_for_two_minutes_at_most() {
+    fn a_false_claim_silences_the_leader_for_at_most_two_minutes() {
         let mut name = OneName::new(BRAMBLE);
         name.leads(Some(3));
         name.decide(at(0));

@@ -30,13 +30,13 @@ use super::{Discovery, DiscoveryError, Event};
 /// The number of missed polls after which a node is considered gone.
 const MISSES: u32 = 3;
 
-/// How long one query may take.
+/// The time limit for one query.
 const LOOK_LIMIT: Duration = Duration::from_secs(6);
 
-/// How long resolving a name may take.
+/// The time limit for resolving a name.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
 
-/// Most addresses of one name that are queried.
+/// The maximum number of addresses queried per name.
 const MOST_ADDRESSES: usize = 8;
 
 /// The longest interval between polls of an address that does not respond.
@@ -47,7 +47,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Peers {
     heard: mpsc::Receiver<(usize, Vec<Sighting>)>,
-    /// The nodes found at each place.
+    /// The nodes found for each list entry.
     there: BTreeMap<usize, BTreeMap<NodeId, Sighting>>,
     events: VecDeque<Event>,
     me: NodeId,
@@ -91,7 +91,7 @@ impl Peers {
         }
     }
 
-    /// The events that follow when exactly these nodes are found at a place.
+    /// Generates the events for a list entry at which exactly these nodes were found.
     fn found(&mut self, place: usize, sightings: Vec<Sighting>) {
         let mut now: BTreeMap<NodeId, Sighting> = BTreeMap::new();
         for sighting in sightings {
@@ -117,18 +117,18 @@ impl Peers {
     }
 }
 
-/// The current addresses of a place.
+/// Resolves a list entry to its current addresses.
 async fn lookup(peer: Peer) -> io::Result<BTreeSet<SocketAddr>> {
     let found = timeout(LOOKUP_LIMIT, lookup_host((peer.place.as_str(), peer.port))).await;
     let found: BTreeSet<SocketAddr> = found.map_err(io::Error::from)??.collect();
     Ok(found.into_iter().take(MOST_ADDRESSES).collect())
 }
 
-/// One place of the list.
+/// One entry in the list of peers.
 struct Place {
     number: usize,
     peer: Peer,
-    /// The nodes found by address, and the misses since.
+    /// The node found at each address, and the number of polls that it has missed since.
     found: BTreeMap<SocketAddr, (u32, Sighting)>,
 }
 
@@ -168,7 +168,7 @@ impl Place {
         }
     }
 
-    /// Logs, once, that a name does not resolve, and that it does again; returns how often it did not.
+    /// Logs once when a name stops resolving, and once when it resolves again. Returns the number of failures.
     fn say_whether_it_leads_anywhere(
         &self,
         addresses: &io::Result<BTreeSet<SocketAddr>>,
@@ -279,7 +279,7 @@ mod tests {
         fn waits_no_longer(&self, _: NodeId) {}
     }
 
-    /// A node that listens until the token is cancelled.
+    /// Starts a node that listens until the token is cancelled.
     async fn listens() -> (NodeId, SocketAddr, CancellationToken) {
         let key = NodeKey::generate().unwrap();
         let host = HostSelf {
@@ -302,11 +302,11 @@ mod tests {
 
     async fn soon(peers: &mut Peers) -> Event {
         let next = timeout(Duration::from_secs(20), peers.next()).await;
-        next.expect("something happens")
+        next.expect("an event should arrive")
     }
 
     #[tokio::test]
-    async fn a_name_is_looked_up_each_time_so_that_who_comes_late_or_moves_is_found() {
+    async fn names_are_resolved_on_every_poll_to_find_late_or_moved_nodes() {
         let (one, here, stop) = listens().await;
         let (other, there, _keep) = listens().await;
         let asked = Arc::new(AtomicU32::new(0));
@@ -328,7 +328,7 @@ mod tests {
         }
         *means.lock().unwrap() = Some(here);
         let Event::Sighted(sighting) = soon(&mut peers).await else {
-            panic!("nobody was there to be lost");
+            panic!("no node can be lost before it is found");
         };
         assert_eq!(
             (sighting.announcement.node, sighting.addresses),
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_that_a_name_leads_to_are_asked() {
+    async fn every_address_of_a_name_is_queried() {
         let (one, here, _keep) = listens().await;
         let (other, there, _keep_too) = listens().await;
         let lookup = move |_| std::future::ready(Ok([here, there].into()));

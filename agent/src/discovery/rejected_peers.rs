@@ -15,10 +15,10 @@ const AGAIN_AFTER: Duration = Duration::from_secs(600);
 /// The maximum number of recorded peers.
 const MOST: usize = 12;
 
-/// How long each is reported to the leader, so that a new leader hears of it too where the old one failed meanwhile.
+/// How long each peer is reported, so that a new leader also learns of it if the old one fails.
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 
-/// The peers that this node rejected. Clones share everything.
+/// The peers that this node rejected. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct RejectedPeers(Arc<Mutex<Vec<Noted>>>);
 
@@ -31,7 +31,7 @@ struct Noted {
 }
 
 impl RejectedPeers {
-    /// Notes a rejected peer. Returns whether it is worth a line in the log and in the activity list.
+    /// Records a rejected peer. Returns whether it should appear in the log and the activity list.
     pub fn note(&self, rejected_peer: RejectedPeer) -> bool {
         self.note_at(rejected_peer, Instant::now())
     }
@@ -51,7 +51,7 @@ impl RejectedPeers {
         worth
     }
 
-    /// The rejected peers to report to the leader at this moment.
+    /// Returns the rejected peers that should currently be reported to the leader.
     pub(crate) fn to_report(&self) -> Vec<RejectedPeer> {
         self.to_report_at(Instant::now())
     }
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_told_for_some_seconds_from_the_first_time_that_it_can_be() {
+    fn a_rejection_is_reported_for_a_while_from_the_first_opportunity() {
         let (rejected_peers, noted) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.note_at(at(1), noted));
         let reported = noted + Duration::from_secs(3600);
         assert_eq!(
             rejected_peers.to_report_at(reported),
             [at(1)],
-            "it was part of no bramble before"
+            "the node did not belong to a bramble before"
         );
         assert_eq!(
             rejected_peers.to_report_at(reported + Duration::from_secs(5)),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn each_of_a_kind_is_noted_once_in_ten_minutes_and_a_flood_is_some_lines() {
+    fn repeats_are_ignored_for_ten_minutes_and_floods_are_capped() {
         let (rejected_peers, now) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.note_at(at(1), now) && !rejected_peers.note_at(at(1), now));
         let more = (2..=255).filter(|number| rejected_peers.note_at(at(*number), now));

@@ -9,10 +9,10 @@ use api::{
 /// Version of the record. Records of other versions are ignored.
 const VERSION: &str = "1";
 
-/// Longest text that is taken over from a record.
+/// The maximum length of a string taken from a record.
 const LONGEST: usize = 100;
 
-/// The record's entries.
+/// Encodes an announcement as record entries.
 pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> {
     let mut entries = vec![("v", VERSION.to_owned()), ("id", announcement.node.to_string())];
     let key = match announcement.standing {
@@ -52,7 +52,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
     if entry("v")? != VERSION {
         return None;
     }
-    // A key that is there but cannot be read must not count as absent.
+    // An unreadable key must not be treated as absent.
     let key = match entry("key") {
         Some(key) => Some(key.parse().ok()?),
         None => None,
@@ -71,7 +71,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             "candidate" => Standing::Candidate { key },
             "leader" => member(Role::Leader(entry("term")?.parse().ok()?))?,
             "controller" => member(Role::Controller)?,
-            // Or a role that only a newer version knows.
+            // This includes roles that only a newer version knows.
             _ => member(Role::Node)?,
         },
         board: shortened(entry("board")?),
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_comes_back_as_it_was_written() {
+    fn an_announcement_round_trips() {
         for announcement in announcements() {
             assert_eq!(read_back(&record(&announcement)), Some(announcement));
         }
     }
 
     #[test]
-    fn a_record_that_lacks_or_bends_anything_is_nobodys() {
+    fn incomplete_or_malformed_records_are_rejected() {
         for announcement in announcements() {
             let whole = record(&announcement);
             for key in whole.keys().filter(|key| **key != "key") {
@@ -148,16 +148,20 @@ mod tests {
                 record.insert(key, "…".to_owned());
                 let is_member = matches!(announcement.standing, Standing::Member { .. });
                 let harmless = ["board", "program", "work"].contains(key) || (*key == "role" && is_member);
-                assert!(harmless || read_back(&record).is_none(), "with a bent {key}");
+                assert!(harmless || read_back(&record).is_none(), "with a malformed {key}");
             }
             let mut record = whole.clone();
             record.insert("key", "zz".to_owned());
-            assert_eq!(read_back(&record), None, "a bent key is not no key");
+            assert_eq!(
+                read_back(&record),
+                None,
+                "a malformed key must not be treated as absent"
+            );
         }
     }
 
     #[test]
-    fn what_only_a_newer_version_says_is_passed_over() {
+    fn additions_from_newer_versions_are_ignored() {
         for announcement in announcements() {
             let mut record = record(&announcement);
             record.insert("mood", "good".to_owned());
@@ -199,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_strangers_are_cut_and_cleaned() {
+    fn untrusted_text_is_truncated_and_sanitised() {
         let mut announcement = announcements().remove(0);
         announcement.board = format!("\u{1b}[2J{}", "x".repeat(1_000));
         let board = read_back(&record(&announcement)).unwrap().board;

@@ -44,10 +44,10 @@ use crate::engine::EngineError;
 /// The time limit for the leader's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// Pause before trying again what did not work.
+/// The delay before retrying after a failure.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// The directory for what replicas on `node` are given as files: in memory where the system has such a directory.
+/// Returns the directory for the files of replicas on `node`. It is in memory if the system provides such a directory.
 pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     let in_memory = [Path::new("/run"), Path::new("/dev/shm")];
     let usable = |base: &&Path| rustix::fs::access(*base, rustix::fs::Access::WRITE_OK).is_ok();
@@ -56,7 +56,7 @@ pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     base.join(format!("bramble-{node}"))
 }
 
-/// One kind of files.
+/// A kind of file that functions receive.
 pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// The name used in messages, such as `secrets`.
     const NAME: &'static str;
@@ -64,9 +64,9 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     const PATH: &'static str;
     /// The maximum size of a response.
     const MAX_ANSWER_BYTES: usize;
-    /// Versions of what one function is given.
+    /// The versions of one function's files.
     type Versions: Clone + fmt::Debug + PartialEq + Send + Sync + 'static;
-    /// Asks for everything that one function is given.
+    /// A request for all of one function's files.
     type Request: Versioned;
     /// The leader's response.
     type Answer: Versioned + Send + 'static;
@@ -93,7 +93,7 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
 /// The file versions that each function on this node needs.
 pub(crate) type Needed<K> = BTreeMap<FunctionName, <K as Kind>::Versions>;
 
-/// The files of one kind on this node. Clones share everything.
+/// The files of one kind on this node. Clones share the same state.
 #[derive(Debug)]
 pub(crate) struct FunctionFiles<K: Kind>(Arc<Inner<K>>);
 
@@ -122,8 +122,9 @@ impl<K: Kind> FunctionFiles<K> {
         }))
     }
 
-    /// Follows the wanted versions until `stop`: new ones replace old ones, and files that no replica here needs any more are
-    /// removed. None is removed before the wanted ones are known: replicas of an earlier agent have its directories mounted.
+    /// Keeps the files at the wanted versions until `stop` is cancelled, and removes files that no local replica needs.
+    /// Nothing is removed until the wanted versions are known, because an earlier agent's replicas have the directories
+    /// mounted.
     ///
     /// `leaving` returns the functions whose replicas are still shutting down, or `None` if that is unknown. `fetched` is
     /// called after each round of fetching.
@@ -212,8 +213,8 @@ impl<K: Kind> FunctionFiles<K> {
         decode(&bytes.to_bytes()).ok()
     }
 
-    /// Removes the files of other functions than the `wanted` ones, except those with a replica that is leaving: it may still
-    /// have calls. Returns whether only wanted ones are left.
+    /// Removes the files of functions that are not `wanted`, unless a replica is still shutting down and may be serving
+    /// calls. Returns whether only wanted files remain.
     async fn forget_unwanted(
         &self,
         wanted: &mut watch::Receiver<Option<Needed<K>>>,
@@ -243,7 +244,8 @@ impl<K: Kind> FunctionFiles<K> {
     }
 }
 
-/// Creates the directory of a function. Only root can reach the one above; a replica may read its own as any user.
+/// Creates a function's directory. Only root can enter its parent, but a replica can read its own directory as any
+/// user.
 fn open_directory(directory: &Path) -> io::Result<()> {
     if let Some(home) = directory.parent() {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;
@@ -254,11 +256,11 @@ fn open_directory(directory: &Path) -> io::Result<()> {
 /// Creates a folder that every user may read.
 pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    // Set explicitly: the umask reduces the rights given at creation, and on a card it leaves others none.
+    // The permissions are set explicitly, because the appliance's umask denies other users all access.
     fs::set_permissions(folder, Permissions::from_mode(0o755))
 }
 
-/// Removes all directories in `home` but the `wanted` and the `leaving` ones; returns whether only wanted ones are left.
+/// Removes all directories in `home` except the `wanted` and `leaving` ones. Returns whether only wanted ones remain.
 fn remove_all_but(home: &Path, wanted: &BTreeSet<String>, leaving: &BTreeSet<String>) -> io::Result<bool> {
     let entries = match fs::read_dir(home) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
@@ -294,13 +296,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_owner_comes_to_the_files_of_a_node_and_a_function_to_its_own() {
+    fn the_parent_directory_is_private_and_function_directories_are_readable() {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().join("secrets");
         open_directory(&home.join("env.openfaas-fn")).unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&home), 0o700);
-        // Also where the node's umask leaves others no rights.
+        // This holds even if the node's umask denies other users all access.
         assert_eq!(mode(&home.join("env.openfaas-fn")), 0o755);
     }
 

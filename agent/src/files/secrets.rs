@@ -36,7 +36,7 @@ pub fn home(node: NodeId) -> PathBuf {
     in_memory(node).join("secrets")
 }
 
-/// The secrets that the desired replicas name.
+/// Returns the secrets that the desired replicas use.
 pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> Needed<SecretFiles> {
     let mut wanted = Needed::<SecretFiles>::new();
     for replica in desired.filter(|replica| !replica.spec.secrets.is_empty()) {
@@ -77,7 +77,7 @@ impl Secrets {
 impl Kind for SecretFiles {
     const NAME: &'static str = "secrets";
     const PATH: &'static str = SECRETS_PATH;
-    /// Several secrets of the greatest length, each byte as two digits.
+    /// Allows for several secrets of the maximum size, with two digits per byte.
     const MAX_ANSWER_BYTES: usize = 16 * MAX_SECRET_BYTES;
     /// By name.
     type Versions = BTreeMap<String, u64>;
@@ -123,7 +123,7 @@ impl Kind for SecretFiles {
         })
     }
 
-    /// Each file is whole at any moment.
+    /// Replaces each file atomically.
     fn write(directory: &Path, answer: &SecretsAnswer) -> io::Result<()> {
         let secrets = &answer.secrets;
         for (name, secret) in secrets {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_holds_what_is_wanted_and_stays_the_one_that_is_mounted() {
+    fn secrets_are_updated_without_replacing_the_mounted_directory() {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         write(directory, &[("a", "1"), ("b", "2")]).unwrap();
@@ -171,19 +171,19 @@ mod tests {
         assert_eq!(fs::metadata(directory).unwrap().ino(), inode);
         assert_eq!(fs::read_to_string(directory.join("a")).unwrap(), "other");
         assert_eq!(fs::read_dir(directory).unwrap().count(), 1);
-        // A function may read its own secrets as any user, also where the node's umask leaves others no rights.
+        // A function can read its own secrets as any user, even if the node's umask denies other users all access.
         let mode = fs::metadata(directory.join("a")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o444);
     }
 
     #[test]
-    fn a_name_that_leads_elsewhere_is_refused() {
+    fn a_name_that_escapes_the_directory_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         assert!(write(directory.path(), &[("../../evil", "1")]).is_err());
     }
 
     #[test]
-    fn a_secret_is_missing_until_it_is_there_in_the_wanted_version() {
+    fn a_secret_is_missing_until_the_wanted_version_arrives() {
         let versions = |version| BTreeMap::from([("api-key".to_owned(), version)]);
         let missing = |there| SecretFiles::missing(&versions(7), &there);
         let reason = Some("the secret api-key has not reached this Pi yet; retrying");

@@ -42,7 +42,7 @@ pub fn home(node: NodeId) -> PathBuf {
     in_memory(node).join("sources")
 }
 
-/// The version that replicas of `function` on `node` find; `None` where it has no source code.
+/// Returns the version that replicas of `function` on `node` see, or `None` if it has no source code.
 pub(crate) fn current(node: NodeId, function: &FunctionName) -> Option<u64> {
     let current = home(node).join(function.to_string()).join("current");
     fs::read_to_string(current).ok()?.parse().ok()
@@ -76,7 +76,7 @@ impl SourceCode {
 impl Kind for SourceFiles {
     const NAME: &'static str = "source code";
     const PATH: &'static str = SOURCE_PATH;
-    /// Half of the longest text may have to be escaped, and there are names.
+    /// Allows for the largest source code with half of it escaped, plus the file names.
     const MAX_ANSWER_BYTES: usize = 4 * MAX_SOURCE_BYTES;
     type Versions = u64;
     type Request = SourceRequest;
@@ -116,7 +116,7 @@ impl Kind for SourceFiles {
 
     fn write(directory: &Path, answer: &SourceAnswer) -> io::Result<()> {
         let version = directory.join(answer.version.to_string());
-        // An earlier bramble of this node may have had the same number for other code.
+        // The node's previous bramble may have used the same version number for different code.
         if !holds(&version, &answer.source.files) {
             let unfinished = directory.join(".unfinished");
             // Left over from an interrupted write.
@@ -144,7 +144,7 @@ fn holds(directory: &Path, files: &BTreeMap<String, String>) -> bool {
     files.iter().all(is_there)
 }
 
-/// Removes a directory, if there is one.
+/// Removes a directory if it exists.
 fn remove(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_version_stands_beside_the_one_that_runs_and_then_takes_its_place() {
+    fn a_new_version_is_written_alongside_the_current_one_and_then_replaces_it() {
         let directory = tempfile::tempdir().unwrap();
         let read = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap();
         write(
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_may_read_its_code_as_any_user_and_nobody_may_change_it() {
+    fn source_code_is_read_only_and_readable_by_any_user() {
         let directory = tempfile::tempdir().unwrap();
         write(directory.path(), 7, &[("lib/dice.py", "6"), ("handler.py", "")]).unwrap();
         let mode = |name: &str| {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn old_versions_are_removed_after_some_newer_ones() {
+    fn only_the_newest_versions_are_retained() {
         let directory = tempfile::tempdir().unwrap();
         for version in [8, 9, 10, 11, 100] {
             write(directory.path(), version, &[("handler.py", "")]).unwrap();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_bramble_of_the_node_left_is_in_nobodys_way() {
+    fn leftovers_from_a_previous_bramble_are_replaced() {
         let directory = tempfile::tempdir().unwrap();
         for version in 10..14 {
             write(directory.path(), version, &[("handler.py", "theirs")]).unwrap();
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_leads_elsewhere_is_refused_and_the_version_before_runs_on() {
+    fn a_name_that_escapes_the_directory_leaves_the_previous_version_in_place() {
         let directory = tempfile::tempdir().unwrap();
         write(directory.path(), 7, &[("handler.py", "")]).unwrap();
         assert!(write(directory.path(), 8, &[("../../evil", "1")]).is_err());

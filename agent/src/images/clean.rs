@@ -11,7 +11,7 @@ use api::images::{ImageOrigin, built_in};
 /// One image of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The engine's id of it.
+    /// The engine's id for the image.
     pub id: String,
     /// Identifies its content on all nodes.
     pub content: String,
@@ -19,11 +19,11 @@ pub struct Stored {
     pub names: BTreeSet<String>,
     /// The registry digests that it was fetched by.
     pub digests: BTreeSet<String>,
-    /// Its origin, where Bramble brought it.
+    /// Its origin, if Bramble added it.
     pub brought: Option<ImageOrigin>,
     /// When it was last used, in seconds since 1970.
     pub last_used: i64,
-    /// The space that it takes at most; layers may be shared.
+    /// An upper bound on its size, because layers may be shared.
     pub size_bytes: u64,
 }
 
@@ -36,8 +36,8 @@ pub struct Disk {
     pub free_bytes: u64,
 }
 
-/// Free space below which images are removed: a tenth of the disk, but never more than this, so that a computer with
-/// a large disk that is rather full loses nothing.
+/// Images are removed when less than a tenth of the disk is free. This caps that threshold, so that a large, fairly
+/// full disk does not lose images.
 const LOW_AT_MOST: u64 = 1 << 30;
 
 impl Disk {
@@ -50,14 +50,15 @@ impl Disk {
         self.free_bytes < self.low()
     }
 
-    /// How much space should be freed: half as much again as the low mark, so that the disk is not low again at once.
+    /// Returns the space to free. The target is 1.5 times the threshold, so that the disk does not immediately run low
+    /// again.
     fn missing(self) -> u64 {
         (self.low() + self.low() / 2).saturating_sub(self.free_bytes)
     }
 }
 
-/// The images to remove, in this order. `in_use` has the ids, digests and contents of all images that a container here
-/// or a function anywhere uses.
+/// Returns the images to remove, in order. `in_use` contains the ids, digests and content hashes of all images used by
+/// a local container or by any function.
 pub fn removals<'a>(stored: &'a [Stored], in_use: &BTreeSet<String>, disk: Disk) -> Vec<&'a Stored> {
     if !disk.is_low() {
         return Vec::new();
@@ -114,7 +115,7 @@ mod tests {
     };
 
     #[test]
-    fn the_longest_unused_goes_first_until_there_is_room() {
+    fn least_recently_used_images_are_removed_until_there_is_enough_space() {
         let all = [3, 1, 2, 4, 5].map(|number| stored(number, Some(ImageOrigin::Fetched)));
         assert_eq!(
             ids(&removals(&all, &BTreeSet::new(), FULL)),
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_by_any_of_its_ids_stays() {
+    fn an_image_in_use_under_any_id_is_retained() {
         let mut by_digest = stored(1, Some(ImageOrigin::Fetched));
         by_digest.digests.insert("ghcr.io/x/y@sha256:list".to_owned());
         let all = [
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_owners_images_sent_ones_and_built_in_ones_stay() {
+    fn user_uploaded_and_built_in_images_are_retained() {
         let mut built_in = stored(3, Some(ImageOrigin::Copied));
         built_in.names.insert("bramble/env:latest".to_owned());
         let all = [stored(1, None), stored(2, Some(ImageOrigin::Pushed)), built_in];
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_disk_that_is_rather_full_is_not_low() {
+    fn a_large_and_fairly_full_disk_is_not_low_on_space() {
         let disk = Disk {
             total_bytes: 1000 * GB,
             free_bytes: 20 * GB,
@@ -159,7 +160,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn only_what_may_go_goes_and_no_more_than_needed(
+        fn only_eligible_images_are_removed_and_no_more_than_needed(
             kinds in proptest::collection::vec((0..4_u8, 0..1000_i64, 0..2 * GB, any::<bool>()), 0..20),
             total in GB..64 * GB,
             free in 0..64 * GB,

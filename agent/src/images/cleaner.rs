@@ -12,7 +12,7 @@ use super::{
     clean::{Disk, removals},
 };
 
-/// Time between checks of the disk: one system call.
+/// The interval between disk checks, each of which is one system call.
 const LOOK: Duration = Duration::from_secs(60);
 
 /// Runs until `stop`.
@@ -27,7 +27,7 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
         let Some(disk) = image_store.disk().await.filter(|disk| disk.is_low()) else {
             continue;
         };
-        // While no leader reports the images in use, none is known to be unused.
+        // Without a leader to report the images in use, no image is known to be unused.
         let Some(used) = sources.used().await else {
             continue;
         };

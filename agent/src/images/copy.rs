@@ -18,28 +18,28 @@ use transport::BoxError;
 
 use super::Bytestream;
 
-/// Pieces of an archive, some kilobytes each, that wait for the engine.
+/// The number of archive chunks, of a few kilobytes each, that are buffered for the engine.
 const PIECES: usize = 16;
 
-/// Longest silence in the middle of an archive.
+/// The time after which a stalled transfer fails.
 const STALL: Duration = Duration::from_secs(60);
 
-/// Failures in a row after which the copy is given up; the replica is then started again later.
+/// The number of consecutive failures after which the copy is abandoned. The replica's start is retried later.
 const MAX_FAILURES: u32 = 8;
 
-/// Pause after a failure, doubled with each, and the longest.
+/// The initial and maximum delay after a failure. The delay doubles each time.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
-/// Pause before asking a node again that is busy giving the image to others.
+/// The delay before retrying a node that is busy sending the image to others.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often an archive is restarted because no node could continue it.
+/// The maximum number of restarts when no node can resume an archive.
 const MAX_BEGINNINGS: u32 = 3;
 
 /// The minimum interval between progress reports, and their minimum step in percent.
 const TELL: (Duration, u64) = (Duration::from_secs(1), 5);
 
-/// An archive from some byte on.
+/// The part of an archive that starts at a given offset.
 pub struct ArchivePart {
     /// Name of the node that sends it.
     pub node: String,
@@ -62,9 +62,9 @@ impl std::fmt::Debug for ArchivePart {
 /// Why a node does not send an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It already sends it to as many others as it can.
+    /// It has reached its limit of concurrent transfers.
     Busy,
-    /// It does not hold it any more.
+    /// It no longer has the image.
     NotHeld,
     /// Its archive starts with different bytes.
     Differs,
@@ -74,10 +74,10 @@ pub enum Refused {
 
 /// The nodes that hold one image.
 pub trait Holders: Send + Sync {
-    /// The present holders, in the order in which this node should ask them.
+    /// Returns the current holders, in the order in which to try them.
     fn now(&self) -> Vec<NodeId>;
 
-    /// Requests the archive from `holder`, from `offset` on; the bytes before must have this SHA-256.
+    /// Requests the archive from `holder`, starting at `offset`. The preceding bytes must have the given SHA-256.
     fn open(
         &self,
         holder: NodeId,
@@ -110,16 +110,16 @@ pub enum CopyError<E> {
 enum Ended {
     /// The archive has to be restarted.
     Differs,
-    /// The engine accepts no more; it reports the reason.
+    /// The engine stopped reading, and reports the reason itself.
     Closed,
     GaveUp(Message),
 }
 
-/// Copies an image from one of `holders` into an engine: `load` takes the archive as it arrives. `progress` is given
-/// the sending node's name and the share that has arrived, in percent.
+/// Copies an image from one of `holders` into an engine. `load` receives the archive as it arrives, and `progress`
+/// receives the sending node's name and the percentage received.
 ///
 /// # Errors
-/// [`CopyError`], once no node has given it for a while.
+/// Returns a [`CopyError`] if no node has sent the image after repeated attempts.
 pub async fn copy<T, E, F>(
     holders: &impl Holders,
     load: impl Fn(Bytestream) -> F,
@@ -155,8 +155,8 @@ where
     )))
 }
 
-/// Sends the whole archive into `give`, from any node that has it. An error is passed to the receiver, so that the
-/// engine never takes a part for the whole.
+/// Sends the whole archive to `give`, from any node that has it. Errors are passed to the receiver, so that the engine
+/// never mistakes a partial archive for a complete one.
 async fn feed(
     holders: &impl Holders,
     give: mpsc::Sender<Result<Bytes, BoxError>>,
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_archive_comes_whole() {
+    async fn an_archive_is_copied_completely() {
         let fakes = fakes(&[(1, &[Does::Gives(ALL)])]);
         let (bytes, copied) = copied(&fakes).await.unwrap();
         assert_eq!(bytes, fakes.archive);
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_cut_connection_is_continued_where_it_broke_by_whoever_has_the_image() {
+    async fn an_interrupted_copy_resumes_from_any_holder() {
         let cuts = [Does::Gives(5000), Does::Gives(777), Does::Gives(ALL)];
         let fakes = fakes(&[(1, &cuts), (2, &[Does::Gives(10_000)])]);
         let (bytes, _) = copied(&fakes).await.unwrap();
@@ -419,24 +419,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_would_send_other_bytes_does_not_continue_the_archive() {
+    async fn a_holder_with_different_bytes_does_not_resume_the_copy() {
         let other = vec![7; 30_000];
         let fakes = fakes(&[
             (1, &[Does::Gives(5000), Does::Gives(ALL)]),
             (2, &[Does::GivesOther(other)]),
         ]);
         let (bytes, _) = copied(&fakes).await.unwrap();
-        assert_eq!(bytes, fakes.archive, "it began anew, and nothing was mixed");
+        assert_eq!(
+            bytes, fakes.archive,
+            "the copy should restart without mixing archives"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_calls_another_image_the_same_is_passed_over() {
+    async fn a_holder_with_a_different_image_is_skipped() {
         let fakes = fakes(&[(1, &[Does::Gives(5000), Does::Gives(ALL)]), (2, &[Does::IsOther])]);
         assert_eq!(copied(&fakes).await.unwrap().0, fakes.archive);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_holder_is_waited_for_and_is_no_failure() {
+    async fn a_busy_holder_is_retried_without_counting_a_failure() {
         let mut script = vec![Does::Refuses(Refused::Busy); 100];
         script.push(Does::Gives(ALL));
         let fakes = fakes(&[(1, &script)]);
@@ -444,7 +447,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_given_up_in_words_when_nobody_gives_it() {
+    async fn the_copy_fails_with_a_reason_if_no_holder_sends_the_image() {
         let gone = Does::Refuses(Refused::Failed("pi-1 cannot be reached".into()));
         let refused = copied(&fakes(&[(1, &[gone])])).await.unwrap_err();
         assert_eq!(refused.to_string(), "pi-1 cannot be reached");
@@ -453,7 +456,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_engine_that_takes_no_more_ends_it() {
+    async fn an_engine_error_ends_the_copy() {
         let fakes = fakes(&[(1, &[Does::Gives(ALL)])]);
         let load = |mut archive: Bytestream| async move {
             archive.next().await;
@@ -465,7 +468,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn whatever_is_cut_wherever_the_engine_gets_the_archive_once(cuts in proptest::collection::vec(1..30_000_usize, 0..12)) {
+        fn the_engine_receives_each_byte_once_despite_any_interruptions(cuts in proptest::collection::vec(1..30_000_usize, 0..12)) {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
                 .start_paused(true)

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_rest_is_given_wherever_it_was_cut() {
+    async fn an_export_resumes_at_any_offset() {
         let text = "hello, bramble";
         for cut in 0..=text.len() {
             let rest = resume(
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_beginning_is_noticed() {
+    async fn a_different_prefix_is_detected() {
         let other = resume(archive(&["hello"]), 3, &sha256("hal")).await;
         assert!(matches!(other, Err(ResumeError::Differs)));
         let shorter = resume(archive(&["he"]), 3, &sha256("hel")).await;

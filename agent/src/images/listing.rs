@@ -17,7 +17,11 @@ pub(crate) struct ImageList {
 impl ImageList {
     pub(crate) fn new(held: Vec<HeldImage>) -> Self {
         let digest = Sha256::digest(serde_json::to_vec(&held).expect("only strings and numbers"));
-        let version = u64::from_be_bytes(*digest.first_chunk().expect("32 bytes are more than 8"));
+        let version = u64::from_be_bytes(
+            *digest
+                .first_chunk()
+                .expect("a SHA-256 digest has at least 8 bytes"),
+        );
         Self { version, held }
     }
 }

@@ -61,7 +61,7 @@ pub struct NeededImage {
     pub platform: Platform,
     /// All ids that it may have.
     pub ids: BTreeSet<String>,
-    /// Identifies its content on all nodes, where that is known.
+    /// Identifies its content on all nodes, if known.
     pub content: Option<String>,
 }
 

@@ -29,20 +29,20 @@ use super::{
     sources::{CONTENT_HEADER, NODE_HEADER, SIZE_HEADER},
 };
 
-/// Images that are sent at the same time: a card reads no faster for more.
+/// The maximum number of images sent concurrently. More would not make the card read any faster.
 const AT_ONCE: usize = 2;
 
 /// The time that a node waits before it is redirected to another holder. By then, the first receivers have the image
 /// too.
 const TURN: Duration = Duration::from_secs(5);
 
-/// Longest that a receiving node may accept no data.
+/// The time after which a receiver that accepts no data is dropped.
 const STALL: Duration = Duration::from_secs(60);
 
-/// Pieces of an archive, and lines of a build, that wait for the network.
+/// The number of archive chunks or build log lines buffered for the network.
 const PIECES: usize = 8;
 
-/// Serves the images of this node. Clones share everything.
+/// Serves this node's images. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct ImagePort {
     /// `None` if the engine does not store images.

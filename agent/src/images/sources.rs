@@ -59,7 +59,8 @@ impl Sources {
         Self(None)
     }
 
-    /// The other nodes, reached by `client`, and by `bulk` for images; `holders` is the leader's last report.
+    /// Creates sources that reach other nodes through `client`, and transfer images through `bulk`. `holders` is the
+    /// leader's latest report.
     pub fn new(
         client: Client,
         bulk: Client,

@@ -25,7 +25,7 @@ const FILE: &str = "totals";
 #[derive(Clone, Debug)]
 pub struct Counts {
     node: NodeId,
-    /// Different for each run of the program; nothing else is required of it.
+    /// A value that differs for each run of the program, and has no other meaning.
     incarnation: u64,
     gateway: Gateway,
     file: PathBuf,
@@ -45,12 +45,12 @@ impl Counts {
         }
     }
 
-    /// The gateway that counts.
+    /// Returns the gateway that counts the invocations.
     pub(crate) fn gateway(&self) -> &Gateway {
         &self.gateway
     }
 
-    /// Identifies the run of this program that counts.
+    /// Identifies the run of this program that the counts belong to.
     pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
     }
@@ -65,7 +65,7 @@ impl Counts {
         *self.told.lock().unwrap_or_else(PoisonError::into_inner) = totals;
     }
 
-    /// Saves the totals for the next start: at a planned stop, when nothing is invoked here any more.
+    /// Saves the totals for the next start. Call this at a planned stop, after the last invocation.
     pub fn keep(&self) {
         let mut totals = self.known();
         for counters in self.gateway.counters() {
@@ -88,7 +88,7 @@ impl Counts {
     }
 }
 
-/// Reads the saved totals, once: later they would be out of date.
+/// Reads the saved totals only once, because they would be out of date later.
 fn take(file: &Path) -> Totals {
     let Ok(kept) = fs::read(file) else {
         return Totals::default();

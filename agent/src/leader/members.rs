@@ -33,13 +33,13 @@ use crate::discovery::interfaces::OwnAddress;
 
 /// The local controller's view of the members. All methods return `None` or `false` if no controller is running.
 pub trait OwnController: Debug + Send + Sync {
-    /// Whether `node` is in the state that the controller has applied, and the revision of that state.
+    /// Returns whether `node` is in the controller's applied state, and the revision of that state.
     fn admits(&self, node: NodeId) -> Option<(Generation, bool)>;
     /// The address of `node` in that state.
     fn address(&self, node: NodeId) -> Option<SocketAddr>;
     /// Whether `node` is a member of Raft.
     fn is_voter_or_learner(&self, node: NodeId) -> bool;
-    /// Whether this controller leads, and knows that `node` was removed.
+    /// Returns whether this controller is the leader and knows that `node` was removed.
     fn has_removed(&self, node: NodeId) -> bool;
 }
 
@@ -75,11 +75,11 @@ impl From<&Routes> for SavedMembers {
 pub struct BeforeStart {
     /// The controllers, as they were when this node joined.
     pub controllers: Vec<(NodeId, SocketAddr)>,
-    /// The members; `None` where there were none, because this node has just been admitted.
+    /// The members, or `None` if this node has just been admitted.
     pub members: Option<SavedMembers>,
 }
 
-/// The members of the bramble. Clones share everything.
+/// The members of the bramble. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Members(Arc<Inner>);
 
@@ -97,7 +97,7 @@ struct Inner {
 }
 
 impl Members {
-    /// The members for the node `me`, whose gateway hears the leader's reports.
+    /// Creates the member list for the node `me`, whose gateway receives the leader's reports.
     pub fn new(
         me: NodeId,
         own: OwnAddress,
@@ -106,7 +106,7 @@ impl Members {
         controller: Option<Box<dyn OwnController>>,
     ) -> Self {
         if let Some(known) = &before.members {
-            // Else it would take those of a controller that missed a recovery.
+            // Otherwise, the gateway would accept routes from a controller that missed a recovery.
             gateway.set_routes(Routes {
                 revision: Generation {
                     epoch: known.epoch,
@@ -125,12 +125,12 @@ impl Members {
         }))
     }
 
-    /// The gateway that hears the leader's reports.
+    /// Returns the gateway that receives the leader's reports.
     pub fn gateway(&self) -> &Gateway {
         &self.0.gateway
     }
 
-    /// The members of the last start.
+    /// Returns the members that were saved before this start.
     pub fn before(&self) -> Option<&SavedMembers> {
         self.0.before.members.as_ref()
     }
@@ -159,7 +159,7 @@ impl Members {
         }
     }
 
-    /// Forgets where a node was that discovery no longer sees.
+    /// Forgets the address of a node that discovery no longer sees.
     pub fn remove_sighting(&self, node: NodeId) {
         self.sighted_mut().remove(&node);
     }
@@ -171,7 +171,7 @@ impl Members {
             .send_if_modified(|last| std::mem::replace(last, leader) != leader);
     }
 
-    /// The leader according to this node's own controller alone, now and at each change.
+    /// Subscribes to the leader as reported by the local controller only.
     pub(crate) fn leadership(&self) -> watch::Receiver<Option<NodeId>> {
         self.0.leader.subscribe()
     }
@@ -237,7 +237,7 @@ impl Members {
             .or_else(|| Some(self.sighted().get(&node)?.0))
     }
 
-    /// The address of `node` for a request to it: the reported one, and the discovered one only where none is reported.
+    /// Returns the address for requests to `node`: the reported one, or else the discovered one.
     pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
         let reported = || self.0.gateway.routes().nodes.get(&node).copied();
         let replicated = || self.0.controller.as_ref()?.address(node);
@@ -252,13 +252,13 @@ impl Members {
             .or_else(|| Some(self.sighted().get(&node)?.0))
     }
 
-    /// The address of `node`, which another node reports to be at `address`. Others may not know this node's own new
-    /// address yet.
+    /// Returns the address to use for `node` when another node reports it at `address`. Other nodes may not know this
+    /// node's new address yet.
     pub(crate) fn hinted(&self, node: NodeId, address: SocketAddr) -> SocketAddr {
         self.own_address(node).unwrap_or(address)
     }
 
-    /// The controllers with their addresses for requests: the leader first.
+    /// Returns the controllers and their addresses, starting with the leader.
     pub fn controllers(&self) -> Vec<(NodeId, SocketAddr)> {
         let of_role = |leads: bool| -> Vec<NodeId> {
             let has_role = |role: &Role| match role {
@@ -289,10 +289,10 @@ impl Members {
     }
 }
 
-/// Whether a node is a member, according to the newer of the state that this node's controller has applied and the
-/// leader's report to its gateway: a controller that is behind knows less than its gateway, and must not shut out the
-/// nodes that bring the rest. A node that has heard nothing since its start uses the list from `before`, and one that
-/// never heard anything, because it was just admitted, the certificate.
+/// Returns whether a node is a member, according to the local controller's applied state or the leader's report to the
+/// gateway, whichever is newer. A lagging controller knows less than its gateway, and must not reject the nodes that
+/// would bring it up to date. A node that has received nothing since it started uses the list in `before`. A newly
+/// admitted node has no such list, and relies on the certificate.
 fn is_admitted(
     by_state: Option<(Generation, bool)>,
     by_routes: Option<(Generation, bool)>,
@@ -363,7 +363,7 @@ mod tests {
         }
     }
 
-    /// The members as node 9 knows them, which joined when node 1 ran a controller.
+    /// Creates the member list of node 9, which joined while node 1 ran a controller.
     fn members(state: impl Into<BTreeMap<NodeId, SocketAddr>>) -> Members {
         let identity = Identity::issued_by(&Authority::create().unwrap()).unwrap();
         let gateway = Gateway::new(GatewayConfig::default(), Client::new(Arc::new(identity)));
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_node_is_seen_keeps_nobody_from_trying_where_it_is_said_to_be() {
+    fn a_discovered_address_does_not_hide_the_reported_one() {
         assert_eq!(members([]).address(id(1)), Some(at(1)));
         let members = members([(id(1), at(2))]);
         assert_eq!(members.address(id(1)), Some(at(2)));
@@ -394,23 +394,31 @@ mod tests {
         assert_eq!(
             members.seen_at(id(1)),
             Some(at(4)),
-            "of which the clients are told"
+            "clients learn the discovered address separately"
         );
 
         members.add_sighting(&sighting(5, BRAMBLE, Role::Node, at(5)), BRAMBLE);
-        assert_eq!(members.address(id(5)), Some(at(5)), "for want of better");
+        assert_eq!(
+            members.address(id(5)),
+            Some(at(5)),
+            "falls back to the discovered address"
+        );
         members.remove_sighting(id(1));
         members.remove_sighting(id(5));
         assert_eq!((members.seen_at(id(1)), members.address(id(5))), (None, None));
     }
 
     #[test]
-    fn a_node_knows_itself_where_it_is_whatever_the_state_says() {
+    fn a_node_uses_its_own_address_regardless_of_the_state() {
         let members = members([(id(9), at(1)), (id(2), at(2))]);
         report(&members, &[(id(9), at(1))]);
         assert_eq!(members.address(id(9)), Some(at(9)));
         assert_eq!(members.address(id(2)), Some(at(2)));
-        assert_eq!(members.hinted(id(9), at(1)), at(9), "whoever leads asks itself");
+        assert_eq!(
+            members.hinted(id(9), at(1)),
+            at(9),
+            "a leader uses its own address"
+        );
         assert_eq!(members.hinted(id(2), at(3)), at(3));
     }
 
@@ -434,23 +442,23 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_is_behind_lets_in_whom_the_leader_names() {
+    fn a_lagging_controller_admits_nodes_that_the_leader_reports() {
         assert!(is_admitted(revision(7, false), revision(9, true), None));
         assert!(
             !is_admitted(revision(7, true), revision(9, false), None),
-            "and nobody who was removed meanwhile"
+            "removed nodes should be rejected"
         );
     }
 
     #[test]
-    fn a_controller_that_is_ahead_of_its_gateway_goes_by_its_state() {
+    fn a_controller_ahead_of_its_gateway_uses_its_own_state() {
         assert!(!is_admitted(revision(9, false), revision(7, true), None));
         assert!(!is_admitted(revision(9, false), revision(9, true), None));
         assert!(is_admitted(revision(9, true), revision(7, false), None));
     }
 
     #[test]
-    fn who_has_heard_nothing_since_its_start_goes_by_what_it_knew_before() {
+    fn saved_members_apply_until_the_first_report() {
         assert!(is_admitted(None, None, Some(true)) && !is_admitted(None, None, Some(false)));
         assert!(
             is_admitted(None, revision(1, true), Some(false))
@@ -463,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn before_anything_was_ever_known_the_certificate_counts() {
+    fn the_certificate_suffices_if_no_members_are_known() {
         assert!(is_admitted(None, None, None));
     }
 }

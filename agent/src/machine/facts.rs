@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl AgentConfig {
-    /// The facts about this node, before its engine was asked what it can do.
+    /// Returns the facts about this node, without its engine's capabilities.
     pub fn facts(&self) -> NodeFacts {
         Machine::read(&self.root).facts(self, &EngineFacts::default())
     }
@@ -25,7 +25,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Reads the machine whose files are below `root`.
+    /// Reads the properties of the machine whose file system is at `root`.
     pub(crate) fn read(root: &Path) -> Self {
         Self {
             board: hardware::board::read(root),
@@ -73,8 +73,8 @@ fn details(board: &Board) -> BoardDetails {
     }
 }
 
-/// The devices that this node could give to functions, looked up each time, since cameras and microcontrollers are
-/// plugged in and out. Only containers are given any, and virtual Pis have none.
+/// Returns the devices that this node can offer to functions. They are not cached, because cameras and microcontrollers
+/// can be plugged in at any time. Only containers get devices, and virtual Pis have none.
 fn devices(config: &AgentConfig) -> Devices {
     match config.engine {
         EngineConfig::Docker { .. } if config.virtual_board.is_none() => {
@@ -91,7 +91,7 @@ mod tests {
     use api::NodeId;
 
     #[test]
-    fn a_node_offers_the_devices_of_its_machine_to_containers_alone() {
+    fn devices_are_offered_only_to_containers() {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir(root.path().join("dev")).unwrap();
         for name in ["gpiochip0", "i2c-1"] {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn every_device_that_functions_can_ask_for_is_looked_for_by_its_name() {
+    fn every_device_that_functions_can_request_is_detected_by_name() {
         assert_eq!(hardware::devices::KINDS, api::Device::ALL.map(api::Device::name));
     }
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_virtual_pi_lends_board_memory_and_cores_but_no_architecture() {
+    fn a_virtual_pi_imitates_board_memory_and_cores_but_not_architecture() {
         let config = config();
         let machine = Machine::read(Path::new("/"));
         let facts = machine.facts(&config, &EngineFacts::default());

@@ -29,13 +29,13 @@ use crate::{
     machine::shortage::{MemoryMonitor, MemoryReading},
 };
 
-/// Time between two checks of the power supply: the kernel reports a dip for about two seconds.
+/// The interval between checks of the power supply. The kernel reports a voltage dip for about two seconds.
 const GLANCE: Duration = Duration::from_secs(1);
 
-/// Checks of the power supply between two looks at everything, which are rare enough to cost nothing.
+/// The number of power supply checks per full check. Full checks are infrequent enough to have a negligible cost.
 const GLANCES: u32 = 3;
 
-/// The file with the measured speed of the card, below the node's directory.
+/// The file in the node's directory that stores the card's measured speed.
 const CARD_SPEED: &str = "card-speed.json";
 
 /// Examines the machine, and remembers its past problems.
@@ -78,7 +78,7 @@ impl HealthMonitor {
         }
     }
 
-    /// Looks at everything once. Reads a few dozen small files of the kernel.
+    /// Runs a full check, which reads a few dozen small kernel files.
     pub(crate) fn look(&mut self) -> NodeVitals {
         let readings = readings(&self.config);
         let now = self.began.elapsed();
@@ -130,7 +130,7 @@ fn readings(config: &AgentConfig) -> Readings {
     hardware::sensors::read(&config.root, &config.state_dir)
 }
 
-/// Measures the speed of the card, once in its life, or reads the saved result. Takes up to ten seconds.
+/// Returns the card's saved speed, or measures it if the card is new. Takes up to ten seconds.
 fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
     if !config.is_its_own_machine() {
         return None;
@@ -181,7 +181,7 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Looks every few seconds until `stop`, and measures the card meanwhile.
+/// Runs a check every few seconds until `stop` is cancelled, and measures the card in the background.
 pub(crate) async fn run(
     health_monitor: HealthMonitor,
     output: watch::Sender<NodeVitals>,
@@ -211,7 +211,7 @@ async fn watch_forever(mut health_monitor: HealthMonitor, output: &watch::Sender
     }
 }
 
-/// Runs a slow operation of `health_monitor` in a thread. Should it panic, only the remembered problems are lost.
+/// Runs a slow operation of `health_monitor` on a thread. A panic loses only the history of problems.
 async fn run_blocking<T: Send + 'static>(
     mut health_monitor: HealthMonitor,
     what: fn(&mut HealthMonitor) -> T,
@@ -292,7 +292,7 @@ fn in_report(warning: hardware::Warning) -> Warning {
     }
 }
 
-/// The warning that a node takes no new replicas, if it takes none.
+/// Returns a warning if the node is not accepting new replicas.
 fn takes_none(shortage: Shortage) -> Option<Warning> {
     (shortage == Shortage::Lasting).then(|| Warning::new(MEMORY_SHORT, Severity::Warning, message!("nodes.memory-short", "This Pi is short of memory. It accepts no new replicas until memory has been available for a minute."), message!("nodes.memory-short-fix", "Remove functions, set their `limits.memory`, or add another Pi to the bramble.")))
 }

@@ -13,7 +13,7 @@ use tracing::warn;
 pub struct ScreenMessage(Option<PathBuf>);
 
 impl ScreenMessage {
-    /// Written to `file`.
+    /// Creates a screen message that is written to `file`.
     pub fn new(file: Option<PathBuf>) -> Self {
         Self(file)
     }
@@ -33,7 +33,7 @@ impl ScreenMessage {
     }
 }
 
-/// Readable by its owner only: it may contain a code for the first visit.
+/// Writes a file that only its owner can read, because it may contain the first-visit code.
 fn write(file: &Path, words: &str) -> io::Result<()> {
     let mut options = fs::OpenOptions::new();
     let mut file = options

@@ -13,29 +13,30 @@ use std::time::Duration;
 
 use api::{Memory, node::Shortage};
 
-/// How long memory has to have been short without a break until the shortage lasts: stopping a few replicas takes as long.
+/// The time after which an uninterrupted shortage is considered lasting. Stopping a few replicas takes about this long.
 const LASTS: Duration = Duration::from_secs(15);
 
 /// The time for which enough memory must be free to end a shortage. New replicas take a while to use their memory.
 const ENDS: Duration = Duration::from_secs(60);
 
-/// Share of the last minute in which programs waited for memory, in percent: from the first number on, memory is short; below
-/// the second, it is enough.
+/// Thresholds for memory pressure, the percentage of the last minute in which processes waited for memory. Memory is
+/// short at or above the first, and sufficient below the second.
 const PRESSURE: (f64, f64) = (20.0, 10.0);
 
 /// The memory of a machine at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemoryReading {
-    /// Memory that the operating system sees; zero where that is unknown.
+    /// The memory visible to the operating system, or zero if unknown.
     pub(crate) total: Memory,
     /// Memory that could still be used without swapping.
     pub(crate) available: Memory,
-    /// Share of the last minute in which some program waited for memory, in percent; `None` where the kernel does not count it.
+    /// The percentage of the last minute in which any process waited for memory, if the kernel tracks it.
     pub(crate) pressure: Option<f64>,
 }
 
 impl MemoryReading {
-    /// A tenth of the memory: enough for one more replica on a small board, and for what the system does now and then.
+    /// Returns a tenth of the memory, which is enough for one more replica on a small board and for occasional system
+    /// tasks.
     fn low(&self) -> u64 {
         let (least, most) = (Memory::from_mib(48).bytes(), Memory::from_mib(256).bytes());
         (self.total.bytes() / 10).clamp(least, most)
@@ -53,7 +54,7 @@ impl MemoryReading {
     }
 }
 
-/// Follows a machine's memory.
+/// Tracks a machine's memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryMonitor {
     shortage: Shortage,
@@ -76,7 +77,7 @@ impl MemoryMonitor {
             _ if is_for(self.short_since, LASTS) => Shortage::Lasting,
             _ if is_for(self.enough_since, ENDS) => Shortage::None,
             Shortage::None if self.short_since.is_some() => Shortage::Short,
-            // Not much is free, but it is as much as the functions leave: new replicas may come again.
+            // Little is free, but the functions leave no more than this, so new replicas are accepted again.
             Shortage::Lasting if is_for(self.fine_since, ENDS) => Shortage::Short,
             shortage => shortage,
         };
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shortage_begins_at_once_lasts_after_a_while_and_ends_when_enough_has_been_free_for_long() {
+    fn a_shortage_starts_immediately_becomes_lasting_and_ends_after_recovery() {
         let seen = follow(
             [[500; 10], [60; 10], [60; 10]]
                 .concat()
@@ -117,8 +118,8 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_comes_and_goes_changes_nothing_to_and_fro() {
-        // Around the limit, then around what is enough.
+    fn fluctuating_memory_does_not_cause_flapping() {
+        // Oscillates around the lower threshold, and then around the upper one.
         for (one, other) in [(90, 95), (180, 190)] {
             let seen = follow((0..1000).map(|second| if second % 20 < 10 { one } else { other }));
             let changes = seen.windows(2).filter(|two| two[0] != two[1]).count();
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_that_wait_for_memory_tell_that_it_is_short_whatever_is_available() {
+    fn memory_pressure_causes_a_shortage_regardless_of_available_memory() {
         let mut monitor = MemoryMonitor::default();
         let mut look = |pressure, second| {
             let reading = MemoryReading {
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_does_not_tell_has_enough() {
+    fn unknown_memory_is_treated_as_sufficient() {
         let reading = MemoryReading {
             total: Memory::ZERO,
             available: Memory::ZERO,

@@ -12,7 +12,7 @@ use crate::{
     replicas::plan::{Busy, DesiredSet},
 };
 
-/// The reason that a replica shows meanwhile.
+/// Returns the reason that a waiting replica shows.
 pub(super) fn reason() -> Message {
     message!(
         "replicas.waiting-for-memory",

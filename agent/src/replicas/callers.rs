@@ -26,7 +26,7 @@ impl<E: Engine> IdentifyCallers for E {
     }
 }
 
-/// Recognises functions. Clones share the engine that does it.
+/// Identifies calling functions. Clones share the same engine.
 #[derive(Clone, Default)]
 pub struct Callers(Arc<OnceLock<Arc<dyn IdentifyCallers>>>);
 
@@ -37,7 +37,7 @@ impl fmt::Debug for Callers {
 }
 
 impl Callers {
-    /// From now on, recognises the replicas of `engine`.
+    /// Starts identifying the replicas of `engine`.
     pub(crate) fn identify_with(&self, engine: Arc<impl Engine>) {
         _ = self.0.set(engine);
     }
@@ -47,7 +47,8 @@ impl Callers {
         self.0.get()?.function(identity)
     }
 
-    /// Whether `address` belongs to a replica with network rules, even one that [`Self::function`] does not know yet or any more.
+    /// Returns whether `address` belongs to a replica with network rules, even if [`Self::function`] does not currently
+    /// know it.
     pub fn is_confined(&self, address: IpAddr) -> bool {
         self.0.get().is_some_and(|engine| engine.is_confined(address))
     }

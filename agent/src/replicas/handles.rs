@@ -72,7 +72,7 @@ impl SharedReplicas {
 
     /// Locks the replicas. Never hold the guard across an `await`.
     pub(super) fn lock(&self) -> MutexGuard<'_, Replicas> {
-        self.0.replicas.lock().expect("no panic while held")
+        self.0.replicas.lock().expect("the lock is not poisoned")
     }
 
     /// Makes the reconciler run a pass, because orders arrived or a replica went to sleep or woke up.

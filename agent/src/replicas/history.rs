@@ -20,14 +20,15 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 /// start slowly on a Pi 2 and a restart would only make them start over.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Silence shorter than this is not reported: every start takes a moment.
+/// A shorter lack of response is not reported, because every start takes a moment.
 const NOT_WORTH_A_WORD: Duration = Duration::from_secs(3);
 
 /// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
 /// therefore final only if the engine still responds this long afterwards.
 const FINAL_AFTER: Duration = Duration::from_secs(10);
 
-/// Outages of the engine in a row that excuse a replica that is never ready in between. Beyond that, it may be their cause.
+/// The number of consecutive engine outages that are excused for a replica that never becomes ready in between. Beyond
+/// that, the replica may be causing them.
 const EXCUSED_OUTAGES: u32 = 3;
 
 /// A replica's record before the failures that are not final yet.
@@ -44,9 +45,9 @@ pub(super) struct History {
     run: String,
     run_since: Now,
     ready_since: Option<Now>,
-    /// Successes in a row of the readiness probe, while it is not ready.
+    /// Consecutive readiness probe successes while the replica is not ready.
     successes: u32,
-    /// Failures in a row of each probe.
+    /// Consecutive failures of each probe.
     unready: u32,
     liveness_failures: u32,
     last_miss: Message,
@@ -64,7 +65,7 @@ pub(super) struct History {
     outages: u32,
     /// Whether this run stopped together with the engine, so that the next start is not counted as a restart.
     end_excused: bool,
-    /// The engine went away during the step under way.
+    /// Whether the engine became unreachable during the current step.
     step_excused: bool,
 }
 
@@ -78,12 +79,12 @@ impl History {
         self.ready_since.is_some()
     }
 
-    /// Whether it is started again for a call, and has not answered since.
+    /// Returns whether the replica is being restarted for a call, and has not responded yet.
     pub(super) fn wakes(&self) -> bool {
         self.wakes
     }
 
-    /// The engine has gone away: takes back the failures that its shutdown may have caused.
+    /// Records that the engine is unreachable, and discounts the failures that its shutdown may have caused.
     pub(super) fn engine_lost(&mut self, actual: &mut Actual) {
         self.outages = match self.is_ready() {
             true => 0,
@@ -104,7 +105,7 @@ impl History {
         }
     }
 
-    /// Remembers the record as it is before a failure, in case the engine turns out to be the cause.
+    /// Saves the record before a failure, in case the engine turns out to be the cause.
     fn keep_checkpoint(&mut self, now: Now) {
         self.checkpoint.get_or_insert_with(|| Checkpoint {
             at: now,
@@ -122,7 +123,7 @@ impl History {
         let busy = actual.busy.is_some();
         let is_excused = after_gap && self.outages <= EXCUSED_OUTAGES;
         let Some(seen) = seen else {
-            // Removed by hand: it is created again, as if it had died.
+            // A replica that was removed manually is recreated as if it had crashed.
             let was_there = self.expected || actual.seen.is_some() && !self.end_counted;
             if was_there && !busy && actual.unwanted_since.is_none() {
                 self.expected = false;
@@ -151,7 +152,7 @@ impl History {
             self.silent();
         }
         match &seen.state {
-            // The agent is stopping it, and counts that when it is done.
+            // The agent is stopping it, and counts the exit when the step finishes.
             State::Ended(_) if actual.must_restart && busy => {}
             State::Ended(ending) if !self.end_counted && is_excused && !ending.out_of_memory => {
                 self.settle(now);
@@ -169,11 +170,11 @@ impl History {
                 self.end_excused = false;
             }
             State::Running { .. } if self.end_counted => {
-                // Started again by hand.
+                // The replica was restarted manually.
                 self.end_counted = false;
                 self.run_since = now;
             }
-            // Only those that were ready are stopped so, perhaps by an earlier agent.
+            // Only ready replicas are unloaded, possibly by an earlier agent.
             State::Unloaded if !self.wakes => _ = self.ready_since.get_or_insert(now),
             _ => {}
         }
@@ -186,7 +187,7 @@ impl History {
         self.liveness_failures = 0;
     }
 
-    /// Forgets deaths that happened before a healthy period.
+    /// Forgets exits that happened before a healthy period.
     fn settle(&mut self, now: Now) {
         if self
             .ready_since
@@ -196,7 +197,7 @@ impl History {
         }
     }
 
-    /// It does not serve any more, whatever the cause.
+    /// Records that the replica has stopped serving, for any reason.
     fn went_down(&mut self, actual: &mut Actual) {
         self.wakes = false;
         self.silent();
@@ -298,7 +299,7 @@ impl History {
             (_, Err(_)) if is_excused => {}
             (_, Err(trouble)) => {
                 self.died(trouble, actual, now);
-                // The start removes its own remains, perhaps after a listing has shown them.
+                // A failed start removes its own container, possibly after a listing has shown it.
                 self.end_counted |= matches!(step, Step::Start { .. });
             }
             (Step::Stop { .. }, Ok(())) => {
@@ -330,7 +331,7 @@ impl History {
             .is_some_and(|seen| seen.state == State::Unloaded);
         let wakes = self.wakes && now.saturating_sub(self.run_since) < PATIENCE;
         if (self.ready_since.is_some() || wakes) && !actual.must_restart {
-            // One that sleeps, too: the next call wakes it.
+            // This includes sleeping replicas, which the next call wakes.
             let text = match is_stopped && !self.wakes {
                 true => message!("replicas.unloaded", "asleep, and stopped to free its memory"),
                 false => Message::default(),

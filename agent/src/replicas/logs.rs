@@ -21,15 +21,15 @@ use tokio::{
 
 use crate::engine::{Engine, LogsWanted, Seen, State, Written, ago};
 
-/// Lines that wait for a slow reader; after that the replica's engine waits.
+/// The number of lines buffered for a slow reader. When the buffer is full, the engine waits.
 const WAITING_LINES: usize = 64;
 
-/// How often a follower gets replicas that have started in the meantime.
+/// The interval at which a followed stream picks up newly started replicas.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Finds and reads replicas; any engine can be the source.
 trait Source: Send + Sync {
-    /// The replicas of `function` that are here, each with the id of its run.
+    /// Returns the local replicas of `function`, each with the id of its run.
     fn runs(&self, function: &FunctionName) -> BoxFuture<'_, BTreeSet<(ReplicaId, String)>>;
     fn read(&self, replica: ReplicaId, wanted: LogsWanted) -> BoxFuture<'_, BoxStream<'static, Written>>;
 }
@@ -68,7 +68,7 @@ impl fmt::Debug for Logs {
 }
 
 impl Logs {
-    /// From now on, reads the replicas of `engine`.
+    /// Starts reading logs from the replicas of `engine`.
     pub(crate) fn read_from(&self, engine: Arc<impl Engine>) {
         _ = self.0.set(engine);
     }
@@ -152,7 +152,7 @@ mod tests {
     use crate::engine::Ending;
 
     #[test]
-    fn a_replica_is_read_from_its_start_on_and_after_its_end() {
+    fn logs_are_read_from_started_and_exited_replicas() {
         let function = FunctionName::new("env", "").unwrap();
         let seen = |state| Seen {
             function: function.clone(),
@@ -168,7 +168,7 @@ mod tests {
         let address = ([127, 0, 0, 1], 8080).into();
         assert!(
             !is_read(State::Made),
-            "it is looked at again, and nothing of it missed"
+            "the replica should be picked up later without losing lines"
         );
         assert!(is_read(State::Running { address }) && is_read(State::Frozen { address }));
         assert!(is_read(State::Ended(Ending::default())));

@@ -59,21 +59,21 @@ pub struct OlderGeneration {
 /// A probe of a running replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Whether it takes invocations.
+    /// Whether it accepts invocations.
     Ready,
     /// Whether it is healthy, or has to be restarted.
     Alive,
-    /// Both at once, where the probes are the same.
+    /// Both at once, if the two probes are identical.
     Both,
 }
 
 /// Everything the agent knows of its replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
-    /// The memory that replicas may request together.
+    /// The total memory that replicas may request.
     room: Memory,
     wanted: Option<DesiredSet>,
-    /// Newest generation that created a replica here: orders before it are outdated, also after a restart.
+    /// The newest generation that created a local replica. Earlier orders are outdated, even after a restart.
     floor: Generation,
     known: BTreeMap<ReplicaId, Known>,
     looked: bool,
@@ -307,7 +307,7 @@ impl Replicas {
         known.history.step_ended(&mut known.actual, step, result, now);
     }
 
-    /// When the next step is due without any event; `None` where none is.
+    /// Returns the time at which the next step is due if no event occurs first.
     pub fn due(&self, now: Now) -> Option<Now> {
         let wanted = self.wanted.as_ref()?;
         self.known
@@ -330,13 +330,13 @@ impl Replicas {
             .min()
     }
 
-    /// Whether this replica is here and not ordered any more.
+    /// Returns whether this replica exists but is no longer ordered.
     pub fn is_unwanted(&self, replica: ReplicaId) -> bool {
         let known = self.known.get(&replica);
         known.is_some_and(|known| known.actual.unwanted_since.is_some())
     }
 
-    /// Whether a replica waits for its last invocations.
+    /// Returns whether any replica is waiting for its last invocations to finish.
     pub fn is_draining(&self) -> bool {
         self.known.values().any(|known| {
             known.actual.unwanted_since.is_some()
@@ -350,14 +350,14 @@ impl Replicas {
         })
     }
 
-    /// Whether a replica is ordered that may not reach everything.
+    /// Returns whether any ordered replica has network restrictions.
     pub fn wants_closed_networks(&self) -> bool {
         let mut ordered = self.wanted.iter().flat_map(|wanted| wanted.replicas.values());
         ordered.any(|desired| !egress(desired).is_all())
     }
 
-    /// The functions of replicas that are here and not ordered any more; `None` while it is not known what is here, or what is
-    /// ordered.
+    /// Returns the functions of replicas that exist but are no longer ordered, or `None` until both a listing and
+    /// orders have arrived.
     pub fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
         let wanted = self.wanted.as_ref().filter(|_| self.looked)?;
         let leaving = self.known.iter();
@@ -366,7 +366,7 @@ impl Replicas {
         Some(seen.map(|seen| seen.function.clone()).collect())
     }
 
-    /// The run of every replica whose program is there, asleep or not.
+    /// Returns the run of every replica whose process exists, including sleeping ones.
     pub fn runs(&self) -> BTreeMap<ReplicaId, String> {
         let known = self.known.iter();
         let seen = known.filter_map(|(replica, known)| Some((*replica, known.actual.seen.as_ref()?)));
@@ -375,7 +375,8 @@ impl Replicas {
             .collect()
     }
 
-    /// Every replica that is here or should be, without what it uses and its source code; `None` before the first listing.
+    /// Reports every existing or ordered replica, without its usage and source code. Returns `None` before the first
+    /// listing.
     pub fn report(&self, now: Now) -> Option<BTreeMap<ReplicaId, ReplicaReport>> {
         if !self.looked {
             return None;
@@ -501,5 +502,5 @@ fn allows_sleep(wanted: &Option<DesiredSet>, replica: ReplicaId) -> bool {
     desired.is_some_and(|desired| desired.spec.idle_limit(None).is_some())
 }
 
-/// Shortest wait after a death, and the longest: a replica that always dies costs one start a minute.
+/// The initial and maximum delay after an exit. A replica that always crashes is started once a minute.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));

@@ -32,7 +32,7 @@ pub struct DesiredSet {
 /// One replica as this agent knows it: the engine's last listing, and what the agent remembers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actual {
-    /// Its entry in the engine's listing; `None` where it is absent.
+    /// Its entry in the engine's listing, if it has one.
     pub seen: Option<Seen>,
     /// A step that is in progress, or that finished after the last listing.
     pub busy: Option<Busy>,
@@ -42,15 +42,15 @@ pub struct Actual {
     pub unwanted_since: Option<Now>,
     /// Whether a gateway may still send it invocations.
     pub routable: bool,
-    /// Invocations under way.
+    /// The number of invocations in flight.
     pub in_flight: u32,
     /// Whether it was frozen or unloaded for being idle, and should stay that way.
     pub is_asleep: bool,
-    /// Whether it must be restarted, because it stopped answering.
+    /// Whether it must be restarted because it stopped responding.
     pub must_restart: bool,
 }
 
-/// The step that a replica is in.
+/// The state of a replica's current step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Busy {
     /// It is being started; the text describes the progress.

@@ -21,7 +21,7 @@ const USER_AGENT: &str = "kube-probe/bramble";
 /// The maximum number of response bytes that are read.
 const ANSWER_BYTES: usize = 64 * 1024;
 
-/// The first pause between probes of a replica that has not answered yet, and the factor by which it grows.
+/// The initial delay between probes of a replica that has not responded yet, and the factor by which it grows.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 
 /// The result of a probe.
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_told_in_words() {
+    async fn a_missing_response_is_reported_with_its_reason() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let quick = Probe {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_status_is_read_and_the_name_is_one_that_watchdogs_do_not_log() {
+    async fn a_probe_reads_the_status_and_uses_a_user_agent_that_watchdogs_do_not_log() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = tokio::spawn(async move {
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_are_quick_at_first_and_then_as_often_as_the_probe_says() {
+    fn probes_start_fast_and_slow_down_to_the_configured_period() {
         let probe = Probe::default();
         assert_eq!(pause_before_ready(0, &probe), Duration::from_millis(20));
         let first_second: Duration = (0..24).map(|n| pause_before_ready(n, &probe)).sum();

@@ -80,7 +80,7 @@ fn advice(ending: &Ending) -> Option<Message> {
     })
 }
 
-/// Describes a replica that has not answered for `time`; `last` is the last error.
+/// Describes a replica that has not responded for `time`. `error` is the last error.
 pub(crate) fn silence(time: Duration, error: &Message) -> Message {
     message!(
         "replicas.not-ready",
@@ -115,7 +115,7 @@ mod tests {
     use api::Memory;
 
     #[test]
-    fn a_crash_loop_is_told_with_its_last_words() {
+    fn a_crash_loop_is_reported_with_the_last_output() {
         let ending = Ending {
             code: 1,
             last_words: "no such file: handler.py\n".to_owned(),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn too_much_memory_is_told_with_the_limit_and_the_cure() {
+    fn an_oom_kill_is_reported_with_the_limit_and_the_fix() {
         let ending = Ending {
             code: 137,
             out_of_memory: true,
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_without_an_error_is_told_as_what_it_is() {
+    fn a_clean_exit_is_reported_with_advice() {
         let text = death(&Ending::default(), Duration::from_secs(400), 1);
         assert_eq!(
             text,

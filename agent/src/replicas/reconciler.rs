@@ -33,11 +33,11 @@ use crate::{
     },
 };
 
-/// Time between listings when nothing seems to have changed, so that a missed event or a container removed by hand is
-/// corrected. One look is one `list`.
+/// The interval between listings when there are no events, to catch missed events and manually removed containers. Each
+/// costs one `list` call.
 const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Time between checks of how many invocations a draining replica still has.
+/// The interval between checks of a draining replica's remaining invocations.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The time limit for a listing, after which the engine is considered unreachable.
@@ -46,7 +46,7 @@ const LOOK_LIMIT: Duration = Duration::from_secs(30);
 /// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
 const REOPEN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
-/// Results that wait to be processed.
+/// The capacity of the queue of results.
 const RESULTS: usize = 256;
 
 /// Sent to the reconciler by its tasks.
@@ -64,7 +64,7 @@ pub(crate) enum TaskEvent {
         step: Step,
         result: Result<(), EngineError>,
     },
-    /// A replica answered a probe, or did not.
+    /// A probe has finished.
     Answered {
         replica: ReplicaId,
         run: String,
@@ -73,7 +73,7 @@ pub(crate) enum TaskEvent {
     },
 }
 
-/// The settings that a replica's prober follows: when they change, it is replaced.
+/// The settings of a replica's prober. The prober is replaced when they change.
 type Probed = (SocketAddr, String, Probe, Probe);
 
 /// The channels that only the reconciler writes to.
@@ -151,7 +151,7 @@ impl<E: Engine> Reconciler<E> {
                 looked_at = Instant::now();
             }
             self.act();
-            // First, because calls may wait for an address.
+            // Publishing comes first, because calls may be waiting for an address.
             self.publish();
             self.refresh_images().await;
             let wait = if look { self.pause } else { self.next_pass() };
@@ -175,7 +175,7 @@ impl<E: Engine> Reconciler<E> {
             .for_each(|task| task.abort());
     }
 
-    /// Lists the replicas; connects to the engine first where that is due. Returns whether it worked.
+    /// Lists the replicas, first connecting to the engine if an attempt is due. Returns whether it succeeded.
     async fn look(&mut self) -> bool {
         match self.try_look().await {
             Ok(()) => {
@@ -231,7 +231,7 @@ impl<E: Engine> Reconciler<E> {
             |replica| self.gateway.is_held(replica),
             |replica| self.gateway.local_in_flight(replica) > 0,
         );
-        // A call that comes at the last moment is counted, or held back until the gateway knows its replica no more.
+        // A last-moment call is either counted, or held until the gateway has dropped its replica.
         let mut holds = Vec::new();
         if replicas.is_draining() {
             let mut counts = BTreeMap::new();
@@ -320,7 +320,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Processes an event of a task; returns whether it is time to look again.
+    /// Processes a task's event. Returns whether a new listing is needed.
     fn handle(&mut self, event: TaskEvent) -> bool {
         let now = self.replicas.now();
         let mut replicas = self.replicas.lock();
@@ -378,7 +378,7 @@ impl<E: Engine> Reconciler<E> {
             self.look_at_images = false;
             let images = Arc::new(ImageList::new(held));
             for request in requests {
-                // Gone where that took too long.
+                // The receiver is gone if the request timed out.
                 _ = request.send(Arc::clone(&images));
             }
             let images = Some(images);
@@ -390,7 +390,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Publishes the present state to gateway and sync, where it changed.
+    /// Publishes any changes to the gateway and the sync loop.
     fn publish(&mut self) {
         let replicas = self.replicas.lock();
         let (addresses, report) = (replicas.addresses(), replicas.report(self.replicas.now()));

@@ -40,22 +40,22 @@ use crate::{
 /// The idle time after which a replica is frozen, and may be stopped.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// How long until it is frozen where memory is short.
+/// The idle time after which a replica is frozen when memory is short.
 const IDLE_WHEN_SHORT: Duration = Duration::from_secs(5);
 
-/// Time between two looks.
+/// The interval between idle checks.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// Pause before a replica that could not be resumed is tried again; starts here and doubles.
+/// The initial and maximum delay before retrying a failed resume. The delay doubles each time.
 const AGAIN: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
-/// Pause before one that could not be frozen or stopped is tried again.
+/// The delay before retrying a failed freeze or stop.
 const CANNOT_SLEEP: Duration = Duration::from_secs(600);
 
-/// Longest time until the agent has noticed that a replica is stopped: it may be looking at all others.
+/// The time limit for the agent to notice that a replica has stopped. It may be busy listing all the others.
 const NOTICED: Duration = Duration::from_secs(40);
 
-/// The calls that each replica had at the last look, and since when it has had no more.
+/// Each replica's call count at the last check, and the time since which it has not changed.
 #[derive(Debug, Default)]
 struct Uses(BTreeMap<ReplicaId, (u64, Instant)>);
 
@@ -159,7 +159,7 @@ struct FrozenReplicas(BTreeMap<ReplicaId, FrozenReplica>);
 
 struct FrozenReplica {
     task: AbortHandle,
-    /// Has it stopped; `None` once that was done.
+    /// Tells the task to stop the replica. `None` once it has been used.
     stop: Option<Arc<Notify>>,
 }
 
@@ -183,7 +183,8 @@ async fn freeze_until_called(
         async |step: Step| -> Result<(), EngineError> { engine.run(&step, &(Arc::new(|_| {}) as _)).await };
     let mut worked = run(Step::Freeze { replica }).await;
     if matches!(worked, Err(EngineError::Unreachable { .. })) {
-        // Resuming it would need the engine too, and its calls must not wait for that. The next look tries again.
+        // Resuming the replica would also need the engine, and its calls must not wait for that. The next check
+        // retries.
         return true;
     }
     if worked.is_ok() {
@@ -215,7 +216,7 @@ async fn freeze_until_called(
     worked.is_ok()
 }
 
-/// Resumes a replica; returns whether that worked.
+/// Resumes a replica, and returns whether it succeeded.
 async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
     let thawed = engine
         .run(&Step::Thaw { replica }, &(Arc::new(|_| {}) as _))
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_is_idle_once_nobody_has_called_it_for_half_a_minute() {
+    fn a_replica_is_idle_after_30_seconds_without_calls() {
         let (mut uses, began) = (Uses::default(), Instant::now());
         let replica = ReplicaId(1);
         let mut idle = |seconds, calls| {

@@ -1,4 +1,4 @@
-//! Tests plan and memory together, with a simulated engine and a clock that the test sets.
+//! Tests planning and replica history together, with a simulated engine and clock.
 
 mod admission;
 mod outages;
@@ -11,7 +11,7 @@ const R1: ReplicaId = ReplicaId(1);
 const R2: ReplicaId = ReplicaId(2);
 const MEMORY: Memory = Memory::from_mib(1024);
 
-/// An agent, its engine, and the present time.
+/// An agent, its engine and the current time.
 struct World {
     replicas: Replicas,
     engine: FakeEngine,
@@ -99,7 +99,7 @@ impl World {
             .answered(replica, &run, Question::Both, answer, self.now);
     }
 
-    /// Whether calls wait for replicas.
+    /// Sets whether calls are waiting for replicas.
     fn called(&mut self, is_called: bool) {
         self.replicas.asleep(|_| false, |_| is_called);
     }
@@ -130,7 +130,7 @@ impl World {
 }
 
 #[test]
-fn a_replica_is_ready_after_as_many_good_answers_in_a_row_as_its_function_wants() {
+fn readiness_requires_the_configured_number_of_consecutive_successes() {
     let mut world = World::new();
     let twice = r#","annotations":{"com.openfaas.ready.http.successThreshold":"2"}"#;
     world.order(&[(R1, function(twice))]);
@@ -148,7 +148,7 @@ fn a_replica_is_ready_after_as_many_good_answers_in_a_row_as_its_function_wants(
 }
 
 #[test]
-fn an_ordered_replica_is_started_and_is_ready_when_it_answers() {
+fn an_ordered_replica_starts_and_is_ready_when_it_responds() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.phase(R1), Phase::Starting);
@@ -162,14 +162,14 @@ fn an_ordered_replica_is_started_and_is_ready_when_it_answers() {
 }
 
 #[test]
-fn a_replica_that_may_reach_something_else_is_started_again() {
+fn a_replica_is_restarted_when_its_egress_changes() {
     let mut world = World::with_r1_ready();
     let reaching = |egress: &str| DesiredReplica {
         egress: Some(egress.parse().unwrap()),
         ..env()
     };
     world.order(&[(R1, reaching("lan,internet"))]);
-    assert!(world.pass().is_empty(), "that is everything, as before");
+    assert!(world.pass().is_empty(), "the egress is still unrestricted");
     assert!(!world.replicas.wants_closed_networks());
     world.order(&[(R1, reaching("internet"))]);
     assert!(world.replicas.wants_closed_networks());
@@ -180,7 +180,7 @@ fn a_replica_that_may_reach_something_else_is_started_again() {
 }
 
 #[test]
-fn nothing_is_done_before_the_leader_was_heard_or_the_engine_was_looked_at() {
+fn no_steps_run_before_both_orders_and_a_listing_arrive() {
     let mut world = World::with_r1_ready();
     let mut restarted = Replicas::new(MEMORY);
     assert!(restarted.report(world.now).is_none());
@@ -195,7 +195,7 @@ fn nothing_is_done_before_the_leader_was_heard_or_the_engine_was_looked_at() {
 }
 
 #[test]
-fn a_restarted_agent_adopts_what_runs_and_starts_nothing_twice() {
+fn a_restarted_agent_adopts_running_replicas_without_duplicates() {
     let mut world = World::with_r1_ready();
     world.replicas = Replicas::new(MEMORY);
     world.look();
@@ -206,7 +206,7 @@ fn a_restarted_agent_adopts_what_runs_and_starts_nothing_twice() {
 }
 
 #[test]
-fn older_orders_are_refused_also_after_a_restart() {
+fn older_orders_are_rejected_even_after_a_restart() {
     let mut world = World::new();
     world.order(&[]);
     world.order(&[(R1, env())]);
@@ -223,7 +223,7 @@ fn older_orders_are_refused_also_after_a_restart() {
 }
 
 #[test]
-fn a_replica_that_is_not_ordered_any_more_serves_on_until_the_routes_have_changed() {
+fn an_unwanted_replica_keeps_serving_until_the_routes_have_changed() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     assert_eq!(world.phase(R1), Phase::Draining);
@@ -238,7 +238,7 @@ fn a_replica_that_is_not_ordered_any_more_serves_on_until_the_routes_have_change
 }
 
 #[test]
-fn a_replica_gets_no_more_invocations_once_it_is_told_to_end() {
+fn a_stopping_replica_gets_no_more_invocations() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     world.wait(s(2));
@@ -249,7 +249,7 @@ fn a_replica_gets_no_more_invocations_once_it_is_told_to_end() {
 }
 
 #[test]
-fn invocations_under_way_are_waited_for_but_not_for_ever() {
+fn draining_waits_a_limited_time_for_invocations_in_flight() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     world.replicas.in_flight(&BTreeMap::from([(R1, 3)]));
@@ -280,7 +280,7 @@ fn a_function_is_leaving_until_its_last_replica_is_gone() {
 }
 
 #[test]
-fn a_replica_that_was_never_ready_goes_at_once() {
+fn a_replica_that_was_never_ready_stops_immediately() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     world.pass();
@@ -312,7 +312,7 @@ fn stops_come_before_starts() {
 }
 
 #[test]
-fn a_start_that_nobody_wants_any_more_is_given_up() {
+fn an_unwanted_start_is_cancelled() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.replicas.steps(world.now).len(), 1);
@@ -325,7 +325,7 @@ fn a_start_that_nobody_wants_any_more_is_given_up() {
 }
 
 #[test]
-fn a_replica_of_another_version_is_another_replica() {
+fn a_replica_with_a_different_version_is_replaced() {
     let mut world = World::with_r1_ready();
     let mut newer = env();
     newer.version = 2;
@@ -335,7 +335,7 @@ fn a_replica_of_another_version_is_another_replica() {
 }
 
 #[test]
-fn a_dead_replica_is_started_again_with_growing_pauses() {
+fn a_crashed_replica_is_restarted_with_backoff() {
     let mut world = World::with_r1_ready();
     let mut pauses = Vec::new();
     for _ in 0..8 {
@@ -357,7 +357,7 @@ fn a_dead_replica_is_started_again_with_growing_pauses() {
 }
 
 #[test]
-fn a_healthy_while_makes_the_next_death_the_first() {
+fn a_healthy_period_resets_the_crash_count() {
     let mut world = World::with_r1_ready();
     for _ in 0..4 {
         world.dies(R1, 1);
@@ -380,7 +380,7 @@ fn a_healthy_while_makes_the_next_death_the_first() {
 }
 
 #[test]
-fn a_failed_start_is_told_and_tried_again_later() {
+fn a_failed_start_is_reported_and_retried() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     let steps = world.replicas.steps(world.now);
@@ -398,7 +398,7 @@ fn a_failed_start_is_told_and_tried_again_later() {
 }
 
 #[test]
-fn what_a_failed_start_cleared_away_was_removed_by_nobody_else() {
+fn cleanup_after_a_failed_start_is_not_reported_as_manual_removal() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     world.look();
@@ -422,7 +422,7 @@ fn what_a_failed_start_cleared_away_was_removed_by_nobody_else() {
 }
 
 #[test]
-fn a_replica_that_stops_answering_is_started_afresh() {
+fn an_unresponsive_replica_is_restarted() {
     let mut world = World::with_r1_ready();
     for _ in 0..2 {
         world.answer(R1, Err("no answer within 1 s"));
@@ -445,7 +445,7 @@ fn a_replica_that_stops_answering_is_started_afresh() {
 }
 
 #[test]
-fn a_slow_start_is_no_illness_but_is_told() {
+fn a_slow_start_is_reported_but_not_restarted() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     world.pass();
@@ -465,7 +465,7 @@ fn a_slow_start_is_no_illness_but_is_told() {
 }
 
 #[test]
-fn an_answer_of_an_earlier_run_is_passed_over() {
+fn a_probe_result_from_an_earlier_run_is_ignored() {
     let mut world = World::with_r1_ready();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
     world.dies(R1, 1);
@@ -479,7 +479,7 @@ fn an_answer_of_an_earlier_run_is_passed_over() {
 }
 
 #[test]
-fn a_replica_removed_by_hand_is_made_again() {
+fn a_manually_removed_replica_is_recreated() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Stop {
         replica: R1,
@@ -492,7 +492,7 @@ fn a_replica_removed_by_hand_is_made_again() {
 }
 
 #[test]
-fn a_replica_paused_by_hand_goes_on() {
+fn a_manually_paused_replica_is_resumed() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Freeze { replica: R1 });
     world.look();
@@ -541,12 +541,12 @@ fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
     for _ in 0..9 {
         world.answer(R1, Err("nothing listens on port 8080"));
     }
-    assert!(world.pass().is_empty(), "its start may take its time");
+    assert!(world.pass().is_empty(), "a slow start should be tolerated");
     assert_eq!(world.phase(R1), Phase::Ready);
     assert_eq!(
         world.replicas.addresses(),
         [(R1, None)].into(),
-        "it does not answer yet"
+        "the replica has not responded yet"
     );
 
     world.answer(R1, Ok(()));
@@ -555,7 +555,7 @@ fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
 }
 
 #[test]
-fn a_stopped_replica_that_does_not_start_or_answer_any_more_fails() {
+fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
     let mut world = with_r1_stopped();
     world.called(true);
     world.pass();
@@ -585,7 +585,7 @@ fn a_restarted_agent_leaves_a_stopped_replica_as_it_is() {
 }
 
 #[test]
-fn a_stopped_replica_is_removed_or_started_where_it_may_not_sleep_any_more() {
+fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
     let mut world = with_r1_stopped();
     world.order(&[]);
     assert!(matches!(&world.pass()[..], [Step::Stop { .. }]));
@@ -597,7 +597,7 @@ fn a_stopped_replica_is_removed_or_started_where_it_may_not_sleep_any_more() {
 }
 
 #[test]
-fn a_stray_is_stopped_after_its_drain() {
+fn a_stray_replica_is_drained_and_stopped() {
     let mut world = World::with_r1_ready();
     world.replicas = Replicas::new(MEMORY);
     world.look();
@@ -608,7 +608,7 @@ fn a_stray_is_stopped_after_its_drain() {
 }
 
 #[test]
-fn the_function_of_a_replica_is_told_even_when_only_its_remains_are_known() {
+fn the_function_is_reported_even_for_a_leftover_replica() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     let name: FunctionName = "env".parse().unwrap();

@@ -24,7 +24,7 @@ use crate::{
     replicas::handles::{Report, SharedReplicas},
 };
 
-/// The time over which the use of the processor is averaged.
+/// The period over which CPU usage is averaged.
 const WINDOW: Duration = Duration::from_secs(9);
 
 /// The time between two measurements.
@@ -50,7 +50,7 @@ pub(crate) async fn run(
     stop.run_until_cancelled(measure).await;
 }
 
-/// The processor time of each replica that is ready, at the last looks; the first one may be older than the window.
+/// The CPU time of each ready replica at recent measurements. The first one may predate the window.
 #[derive(Debug, Default)]
 struct Meter(BTreeMap<ReplicaId, VecDeque<(Instant, Duration)>>);
 
@@ -63,7 +63,7 @@ impl Meter {
         report: &watch::Receiver<Report>,
     ) -> BTreeMap<ReplicaId, ReplicaUsage> {
         let runs = replicas.lock().runs();
-        // Should it panic, nothing is known until the next look.
+        // After a panic, usage is unknown until the next measurement.
         let measured = match runs.is_empty() {
             true => BTreeMap::new(),
             false => spawn_blocking(move || engine.measure(&runs))
@@ -73,7 +73,7 @@ impl Meter {
         let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
             let its = report.replicas.as_ref().and_then(|all| all.get(&replica));
-            // Without an address, it sleeps or starts.
+            // A replica without an address is asleep or starting.
             its.is_some_and(|report| report.phase == Phase::Ready && report.address.is_some())
         };
         self.take(&measured, is_ready, Instant::now())
@@ -105,11 +105,11 @@ impl Meter {
     }
 }
 
-/// The average over the whole window, also for a replica that is younger: the sum over all replicas of a function does
-/// not change when a new one takes its part of the load.
+/// Returns the average over the whole window, even for a newer replica, so that a function's total does not change when
+/// a new replica takes over part of the load.
 fn average(looks: &mut VecDeque<(Instant, Duration)>, cpu_time: Duration, now: Instant) -> Cpu {
     if looks.back().is_some_and(|(_, last)| cpu_time < *last) {
-        // Its program was started again.
+        // The replica was restarted.
         looks.clear();
     }
     looks.push_back((now, cpu_time));
@@ -131,7 +131,7 @@ mod tests {
 
     const R1: ReplicaId = ReplicaId(1);
 
-    /// A replica that is looked at every three seconds.
+    /// A replica that is measured every three seconds.
     struct Measuring {
         meter: Meter,
         now: Instant,
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_use_of_the_processor_is_averaged_over_nine_seconds() {
+    fn cpu_usage_is_averaged_over_nine_seconds() {
         let mut replica = Measuring::new();
         assert_eq!(replica.after(1, 0, true), 0);
         assert_eq!(
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_of_a_program_is_no_load() {
+    fn startup_cpu_time_is_not_counted_as_load() {
         let mut replica = Measuring::new();
         assert_eq!(replica.after(5, 3000, false), 0);
         assert_eq!(replica.after(1, 3000, true), 0);

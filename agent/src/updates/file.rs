@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! manifest                  the version, and the SHA-256 of each program (`api::updates::Manifest`)
-//! signature                 the manifest's, by Ed25519
-//! arm64/bramble             the programs for each kind of machine
+//! signature                 the manifest's Ed25519 signature
+//! arm64/bramble             the programs for each architecture
 //! arm64/builtin/fwatchdog
 //! arm64/builtin/functions
 //! ```
@@ -35,10 +35,10 @@ const PROGRAMS: [&str; 3] = ["bramble", "builtin/fwatchdog", "builtin/functions"
 const MANIFEST: &str = "manifest";
 const SIGNATURE: &str = "signature";
 
-/// Longest manifest.
+/// The maximum size of a manifest.
 const MAX_MANIFEST_BYTES: u64 = 64 << 10;
 
-/// Longest program.
+/// The maximum size of a program.
 const MAX_PROGRAM_BYTES: u64 = 128 << 20;
 
 /// The prefix before the 32 bytes of an Ed25519 key in a public key file (RFC 8410).
@@ -52,30 +52,30 @@ const KEY_PREFIX: [u8; 12] = [
 pub enum UpdateError {
     /// There is no key to verify the update with.
     NoKey(Message),
-    /// Something else was sent.
+    /// The file is not an update.
     NotAnUpdate,
     /// It has no signature.
     Unsigned,
-    /// The signature does not fit.
+    /// The signature does not match.
     Signature,
-    /// A program in it is not the signed one, or missing.
+    /// A program is missing, or differs from the signed one.
     Damaged,
-    /// There is nothing in it for this node.
+    /// The update contains no programs for this node's architecture.
     OtherMachine(&'static str),
     /// The new program fails to report its version.
     Unusable(String),
-    /// It is longer than any update.
+    /// The file exceeds the maximum size of an update.
     TooLong,
     /// The card is too full.
     NoRoom {
-        /// Megabytes for the file and the programs in it.
+        /// The megabytes needed for the file and its programs.
         needed_mb: u64,
         /// Free megabytes.
         free_mb: u64,
     },
-    /// The USB stick with it is gone.
+    /// The USB stick was removed.
     Unplugged,
-    /// It does not arrive.
+    /// The transfer failed.
     Broken(Message),
     /// The card reports an error.
     Card(#[from] io::Error),
@@ -193,7 +193,7 @@ fn open(path: &Path) -> io::Result<Archive<Packed>> {
     Ok(Archive::new(GzDecoder::new(BufReader::new(File::open(path)?))))
 }
 
-/// Reads the beginning of an update file: the manifest, if `key` signed it; with its text and the signature.
+/// Reads the start of an update file. If `key` signed the manifest, returns it with its text and signature.
 fn read_head(
     entries: &mut Entries<'_, Packed>,
     key: &UpdateKey,
@@ -221,7 +221,7 @@ pub(super) fn read_manifest(path: &Path, key: &UpdateKey) -> Result<Manifest, Up
     Ok(manifest)
 }
 
-/// Checks a whole update file, and unpacks what this machine needs into the folder `into`, if there is one.
+/// Verifies a whole update file, and unpacks this machine's programs into the folder `into`, if one is given.
 pub(super) fn read(path: &Path, key: &UpdateKey, into: Option<&Path>) -> Result<Manifest, UpdateError> {
     let mut archive = open(path)?;
     let mut entries = archive.entries()?.raw(true);
@@ -276,7 +276,7 @@ pub(super) fn read(path: &Path, key: &UpdateKey, into: Option<&Path>) -> Result<
     Ok(manifest)
 }
 
-/// Checks the unpacked programs of `version` in `folder`: a card loses bits, and only what is signed may run.
+/// Verifies the unpacked programs of `version` in `folder`. Cards can corrupt data, and only signed programs may run.
 pub(super) fn verify(folder: &Path, version: Version, key: &UpdateKey) -> Result<(), UpdateError> {
     let (text, signature) = (
         fs::read(folder.join(MANIFEST))?,
@@ -293,7 +293,7 @@ pub(super) fn verify(folder: &Path, version: Version, key: &UpdateKey) -> Result
     Ok(())
 }
 
-/// Copies a program, if there is a file for it; returns its SHA-256 in hexadecimal.
+/// Copies a program to a file, if one is given. Returns its SHA-256 in hexadecimal.
 fn copy(from: &mut impl Read, mut to: Option<&mut File>) -> Result<String, UpdateError> {
     let (mut sum, mut piece) = (Context::new(&SHA256), vec![0; 64 << 10]);
     loop {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unsigned_altered_or_signed_by_another_key_is_refused_with_the_remedy() {
+    fn unsigned_altered_or_untrusted_updates_are_rejected_with_the_fix() {
         let update = || UpdateFile::new("0.6.0", "#!/bin/sh\n");
         assert!(refused(b"hello").contains("not a Bramble update"));
         assert!(refused(&update().unsigned().pack()).contains("BRAMBLE_SIGNING_KEY"));
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_that_was_cut_off_anywhere_is_refused() {
+    fn an_update_truncated_at_any_point_is_rejected() {
         let whole = UpdateFile::new("0.6.0", &"a program ".repeat(1000)).pack();
         for length in (0..whole.len() - 100).step_by(97) {
             refused(&whole[..length]);

@@ -1,9 +1,9 @@
 //! Stores the versions that updates installed on this node, and selects the one to start.
 //!
 //! ```text
-//! DIR/program/bramble-0.6.0.update     the newest update, as it came: other nodes get it from here
+//! DIR/program/bramble-0.6.0.update     the newest update, unmodified, which other nodes can fetch
 //! DIR/program/0.6.0/bramble, builtin/  its programs for this machine, with manifest and signature
-//! DIR/program/0.6.0/trial              how it fares here
+//! DIR/program/0.6.0/trial              its trial record
 //! ```
 //!
 //! A new version is on trial until it has proved itself. Each start is counted beforehand, so a version that crashes or
@@ -43,15 +43,15 @@ const NEW: &str = ".new";
 /// The name of an update file that is not verified yet.
 const RECEIVED: &str = ".received";
 
-/// How often a version on trial is started.
+/// The maximum number of starts for a version on trial.
 const MAX_STARTS: u32 = 3;
 
-/// How a version fares on this node.
+/// The trial record of a version on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Trial {
-    /// Number of the update that brought it.
+    /// The number of the update that installed it.
     update: u64,
-    /// How often it was started on trial.
+    /// The number of starts during the trial.
     #[serde(default)]
     starts: u32,
     /// Whether it has proved itself.
@@ -77,11 +77,11 @@ pub struct Chosen {
     pub version: Version,
     /// Its `bramble` program.
     pub program: PathBuf,
-    /// If it is on trial, the version that runs again should it fail.
+    /// The version to fall back to, if this one is on trial.
     pub before: Option<Version>,
 }
 
-/// The versions that updates brought to a node.
+/// The versions that updates installed on a node.
 #[derive(Clone, Debug)]
 pub struct KeptVersions {
     folder: PathBuf,
@@ -97,8 +97,8 @@ impl KeptVersions {
         }
     }
 
-    /// Chooses the version to start in place of `own`, which came with the card or the package: the newest good one that is
-    /// newer. Counts the start if it is on trial, and removes what is not newer.
+    /// Chooses the newest good version that is newer than `own`, the version from the card or package. Counts the start
+    /// if that version is on trial, and removes versions that are not newer.
     pub fn choose(&self, own: Version) -> Option<Chosen> {
         // Left by a power cut.
         _ = fs::remove_file(self.folder.join(RECEIVED));
@@ -195,7 +195,7 @@ impl KeptVersions {
         Ok(())
     }
 
-    /// Removes the versions that are `old`, also what a power cut left of them.
+    /// Removes the versions for which `is_old` holds, including any remains after a power cut.
     fn remove_versions(&self, is_old: impl Fn(Version) -> bool) {
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let name = entry.file_name();
@@ -206,19 +206,19 @@ impl KeptVersions {
         }
     }
 
-    /// Why `version` is not started any more since the update with this number brought it.
+    /// Returns the reason why `version` was abandoned after the update with this number installed it.
     pub(super) fn problem(&self, version: Version, update: u64) -> Option<Message> {
         let trial = self.trials().remove(&version)?;
         let problem = trial.problem.filter(|_| trial.update == update)?;
         Some(Message::from_parts(problem, trial.problem_i18n))
     }
 
-    /// The place for the update file of `version`.
+    /// Returns the path of the update file for `version`.
     pub(super) fn file(&self, version: Version) -> PathBuf {
         self.folder.join(format!("bramble-{version}.update"))
     }
 
-    /// A place for an update file of `length` bytes, if that is known, while it is received.
+    /// Returns a temporary path for receiving an update file. `length` is its size in bytes, if known.
     pub(super) fn unfinished(&self, length: Option<u64>) -> Result<PathBuf, UpdateError> {
         fs::create_dir_all(&self.folder)?;
         let card = rustix::fs::statvfs(&self.folder).map_err(io::Error::from)?;
@@ -240,8 +240,8 @@ impl KeptVersions {
         Ok(version)
     }
 
-    /// Unpacks the programs for this machine from the update file of `version`, and tries whether they run at all. The next
-    /// start of the node is their first one.
+    /// Unpacks this machine's programs from the update file of `version`, and checks that they run. The node uses them
+    /// from its next start.
     pub(super) fn install(&self, version: Version, update: u64) -> Result<(), UpdateError> {
         let new = self.folder.join(NEW);
         let installed = self.install_by(&new, version, update);
@@ -293,8 +293,8 @@ impl KeptVersions {
     }
 }
 
-/// Refuses a file of this length, or of an unknown one, for which `free` bytes may be too little. There has to be room for its programs
-/// as well: unpacked, those for one kind of machine are about as long as the file.
+/// Fails if `free` bytes may not be enough for a file of this length, or of unknown length. Its programs need space
+/// too: for one architecture, they are about as large as the file once unpacked.
 fn check_room(length: Option<u64>, free: u64) -> Result<(), UpdateError> {
     let longest = MAX_FILE_BYTES as u64;
     let needed = length.unwrap_or(longest).min(longest) * 2;
@@ -343,7 +343,7 @@ fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Removes a folder, if it is there.
+/// Removes a folder if it exists.
 fn remove(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

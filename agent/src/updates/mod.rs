@@ -53,16 +53,16 @@ pub(crate) use kept::newest_in;
 pub use kept::{Chosen, KeptVersions};
 pub(crate) use port::told;
 
-/// Longest update file.
+/// The maximum size of an update file.
 pub const MAX_FILE_BYTES: usize = 256 << 20;
 
-/// How long a version on trial has to follow a leader until it has proved itself.
+/// How long a version on trial must follow a leader to prove itself.
 const STEADY: Duration = Duration::from_secs(10);
 
-/// How long it may take for that.
+/// The time limit for a version to prove itself.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Pause before trying again what did not work.
+/// The delay before retrying after a failure.
 const AGAIN: Duration = Duration::from_secs(5);
 
 /// The time limit for another node to start sending its file.
@@ -73,9 +73,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 pub struct Program {
     /// Its version.
     pub version: Version,
-    /// If it is on trial, the version that runs again should it fail.
+    /// The version to fall back to, if this one is on trial.
     pub before: Option<Version>,
-    /// Checks updates.
+    /// The key that verifies updates.
     pub key: UpdateKey,
 }
 
@@ -99,7 +99,7 @@ impl Channels {
     }
 }
 
-/// Updates of one node. Clones share everything.
+/// Manages the updates of one node. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Updates(Arc<Inner>);
 
@@ -147,7 +147,7 @@ impl Updates {
         self.0.end.cancel();
     }
 
-    /// Does `work` with what is on the card, one after another.
+    /// Runs `work` with exclusive access to the versions on the card.
     async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&KeptVersions) -> Result<T, UpdateError> + Send + 'static,
@@ -176,7 +176,7 @@ impl Updates {
              or controller did not start",
             minutes = PATIENCE.as_secs() / 60
         );
-        // If that cannot be saved, its starts are counted all the same.
+        // Even if this cannot be saved, the version's starts are still counted.
         _ = self.write(move |kept| Ok(kept.give_up(version, problem)?)).await;
         self.start_another();
     }
@@ -228,7 +228,8 @@ impl Updates {
     async fn prove(&self, channels: &Channels) {
         let mut warning = channels.controller_warning.clone();
         tokio::select! {
-            // Once is enough: the bramble takes such a controller away, and all would look well.
+            // One warning is enough, because the bramble removes such a controller, and the node would then appear
+            // healthy.
             Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
             () = self.keep_once_steady(channels) => {}
         }

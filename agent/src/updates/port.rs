@@ -24,7 +24,7 @@ use transport::BoxError;
 use super::{MAX_FILE_BYTES, UpdateError, Updates};
 use crate::images::{Bytestream, data_of};
 
-/// Longest that a sender may send nothing.
+/// The time after which a stalled upload fails.
 const STALL: Duration = Duration::from_secs(60);
 
 impl Updates {
@@ -99,7 +99,7 @@ async fn receive(mut file: Bytestream, path: &Path) -> Result<(), UpdateError> {
         }
         stored.write_all(&piece).await?;
     }
-    // Errors of the last write are reported here, and not by what follows.
+    // Flushing reports errors from the last write, which the following calls would not.
     stored.flush().await?;
     Ok(stored.sync_all().await?)
 }

@@ -34,7 +34,7 @@ use transport::{
 const BRAMBLE: BrambleId = BrambleId::from_number(5);
 const PORT: u16 = 7443;
 
-/// Set for the processes that play a node: the node's number.
+/// The variable that holds the node number, in processes that act as nodes.
 const PLAYS: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
 
 /// The interface of the network that the node hosts, if any.
@@ -60,7 +60,7 @@ fn tell(line: std::fmt::Arguments<'_>) {
     _ = out.flush();
 }
 
-/// A node in a namespace: prints its events, and carries out its orders.
+/// Acts as a node in a namespace: prints its events, and executes commands.
 #[test]
 #[ignore = "started in a namespace by the other tests"]
 fn node_in_a_namespace() {
@@ -105,7 +105,7 @@ fn node_in_a_namespace() {
                         Some(("rename", to)) => mdns.rename(to),
                         Some(("resolve", what)) => tell(format_args!("{what} is {:?}", resolve(what).await)),
                         _ => {
-                            // Gives the last goodbye time to leave.
+                            // Allows time for the last goodbye packet to be sent.
                             drop(name);
                             drop(mdns);
                             tokio::time::sleep(Duration::from_millis(500)).await;
@@ -118,7 +118,7 @@ fn node_in_a_namespace() {
     });
 }
 
-/// Asks the network, as any computer in the classroom would.
+/// Resolves a name over the network, as any computer in the classroom would.
 async fn resolve(name: &str) -> BTreeSet<String> {
     let daemon = ServiceDaemon::new().unwrap();
     daemon.disable_interface(IfKind::All).unwrap();
@@ -156,14 +156,14 @@ fn ip_does(arguments: &str) {
     );
 }
 
-/// One bridge, and namespaces that are plugged into it; all are gone when this is dropped.
+/// A bridge and the namespaces connected to it. All are removed on drop.
 struct Lan {
     prefix: String,
     nodes: Vec<u8>,
 }
 
 impl Lan {
-    /// `Err` is the reason why there can be none here.
+    /// Fails with the reason if this machine cannot create the network.
     fn new() -> Result<Self, String> {
         static LANS: AtomicU8 = AtomicU8::new(0);
         let number = LANS.fetch_add(1, Ordering::Relaxed);
@@ -173,10 +173,10 @@ impl Lan {
         };
         let made = Command::new("ip").args(["netns", "add", &lan.name(0)]).output();
         match made {
-            Err(error) => return Err(format!("there is no `ip` program ({error})")),
+            Err(error) => return Err(format!("the `ip` program is missing ({error})")),
             Ok(output) if !output.status.success() => {
                 let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-                return Err(format!("no network namespace can be made here ({why})"));
+                return Err(format!("cannot create a network namespace ({why})"));
             }
             Ok(_) => {}
         }
@@ -190,7 +190,7 @@ impl Lan {
         format!("{}-{node}", self.prefix)
     }
 
-    /// A machine with a cable to the bridge, and a Docker bridge, as every machine with Docker has.
+    /// Adds a machine that is connected to the bridge and, like any machine with Docker, has a Docker bridge.
     fn plug_in(&mut self, node: u8) {
         let (bridge, name) = (self.name(0), self.name(node));
         ip_does(&format!("netns add {name}"));
@@ -277,7 +277,7 @@ struct Node {
     process: Child,
     orders: ChildStdin,
     seen: mpsc::Receiver<String>,
-    /// All lines that it ever printed.
+    /// Every line that it has printed.
     all: Vec<String>,
 }
 
@@ -303,7 +303,7 @@ impl Node {
             }
         }
         panic!(
-            "nothing with {words:?} within {within:?}; it said {:#?}",
+            "no line with {words:?} within {within:?}; output: {:#?}",
             self.all
         );
     }
@@ -311,16 +311,16 @@ impl Node {
 
 const SOON: Duration = Duration::from_secs(12);
 
-/// `None` where there can be none here; prints the reason.
+/// Creates the network, or prints the reason and returns `None` if that is impossible here.
 fn lan() -> Option<Lan> {
     Lan::new()
-        // Not by `println!`, which is only shown of tests that fail.
+        // `println!` would not work, because its output is shown only for failing tests.
         .inspect_err(|why| _ = std::io::stderr().write_all(format!("\nnot run: {why}\n").as_bytes()))
         .ok()
 }
 
 #[test]
-fn in_the_network_that_a_node_makes_it_answers_for_the_brambles_name_whoever_leads() {
+fn a_node_publishes_the_bramble_name_on_its_hosted_network_regardless_of_the_leader() {
     let Some(mut lan) = lan() else { return };
     (1..=2).for_each(|node| lan.plug_in(node));
     lan.make_network(1, 3);
@@ -334,7 +334,7 @@ fn in_the_network_that_a_node_makes_it_answers_for_the_brambles_name_whoever_lea
     maker.order("resolve bramble.local");
     maker.says(&["bramble.local is {\"10.77.0.2\"}"], SOON);
 
-    // Also after it was the leader itself for a while.
+    // The same applies after the node has been the leader for a while.
     leads.order("step down");
     maker.order("lead 4");
     leads.says(&["sees 0001", "Leader(4)"], SOON);
@@ -349,7 +349,7 @@ fn in_the_network_that_a_node_makes_it_answers_for_the_brambles_name_whoever_lea
 }
 
 #[test]
-fn nodes_in_namespaces_find_each_other_lose_each_other_and_agree_on_one_name() {
+fn nodes_detect_arrivals_and_departures_and_agree_on_one_name() {
     let Some(mut lan) = lan() else { return };
     (1..=3).for_each(|node| lan.plug_in(node));
     let (mut one, mut two) = (lan.start(1), lan.start(2));
@@ -411,7 +411,7 @@ fn nodes_in_namespaces_find_each_other_lose_each_other_and_agree_on_one_name() {
     assert_eq!(
         bridges,
         [0, 0, 0],
-        "an address of Docker's bridge is of no use to others"
+        "other nodes cannot use an address on Docker's bridge"
     );
 }
 
@@ -447,7 +447,7 @@ async fn listens(key: &NodeKey, address: &str) -> (SocketAddr, CancellationToken
 }
 
 #[tokio::test]
-async fn a_list_of_addresses_finds_who_is_there_and_notices_who_goes() {
+async fn a_peer_list_detects_arrivals_and_departures() {
     let (key, other) = (
         Arc::new(NodeKey::generate().unwrap()),
         NodeKey::generate().unwrap(),
@@ -456,7 +456,7 @@ async fn a_list_of_addresses_finds_who_is_there_and_notices_who_goes() {
     let (theirs, stop) = listens(&other, "127.0.0.1:0").await;
     let mut peers = Peers::start(key, [mine.into(), theirs.into()], Duration::from_millis(100));
     let Ok(Event::Sighted(sighting)) = timeout(SOON, peers.next()).await else {
-        panic!("nobody found");
+        panic!("no node was found");
     };
     assert_eq!(sighting.announcement, announcement(other.id(), CANDIDATE));
     assert_eq!(sighting.addresses, [theirs]);
@@ -465,7 +465,7 @@ async fn a_list_of_addresses_finds_who_is_there_and_notices_who_goes() {
 }
 
 #[tokio::test]
-async fn an_empty_list_finds_nobody_and_does_not_end() {
+async fn an_empty_peer_list_stays_pending() {
     let key = Arc::new(NodeKey::generate().unwrap());
     let mut peers = Peers::start(key, [], Duration::from_millis(100));
     assert!(timeout(Duration::from_millis(300), peers.next()).await.is_err());

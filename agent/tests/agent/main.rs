@@ -1,6 +1,6 @@
 //! Tests agents and their nodes' discovery over real networks. Engines are tested in `engines`.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
+#![expect(clippy::unwrap_used, reason = "a failing test should panic where it fails")]
 
 mod discovery;
 mod sync;

@@ -1,4 +1,4 @@
-//! Tests an agent with a leader that the test plays, over real mutual TLS, with a simulated engine.
+//! Tests an agent against a scripted leader, over real mutual TLS and with a simulated engine.
 
 use std::{
     collections::BTreeMap,
@@ -52,7 +52,7 @@ struct Leader {
     address: SocketAddr,
     answer: watch::Sender<SyncAnswer>,
     heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
-    /// Whether it responds to every node that it was removed.
+    /// Whether it tells every node that it was removed.
     removes: Arc<AtomicBool>,
     _stop: Arc<DropGuard>,
 }
@@ -172,7 +172,7 @@ impl Leader {
                 Some(request) if is_it(&request) => return request,
                 last => assert!(
                     began.elapsed() < Duration::from_secs(10),
-                    "never heard that {what}; last: {last:?}"
+                    "timed out waiting until {what}; last request: {last:?}"
                 ),
             }
             sleep(Duration::from_millis(5)).await;
@@ -187,7 +187,10 @@ impl Leader {
             heard[known..].iter().any(|(_, request)| is_it(request))
         };
         while !is_heard() {
-            assert!(began.elapsed() < Duration::from_secs(10), "never heard {what}");
+            assert!(
+                began.elapsed() < Duration::from_secs(10),
+                "timed out waiting until {what}"
+            );
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -338,7 +341,7 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_node_whose_functions_reach_more_than_they_may_says_so() {
+async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
     let mut world = World::without_agent().await;
     world.engine.lock().is_open = true;
     world.leader.order(1, &[R1]);
@@ -363,11 +366,11 @@ async fn a_node_whose_functions_reach_more_than_they_may_says_so() {
 }
 
 #[tokio::test]
-async fn orders_are_carried_out_and_their_end_is_told_at_once() {
+async fn orders_are_executed_and_reported_immediately() {
     let world = World::new().await;
     let hello = world
         .leader
-        .hears("orders were taken over", |r| r.generation.is_some())
+        .hears("the orders are accepted", |r| r.generation.is_some())
         .await;
     assert_eq!(
         (hello.facts.name.as_str(), hello.facts.version.as_str()),
@@ -381,7 +384,7 @@ async fn orders_are_carried_out_and_their_end_is_told_at_once() {
     let request = world.leader.hears_phase(R1, Phase::Ready).await;
     assert!(
         began.elapsed() < MAX_WAIT,
-        "a phase should not wait for the hanging request: {:?}",
+        "a phase change should not wait for the open request: {:?}",
         began.elapsed()
     );
     let generation = Generation { epoch: 1, number: 2 };
@@ -393,7 +396,7 @@ async fn orders_are_carried_out_and_their_end_is_told_at_once() {
 }
 
 #[tokio::test]
-async fn the_pulse_beats_whether_a_leader_answers_or_not() {
+async fn the_heartbeat_fires_with_or_without_a_leader() {
     let mut world = World::with_r1().await;
     assert!(world.beats.load(Ordering::Relaxed) > 0);
     for controllers in [vec![], vec![(world.leader.id, "127.0.0.1:9".parse().unwrap())]] {
@@ -405,7 +408,7 @@ async fn the_pulse_beats_whether_a_leader_answers_or_not() {
 }
 
 #[tokio::test]
-async fn an_idle_node_asks_about_once_a_second() {
+async fn an_idle_node_syncs_about_once_a_second() {
     let world = World::with_r1().await;
     let before = world.leader.heard.lock().unwrap().len();
     sleep(Duration::from_millis(2500)).await;
@@ -414,7 +417,7 @@ async fn an_idle_node_asks_about_once_a_second() {
 }
 
 #[tokio::test]
-async fn a_replica_that_is_not_ordered_any_more_goes_after_its_drain() {
+async fn an_unwanted_replica_is_drained_and_removed() {
     let world = World::with_r1().await;
     world.leader.order(3, &[]);
     world.leader.hears_phase(R1, Phase::Draining).await;
@@ -427,7 +430,7 @@ async fn a_replica_that_is_not_ordered_any_more_goes_after_its_drain() {
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_alone_lets_its_replicas_end_in_good_order_whatever_its_leader_says_then() {
+async fn a_node_that_leaves_alone_stops_its_replicas_gracefully_and_ignores_later_orders() {
     let mut world = World::without_agent().await;
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
@@ -441,11 +444,14 @@ async fn a_node_that_leaves_alone_lets_its_replicas_end_in_good_order_whatever_i
         .expect("it is empty");
     assert!(world.engine.lock().list().is_empty());
     sleep(Duration::from_millis(300)).await;
-    assert!(world.engine.lock().list().is_empty(), "it stays so");
+    assert!(
+        world.engine.lock().list().is_empty(),
+        "no replica should start again"
+    );
 }
 
 #[tokio::test]
-async fn a_death_is_told_in_words_and_mended() {
+async fn a_crashed_replica_is_reported_and_restarted() {
     let world = World::with_r1().await;
     world.engine.lock().kill(
         R1,
@@ -465,7 +471,7 @@ async fn a_death_is_told_in_words_and_mended() {
 }
 
 #[tokio::test]
-async fn older_orders_are_refused_without_a_storm() {
+async fn older_orders_are_rejected_without_a_request_storm() {
     let world = World::with_r1().await;
     world.leader.order(1, &[]);
     let before = world.leader.heard.lock().unwrap().len();
@@ -478,7 +484,7 @@ async fn older_orders_are_refused_without_a_storm() {
 }
 
 #[tokio::test]
-async fn the_hint_of_a_controller_that_does_not_lead_is_followed() {
+async fn a_redirect_from_a_follower_is_followed() {
     let mut world = World::without_agent().await;
     let follower = Leader::start(&world.authority).await;
     let leader = Some((world.leader.id, world.leader.address));
@@ -490,12 +496,12 @@ async fn the_hint_of_a_controller_that_does_not_lead_is_followed() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_cut_off_keeps_what_it_runs_and_asks_the_next_controller() {
+async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() {
     let (world, other) = World::with_r1_and_another_controller().await;
     // For a while there is no leader.
     world.leader.steps_down();
     other.steps_down();
-    other.hears("it is asked, too", |_| true).await;
+    other.hears("the other controller is contacted", |_| true).await;
     sleep(Duration::from_millis(500)).await;
     assert_eq!(world.engine.lock().list().len(), 1);
 
@@ -504,7 +510,7 @@ async fn a_node_that_is_cut_off_keeps_what_it_runs_and_asks_the_next_controller(
 }
 
 #[tokio::test]
-async fn what_was_counted_is_told_to_the_next_leader_once_and_outlives_a_planned_stop() {
+async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
     let (mut world, other) = World::with_r1_and_another_controller().await;
     let mut its = FunctionTotals::default();
     its.observe(NodeId::from_number(9), 1, 100);
@@ -520,14 +526,19 @@ async fn what_was_counted_is_told_to_the_next_leader_once_and_outlives_a_planned
     let tells = |request: &SyncRequest| request.totals == totals;
     knows(&world.leader);
     let heard = |r: &SyncRequest| r.generation.is_some_and(|seen| seen.number == 2);
-    let request = world.leader.hears("orders were taken over", heard).await;
-    assert!(request.totals.is_empty(), "who said it knows it");
+    let request = world.leader.hears("the orders are accepted", heard).await;
+    assert!(
+        request.totals.is_empty(),
+        "totals should not be sent back to their source"
+    );
 
     world.leader.steps_down();
-    other.hears("what was counted", tells).await;
+    other.hears("the totals are reported", tells).await;
     knows(&other);
     other
-        .hears("no more of it", |request| request.totals.is_empty())
+        .hears("the totals are no longer reported", |request| {
+            request.totals.is_empty()
+        })
         .await;
 
     world.stop.cancel();
@@ -535,13 +546,16 @@ async fn what_was_counted_is_told_to_the_next_leader_once_and_outlives_a_planned
     let known = other.heard.lock().unwrap().len();
     world.start_agent(vec![(other.id, other.address)]);
     other
-        .hears_after(known, "what was counted before the stop", tells)
+        .hears_after(known, "the saved totals are reported", tells)
         .await;
-    assert!(!world.state.path().join("totals").exists(), "it is used once");
+    assert!(
+        !world.state.path().join("totals").exists(),
+        "the file should be removed after reading"
+    );
 }
 
 #[tokio::test]
-async fn an_engine_that_does_not_answer_is_told_and_nothing_is_concluded() {
+async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
     let world = World::with_r1().await;
     world.engine.set_reachable(false);
     let request = world
@@ -557,7 +571,7 @@ async fn an_engine_that_does_not_answer_is_told_and_nothing_is_concluded() {
 }
 
 #[tokio::test]
-async fn an_agent_that_starts_again_adopts_what_runs() {
+async fn a_restarted_agent_adopts_running_replicas() {
     let mut world = World::with_r1().await;
     let first = world.leader.last().unwrap().incarnation;
     let before = world.engine.lock().list();
@@ -565,7 +579,7 @@ async fn an_agent_that_starts_again_adopts_what_runs() {
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
     let request = world
         .leader
-        .hears("another run speaks", |r| {
+        .hears("the restarted agent reports", |r| {
             r.incarnation != first && r.replicas.is_some()
         })
         .await;
@@ -574,7 +588,7 @@ async fn an_agent_that_starts_again_adopts_what_runs() {
     world.leader.order(2, &[R1]);
     world
         .leader
-        .hears("orders were taken over", |r| {
+        .hears("the orders are accepted", |r| {
             r.incarnation != first && r.generation.is_some()
         })
         .await;
@@ -583,12 +597,15 @@ async fn an_agent_that_starts_again_adopts_what_runs() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_told_that_it_was_removed_stops_what_it_runs_and_asks_no_more() {
+async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     let world = World::with_r1().await;
     world.leader.removes.store(true, Ordering::Relaxed);
     let began = Instant::now();
     while !world.engine.lock().list().is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(10), "it runs what it ran");
+        assert!(
+            began.elapsed() < Duration::from_secs(10),
+            "the replicas were not stopped"
+        );
         sleep(Duration::from_millis(20)).await;
     }
     world.leader.removes.store(false, Ordering::Relaxed);
@@ -598,11 +615,11 @@ async fn a_node_that_is_told_that_it_was_removed_stops_what_it_runs_and_asks_no_
 }
 
 #[tokio::test]
-async fn somebody_who_is_no_member_as_far_as_is_known_cannot_make_a_node_leave() {
+async fn a_non_member_cannot_make_a_node_leave() {
     let (world, liar) = World::with_r1_and_another_controller().await;
-    // It was removed itself, and still has its certificate.
+    // This controller was itself removed, but still has its certificate.
     liar.removes.store(true, Ordering::Relaxed);
-    // Others are asked.
+    // Makes the node try other controllers.
     world.leader.steps_down();
     sleep(Duration::from_secs(3)).await;
     assert_eq!(world.engine.lock().list().len(), 1);

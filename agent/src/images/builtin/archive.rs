@@ -20,7 +20,7 @@ use super::{
     layer::{Content, Layer, header},
 };
 
-/// User that built-in functions run as, by the number that OpenFaaS images use.
+/// The user id that built-in functions run as. OpenFaaS images use the same id.
 const USER: &str = "12000";
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -83,11 +83,11 @@ struct History {
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 
 impl Archive {
-    /// The images of all functions that need `program` of this machine; without it, those that need none. Reads every file that
-    /// goes into them; blocks.
+    /// Collects the images of all functions that need the host `program` or, without one, of those that need none.
+    /// Blocks while it reads all their files.
     ///
     /// # Errors
-    /// Where a file cannot be read any more.
+    /// Fails if a file is no longer readable.
     pub fn new(builtins: &Arc<Builtins>, program: Option<&Arc<Program>>) -> io::Result<Self> {
         let mut layers = vec![Layer::new(Content::Builtins(builtins.clone()))?];
         if let Some(program) = program {
@@ -114,12 +114,12 @@ impl Archive {
     /// Writes the file; blocks.
     ///
     /// # Errors
-    /// Where a file cannot be read any more, or nothing be written.
+    /// Fails if a file is no longer readable, or writing fails.
     pub fn write(&self, out: impl Write) -> io::Result<()> {
         let mut archive = Builder::new(out);
         for layer in &self.layers {
             let mut header = header(EntryType::Regular, 0o644, layer.bytes);
-            // A layer consists of whole blocks, as what follows the beginning of an entry has to.
+            // A layer consists of whole blocks, as the data after an entry's header must.
             archive.append_data(&mut header, layer.name(), io::empty())?;
             layer.write(archive.get_mut())?;
         }
@@ -130,7 +130,7 @@ impl Archive {
         archive.into_inner()?.flush()
     }
 
-    /// How much is in it.
+    /// Returns the size of the contents.
     pub fn bytes(&self) -> u64 {
         self.layers.iter().map(|layer| layer.bytes).sum()
     }
@@ -174,7 +174,7 @@ fn config(
         },
         history: layers.iter().map(made).collect(),
     };
-    serde_json::to_vec(&config).expect("plain texts and maps with text keys")
+    serde_json::to_vec(&config).expect("strings and maps with string keys always serialise")
 }
 
 #[cfg(test)]
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn only_images_that_need_a_program_of_this_machine_have_it_and_it_comes_as_it_is_here() {
+    fn a_host_program_is_copied_unchanged_into_only_the_images_that_need_it() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         let library = root.join("lib/python3.13");

@@ -8,7 +8,7 @@ use api::{Message, Platform, ToMessage, message};
 pub enum ElfError {
     /// Not a program, or a damaged one.
     NotElf,
-    /// It asks for a dynamic loader.
+    /// The program requires a dynamic loader.
     Dynamic(String),
     /// The program is built for an unsupported architecture.
     Machine(u16),
@@ -91,7 +91,7 @@ impl<'a> Elf<'a> {
         usize::try_from(self.number(offset, size)?).ok()
     }
 
-    /// Offset of each entry of the segment table; `None` where the file is truncated.
+    /// Returns the offset of each entry in the segment table, or `None` if the file is truncated.
     fn segments(&self) -> Option<Vec<usize>> {
         let (table, entry_size, entries, word) = if self.is_64 {
             (32, 54, 56, 8)
@@ -119,7 +119,7 @@ impl<'a> Elf<'a> {
         smallest.filter(|smallest| smallest.is_power_of_two())
     }
 
-    /// The dynamic loader that it asks for; `None` where the file is truncated.
+    /// Returns the dynamic loader that the program requires, or `None` if the file is truncated.
     fn loader(&self) -> Option<Option<String>> {
         let word = if self.is_64 { 8 } else { 4 };
         for at in self.segments()? {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_program_is_refused_and_never_a_panic() {
+    fn invalid_programs_are_rejected_without_panicking() {
         assert_eq!(check_static(b"#!/bin/sh\n"), Err(ElfError::NotElf));
         let shell = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         for cut in 0..200 {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_with_a_loader_is_refused_by_name() {
+    fn the_error_for_a_dynamic_program_names_its_loader() {
         // This very test program is an ordinary, dynamic one.
         let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         match check_static(&own) {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_tells_with_which_memory_pages_it_can_run() {
+    fn the_supported_page_size_is_read_from_the_program() {
         let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         let pages = page_bytes(&own[..64 << 10]).unwrap();
         assert!(pages >= 4096 && pages.is_power_of_two(), "{pages}");

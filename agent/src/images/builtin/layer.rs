@@ -24,13 +24,13 @@ const GROUP: &str = "root:x:0:\napp:x:12000:\n";
 /// The contents of a layer.
 #[derive(Clone, Debug)]
 pub(super) enum Content {
-    /// The watchdog, the functions, and what they expect around them.
+    /// The watchdog, the functions and their supporting files.
     Builtins(Arc<Builtins>),
-    /// A program of this machine.
+    /// A host program.
     Program(Arc<Program>),
 }
 
-/// A layer, measured.
+/// A layer with its size and hash.
 #[derive(Debug)]
 pub(super) struct Layer {
     content: Content,
@@ -57,7 +57,7 @@ impl Layer {
         format!("{}/layer.tar", self.hash)
     }
 
-    /// Writes it: a tar file.
+    /// Writes the layer as a tar file.
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         self.content.write(out)
     }
@@ -136,10 +136,10 @@ fn own(layer: &mut Layered<'_>, builtins: &Builtins) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies files of this machine to a layer, at the same paths.
+/// Copies host files into a layer, at the same paths.
 struct Copies<'a, 'b> {
     layer: &'a mut Layered<'b>,
-    /// The folders that it has.
+    /// The folders that were already added.
     folders: BTreeSet<PathBuf>,
 }
 
@@ -151,7 +151,7 @@ impl Copies<'_, '_> {
         }
         for file in &program.files {
             self.way_to(file)?;
-            // A file itself, also where a link has its name.
+            // Copies the file itself, even if the path is a link.
             self.copy(file, &fs::metadata(file)?)?;
         }
         Ok(())
@@ -160,7 +160,7 @@ impl Copies<'_, '_> {
     /// Adds the parent directories of `path`, because an engine would create missing ones with other permissions.
     fn way_to(&mut self, path: &Path) -> io::Result<()> {
         let above: Vec<&Path> = path.ancestors().skip(1).collect();
-        // The root is there.
+        // The root directory already exists.
         above
             .into_iter()
             .rev()
@@ -205,7 +205,7 @@ impl Copies<'_, '_> {
     }
 }
 
-/// A path of this machine as one in a layer.
+/// Converts a host path into a path inside a layer.
 fn inside(path: &Path) -> &Path {
     path.strip_prefix("/").unwrap_or(path)
 }

@@ -38,10 +38,10 @@ pub use table::{Function, Mode, Table};
 /// The label that identifies the files from which a built-in image was created.
 pub const LABEL: &str = "bramble.builtin";
 
-/// Label of a built-in image with a program of its machine: the version of that.
+/// The label that holds the version of a built-in image's host program.
 const PROGRAM_LABEL: &str = "bramble.program";
 
-/// Grows when images are packed differently, so that images of an older program are rebuilt.
+/// Incremented whenever the image layout changes, so that images from older versions are rebuilt.
 const FORMAT: u8 = 2;
 
 /// Why the built-in functions cannot be used.
@@ -60,7 +60,7 @@ pub enum BuiltinError {
     NotStatic {
         /// The file.
         path: PathBuf,
-        /// Its fault.
+        /// The problem with the file.
         #[source]
         source: ElfError,
     },
@@ -104,13 +104,13 @@ impl ToMessage for BuiltinError {
 #[derive(Clone, Debug)]
 pub struct Builtins {
     directory: PathBuf,
-    /// Which functions and tools there are.
+    /// The available functions and tools.
     pub table: Table,
     /// The platform of the files.
     pub platform: Platform,
     /// Identifies the files: SHA-256 in hexadecimal.
     pub hash: String,
-    /// Their size together.
+    /// The total size of the files.
     pub bytes: u64,
 }
 
@@ -187,14 +187,14 @@ impl Builtins {
         self.table.functions.iter().find(|function| function.name == name)
     }
 
-    /// The labels of the images that need no program of this machine, or of those that have `program`: others are of another
-    /// version.
+    /// Returns the labels of current images that contain `program`, or no host program. Images with other labels belong
+    /// to another version.
     pub fn labels(&self, program: Option<&Program>) -> BTreeMap<&'static str, String> {
         let version = program.map(|program| (PROGRAM_LABEL, program.version.clone()));
         [(LABEL, self.hash.clone())].into_iter().chain(version).collect()
     }
 
-    /// All of them as images, for an engine that runs them as they are.
+    /// Lists the built-in functions as images, for an engine that runs them directly.
     pub fn as_images(&self) -> Vec<HeldImage> {
         let image = |function: &Function| {
             let id = format!(
@@ -216,7 +216,7 @@ impl Builtins {
         self.table.functions.iter().map(image).collect()
     }
 
-    /// The available images, for sentences: `bramble/env, bramble/shasum`.
+    /// Lists the available images for use in messages: `bramble/env, bramble/shasum`.
     pub fn names(&self) -> String {
         let names: Vec<_> = self
             .table
@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_files_are_told_with_the_cure() {
+    fn the_error_for_missing_files_includes_the_fix() {
         let error = Builtins::load(Path::new("/nonexistent")).unwrap_err().to_string();
         assert!(
             error.contains("/nonexistent/fwatchdog") && error.contains("make builtin"),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_no_program_is_told_with_the_cure() {
+    fn the_error_for_an_invalid_program_includes_the_fix() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("fwatchdog"), "#!/bin/sh\n").unwrap();
         let error = Builtins::load(directory.path()).unwrap_err().to_string();

@@ -15,24 +15,24 @@ use super::{
     shell,
 };
 
-/// A program that a runtime needs of its machine, by its name in the table of functions.
+/// A host program that a runtime needs, as named in the table of functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Need {
     /// CPython with its standard library.
     Python3,
-    /// A POSIX shell. A machine without one has no files for it: the built-in one does then.
+    /// A POSIX shell. If the host has none, the built-in shell is used instead.
     Sh,
 }
 
-/// A program of this machine: the files that it needs, at the paths that they have here.
+/// A host program: the files that it needs, at their host paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
     /// The requirement that it satisfies.
     pub need: Need,
     /// Identifies its version.
     pub version: String,
-    /// The files, and folders with all that is in them.
+    /// The files, and the folders that are included in full.
     pub files: BTreeSet<PathBuf>,
     /// Links that lead to them, with their targets.
     pub links: BTreeMap<PathBuf, PathBuf>,
@@ -48,7 +48,7 @@ impl Program {
         }
     }
 
-    /// Adds a file or folder, and the links on the way to it.
+    /// Adds a file or folder, and any links in its path.
     pub(super) fn add(&mut self, path: &Path) -> io::Result<()> {
         let file = path.canonicalize()?;
         note_links(path, &mut self.links);
@@ -59,7 +59,7 @@ impl Program {
     }
 }
 
-/// Notes each link on the way to `path`, which exists.
+/// Records each link in `path`, which must exist.
 fn note_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
     let (mut here, mut rest) = (PathBuf::new(), path.components());
     while let Some(part) = rest.next() {
@@ -77,7 +77,7 @@ fn note_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
     }
 }
 
-/// The programs of this machine that were needed so far.
+/// A cache of the host programs that have been needed.
 #[derive(Debug, Default)]
 pub struct Programs(Mutex<BTreeMap<Need, Arc<Program>>>);
 
@@ -99,7 +99,7 @@ impl Programs {
             Need::Python3 => python::find(),
             Need::Sh => Ok(shell::find()),
         });
-        let found = Arc::new(found.await.expect("reads files and does not panic")?);
+        let found = Arc::new(found.await.expect("reading files does not panic")?);
         known.insert(need, found.clone());
         Ok(Some(found))
     }
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_found_by_the_name_under_which_the_loader_looks_for_it() {
+    fn a_file_is_found_under_the_name_that_the_loader_uses() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         fs::create_dir_all(root.join("usr/lib/arm")).unwrap();

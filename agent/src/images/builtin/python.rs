@@ -19,11 +19,11 @@ use super::program::{Need, Program};
 /// The path inside replicas. It is also the path of Debian's Python, which is preferred to others in `PATH`.
 const PROGRAM: &str = "/usr/bin/python3";
 
-/// Certificates for TLS, as Debian has them.
+/// Debian's location for TLS certificates.
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// Parts of the standard library that no function needs, by the beginning of their names: tests, what draws windows, what installs
-/// or embeds Python, the texts of `help`, and `nis`, for which alone there would be eight more libraries.
+/// The name prefixes of standard library parts that no function needs: tests, GUI modules, tools for installing or
+/// embedding Python, the `help` texts, and `nis`, which alone would add eight libraries.
 const LEFT_OUT: [&str; 12] = [
     "_ctypes_test",
     "_test",
@@ -39,7 +39,7 @@ const LEFT_OUT: [&str; 12] = [
     "tkinter",
 ];
 
-/// Whether a file or folder of the standard library is of no use to functions.
+/// Returns whether a file or folder of the standard library is excluded.
 pub(super) fn is_left_out(name: &str) -> bool {
     LEFT_OUT.iter().any(|beginning| name.starts_with(beginning))
 }
@@ -86,7 +86,7 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     for path in needs.folders.iter().chain([&needs.program]) {
         python.add(path)?;
     }
-    // The loader also lists the program, without a name, and a part of the kernel.
+    // The loader also lists the program itself, without a name, and the kernel's vDSO.
     for library in needs.libraries.iter().filter(|library| library.is_absolute()) {
         python.add(library)?;
     }
@@ -120,7 +120,7 @@ fn ask(program: &str) -> io::Result<Needs> {
     let output = Command::new(program)
         .args(["-I", "-S", "-c", include_str!("python.py")])
         .args(LEFT_OUT)
-        // Replicas do not have it.
+        // This variable is not set in replicas.
         .env_remove("LD_LIBRARY_PATH")
         .output()?;
     if output.status.success() {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_python_of_this_machine_is_found_with_all_that_it_needs() {
+    fn the_host_python_is_found_with_its_dependencies() {
         let python = find().unwrap();
         let needs = |end: &str| {
             python
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_was_mended_makes_another_version() {
+    fn a_patched_library_changes_the_version() {
         let folder = tempfile::tempdir().unwrap();
         let library = folder.path().join("libssl.so.3");
         let version = |text: &str| {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_python_that_cannot_be_used_says_why() {
+    fn the_error_for_an_unusable_python_includes_the_reason() {
         let folder = tempfile::tempdir().unwrap();
         let missing = folder.path().join("python3");
         assert!(ask(&missing.to_string_lossy()).is_err());

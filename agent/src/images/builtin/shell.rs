@@ -14,7 +14,7 @@ use super::{
 /// The shell's path on the host and inside replicas, where it replaces the built-in shell.
 const SHELL: &str = "/bin/sh";
 
-/// Finds it, and asks the loader what it needs. Blocks for some milliseconds.
+/// Finds the shell, and asks the loader for its dependencies. Blocks for a few milliseconds.
 pub(super) fn find() -> Program {
     at(Path::new(SHELL)).unwrap_or_else(|_| Program::new(Need::Sh))
 }
@@ -35,7 +35,7 @@ fn at(path: &Path) -> io::Result<Program> {
         }
         Err(other) => return Err(io::Error::other(other)),
     }
-    // At this very path, which may be a link.
+    // Uses this exact path, even if it is a link.
     program.files.insert(path.to_owned());
     let mut hash = Sha256::new();
     for file in &program.files {
@@ -45,13 +45,14 @@ fn at(path: &Path) -> io::Result<Program> {
     Ok(program)
 }
 
-/// The paths in what the loader lists: `libc.so.6 => /lib/libc.so.6 (0x7f1c5e000000)`, or a path alone.
+/// Extracts the paths from the loader's output. Each line is either `libc.so.6 => /lib/libc.so.6 (0x7f1c5e000000)` or a
+/// bare path.
 fn libraries(list: &str) -> impl Iterator<Item = &Path> {
     let paths = list.lines().filter_map(|line| {
         let (library, _address) = line.split_once(" (0x")?;
         Some(Path::new(library.split_whitespace().last()?))
     });
-    // A part of the kernel has a name and no path.
+    // The kernel's vDSO has a name but no path.
     paths.filter(|path| path.is_absolute())
 }
 
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shell_of_this_machine_is_found_with_its_libraries() {
+    fn the_host_shell_is_found_with_its_libraries() {
         let shell = find();
         let files: Vec<_> = shell.files.iter().map(|file| file.to_string_lossy()).collect();
         assert!(files.iter().any(|file| file == "/bin/sh"), "{files:?}");
@@ -69,8 +70,8 @@ mod tests {
     }
 
     #[test]
-    fn libraries_are_read_from_what_loaders_list() {
-        // Raspberry Pi OS loads one more into each program.
+    fn libraries_are_parsed_from_loader_output() {
+        // Raspberry Pi OS preloads an extra library into every program.
         let list = "\tlinux-vdso.so.1 (0xbecd3000)\n\
             \t/usr/lib/arm-linux-gnueabihf/libarmmem-${PLATFORM}.so => /usr/lib/arm-linux-gnueabihf/libarmmem-v7l.so (0xb6f0a000)\n\
             \tlibc.so.6 => /lib/arm-linux-gnueabihf/libc.so.6 (0xb6d9e000)\n\
@@ -84,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_program_is_no_shell() {
+    fn an_invalid_program_is_not_used_as_the_shell() {
         let folder = tempfile::tempdir().unwrap();
         let script = folder.path().join("sh");
         fs::write(&script, "#!/bin/true\n").unwrap();

@@ -15,14 +15,14 @@ pub struct Table {
     v: u32,
     /// The functions.
     pub functions: Vec<Function>,
-    /// Names under which images link the file `functions`, so that every `fprocess` finds them.
+    /// The names that images link to the `functions` binary, so that any `fprocess` can find the tools.
     pub tools: Vec<String>,
 }
 
 /// One built-in function.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Function {
-    /// Its name: that of its image, after `bramble/`.
+    /// The function's name, which is also its image name after `bramble/`.
     pub name: String,
     /// Its display name.
     pub title: String,
@@ -39,13 +39,13 @@ pub struct Function {
     /// Environment of its image.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
-    /// The variable that chooses its port.
+    /// The environment variable that sets its port.
     #[serde(default = "port")]
     pub port_env: String,
     /// Whether this is a runtime for users' code, which is not listed in the store.
     #[serde(default)]
     pub hidden: bool,
-    /// The program of its machine that it needs.
+    /// The host program that it needs.
     #[serde(default)]
     pub needs: Option<Need>,
 }
@@ -81,7 +81,7 @@ impl Table {
     /// Reads the table.
     ///
     /// # Errors
-    /// Where it is damaged, or of a version that this program does not know.
+    /// Fails if the table is malformed or has an unsupported version.
     pub fn parse(json: &[u8]) -> Result<Self, serde_json::Error> {
         let table: Self = serde_json::from_slice(json)?;
         if table.v == VERSION {
@@ -94,7 +94,7 @@ impl Table {
 }
 
 impl Function {
-    /// Its command and environment, apart from what a deployment adds.
+    /// Returns the function's command and environment, excluding anything that a deployment adds.
     pub fn start(&self) -> (Vec<String>, BTreeMap<String, String>) {
         let mut env = self.env.clone();
         if let Some(mode) = self.mode.of_watchdog() {
@@ -117,7 +117,7 @@ mod tests {
         "tools":["cat","env"]}"#;
 
     #[test]
-    fn a_function_starts_with_the_watchdog_or_by_itself_and_says_what_it_needs() {
+    fn the_table_defines_start_commands_and_requirements() {
         let table = Table::parse(TABLE.as_bytes()).unwrap();
         let (program, env) = table.functions[0].start();
         assert_eq!(program, ["fwatchdog"]);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_the_future_is_refused() {
+    fn a_newer_table_version_is_rejected() {
         let future = TABLE.replace("\"v\":1", "\"v\":2");
         assert!(
             Table::parse(future.as_bytes())

@@ -64,7 +64,7 @@ fn codes(vitals: &NodeVitals) -> BTreeSet<&str> {
 }
 
 #[test]
-fn a_dip_of_the_voltage_is_reported_and_told_afterwards() {
+fn a_voltage_dip_is_reported_during_and_after_the_event() {
     const CHIP: &str = "sys/class/hwmon/hwmon1/in0_lcrit_alarm";
     let machine = Machine::new(&[("sys/class/hwmon/hwmon1/name", "rpi_volt\n"), (CHIP, "1\n")]);
     let mut health_monitor = machine.health_monitor();
@@ -86,7 +86,7 @@ fn a_dip_of_the_voltage_is_reported_and_told_afterwards() {
 }
 
 #[test]
-fn a_board_without_a_sensor_for_it_does_not_say_that_its_power_supply_is_strong_enough() {
+fn a_board_without_a_voltage_sensor_does_not_report_a_healthy_supply() {
     let under_voltage =
         |files: &[(&str, &str)]| Machine::new(files).health_monitor().look().sensors.under_voltage;
     let chip = [
@@ -101,7 +101,7 @@ fn a_board_without_a_sensor_for_it_does_not_say_that_its_power_supply_is_strong_
 }
 
 #[test]
-fn the_card_is_measured_once_in_its_life() {
+fn each_card_is_measured_only_once() {
     let machine = Machine::new(&[]);
     let measured = measure_card(&machine.health_monitor().config).unwrap();
     let found = measure_card(&machine.health_monitor().config).unwrap();
@@ -113,7 +113,7 @@ fn the_card_is_measured_once_in_its_life() {
 }
 
 #[test]
-fn a_virtual_pi_without_files_of_its_own_has_neither_card_nor_warnings() {
+fn a_virtual_pi_without_its_own_root_has_no_card_or_warnings() {
     let machine = Machine::new(&[]);
     let mut health_monitor = machine.senses_below("/".into());
     assert!(measure_card(&health_monitor.config).is_none());
@@ -123,7 +123,7 @@ fn a_virtual_pi_without_files_of_its_own_has_neither_card_nor_warnings() {
 }
 
 #[tokio::test]
-async fn a_dip_of_two_seconds_is_seen_whenever_it_comes() {
+async fn a_two_second_voltage_dip_is_always_detected() {
     const CHIP: &str = "sys/class/hwmon/hwmon1/in0_lcrit_alarm";
     let machine = Machine::new(&[("sys/class/hwmon/hwmon1/name", "rpi_volt\n"), (CHIP, "0\n")]);
     let health_monitor = machine.health_monitor();
@@ -139,7 +139,7 @@ async fn a_dip_of_two_seconds_is_seen_whenever_it_comes() {
     let (output, mut vitals) = watch::channel(NodeVitals::default());
     let stop = CancellationToken::new();
     let looking = tokio::spawn(run(health_monitor, output, stop.clone()));
-    // Right after a look, when the next one is furthest away.
+    // The dip starts right after a full check, when the next one is furthest away.
     vitals.changed().await.unwrap();
     machine.write(CHIP, "1\n");
     sleep(Duration::from_secs(2)).await;
@@ -154,7 +154,7 @@ async fn a_dip_of_two_seconds_is_seen_whenever_it_comes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lasting_want_of_memory_is_told_with_what_follows() {
+async fn a_lasting_memory_shortage_is_reported_with_its_consequences() {
     let machine = Machine::new(&[("proc/meminfo", "MemTotal: 946176 kB\nMemAvailable: 600000 kB\n")]);
     let mut health_monitor = machine.health_monitor();
     assert_eq!(health_monitor.look().shortage, Shortage::None);

@@ -7,8 +7,8 @@ use api::{
     sync::SILENCE,
 };
 
-/// A node that starts with the others and finds no leader at once is still starting; after this time it is looking for
-/// one.
+/// How long a node without a leader is shown as starting, because the other nodes may be starting too. After that, it
+/// is shown as searching.
 const STARTING: Duration = Duration::from_secs(5);
 
 /// The state that only this node knows.
@@ -16,23 +16,23 @@ const STARTING: Duration = Duration::from_secs(5);
 pub struct LocalStatus {
     /// Its stage.
     pub stage: Stage,
-    /// The leader's last signal, and when it came.
+    /// The leader's last signal, and when it arrived.
     pub told: Option<(Light, Duration)>,
-    /// Until when to identify this board for a person, while the node waits.
+    /// The time until which a waiting node identifies its board to a user.
     pub identify_until: Option<Duration>,
-    /// Whether something must not be unplugged: a USB stick is being written to.
+    /// Whether a USB stick is being written to, and must not be unplugged.
     pub keep_plugged: bool,
 }
 
-/// The stage of a node, as only it knows.
+/// The stage of a node's lifecycle, which is known only locally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
     /// It has just started.
     #[default]
     Starting,
-    /// It looks for its bramble.
+    /// It is looking for its bramble.
     Looking,
-    /// It was found, and waits for a person to admit it.
+    /// It was discovered, and is waiting for a user to admit it.
     Waiting,
     /// It is part of the bramble.
     Member,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_heard_nobody_starts_and_then_looks() {
+    fn a_node_without_a_leader_shows_starting_and_then_searching() {
         assert_eq!(
             merge(&own(Stage::Starting, None), SECOND).says,
             LightSignal::Booting
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_waits_shows_which_board_it_is_for_as_long_as_somebody_wants() {
+    fn a_waiting_node_identifies_its_board_for_the_requested_time() {
         let waits = LocalStatus {
             identify_until: Some(9 * SECOND),
             ..own(Stage::Waiting, None)
@@ -118,12 +118,12 @@ mod tests {
         assert_eq!(
             merge(&looks, 8 * SECOND).says,
             LightSignal::Looking,
-            "nobody could end it"
+            "a node that is not waiting should not identify itself, because no user could stop it"
         );
     }
 
     #[test]
-    fn a_member_says_what_the_leader_told_it() {
+    fn a_member_shows_the_signal_from_the_leader() {
         for says in LightSignal::ALL.iter().copied() {
             let own = own(Stage::Member, Some((says, 8)));
             assert_eq!(merge(&own, 9 * SECOND).says, says);
@@ -131,27 +131,27 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_no_longer_hears_the_leader_is_cut_off_whatever_it_was_told() {
+    fn losing_the_leader_overrides_the_last_signal() {
         let own = own(Stage::Member, Some((LightSignal::Identify, 1)));
         assert_eq!(merge(&own, 5 * SECOND).says, LightSignal::Identify);
         assert_eq!(merge(&own, 6 * SECOND).says, LightSignal::CutOff);
     }
 
     #[test]
-    fn a_node_that_stops_says_so_whatever_it_was_told() {
+    fn stopping_overrides_the_last_signal() {
         let own = own(Stage::Leaving, Some((LightSignal::Identify, 1)));
         assert_eq!(merge(&own, SECOND).says, LightSignal::ShuttingDown);
     }
 
     #[test]
-    fn while_a_stick_is_written_to_nothing_is_to_be_unplugged() {
+    fn writing_to_a_stick_shows_the_do_not_unplug_signal() {
         let mut own = own(Stage::Member, Some((LightSignal::Leader, 1)));
         own.keep_plugged = true;
         assert_eq!(merge(&own, SECOND).says, LightSignal::ShuttingDown);
     }
 
     #[test]
-    fn brightness_and_replicas_stay_as_they_were_told_while_cut_off() {
+    fn brightness_and_replicas_are_retained_while_disconnected() {
         let mut own = own(Stage::Member, Some((LightSignal::Joined, 1)));
         let (light, _) = own.told.as_mut().unwrap();
         light.brightness = 7;

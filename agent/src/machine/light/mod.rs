@@ -18,7 +18,7 @@ mod merge;
 
 pub use merge::{LocalStatus, Stage, merge};
 
-/// Time between two confirmations of the signal; a player forgets one that was confirmed more than 1.5 s ago.
+/// The interval between confirmations of the signal. A player drops a signal 1.5 s after its last confirmation.
 const CONFIRM: Duration = Duration::from_millis(500);
 
 /// The time limit for turning the light off when the node stops.
@@ -41,7 +41,7 @@ impl Default for NodeLight {
 }
 
 impl NodeLight {
-    /// Sets this node's stage, as only it knows.
+    /// Sets this node's stage.
     pub fn stage(&self, stage: Stage) {
         self.own.send_if_modified(|own| {
             let changed = own.stage != stage;
@@ -56,7 +56,7 @@ impl NodeLight {
         self.own.send_modify(|own| own.identify_until = Some(until));
     }
 
-    /// Sets whether a USB stick is being written to, which must not be taken out then.
+    /// Sets whether a USB stick is being written to, and must not be removed.
     pub(crate) fn keep_plugged(&self, keep: bool) {
         self.own.send_modify(|own| own.keep_plugged = keep);
     }
@@ -87,7 +87,7 @@ impl NodeLight {
         }
     }
 
-    /// Shows the signals with `player` until `dark`.
+    /// Shows the signals on `player` until `dark` is cancelled.
     pub async fn play(self, player: Player, dark: CancellationToken) {
         let mut changes = self.own.subscribe();
         loop {
@@ -95,7 +95,7 @@ impl NodeLight {
             player.set(status);
             tokio::select! {
                 () = dark.cancelled() => break,
-                // The sender lives as long as this.
+                // The sender lives as long as `self`.
                 _ = changes.changed() => {}
                 () = sleep(CONFIRM) => {}
             }
@@ -124,11 +124,13 @@ mod tests {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(Duration::from_secs(20), look).await.expect("it is shown");
+        timeout(Duration::from_secs(20), look)
+            .await
+            .expect("the lamp should show the frame");
     }
 
     #[test]
-    fn a_light_whose_program_hangs_is_dark_within_two_seconds() {
+    fn the_light_turns_off_within_two_seconds_of_a_hang() {
         let lamp = Memory::default();
         let player = Player::on(Box::new(lamp.clone()), |_| ()).unwrap();
         let light = NodeLight::default();
@@ -148,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_light_that_is_stuck_keeps_no_node_from_ending() {
+    async fn a_stuck_light_does_not_prevent_shutdown() {
         /// A lamp that blocks forever.
         struct Stuck;
         impl hardware::light::Lamp for Stuck {
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_leader_says_reaches_the_lamp_and_goes_with_the_node() {
+    async fn the_lamp_shows_the_signal_from_the_leader_until_the_node_stops() {
         let lamp = Memory::default();
         let player = Player::on(Box::new(lamp.clone()), |_| ()).unwrap();
         let (light, dark) = (NodeLight::default(), CancellationToken::new());

@@ -12,7 +12,7 @@ fn order(world: &mut World, requests: &[(u64, u32)]) {
     world.order(&requests.iter().map(replica).collect::<Vec<_>>());
 }
 
-/// A world in which replica 1 serves, with 600 of the 824 MiB.
+/// Creates a world in which replica 1 is serving, and reserves 600 of the 824 MiB.
 fn crowded() -> World {
     let mut world = World::new();
     order(&mut world, &[(1, 600)]);
@@ -27,7 +27,7 @@ fn started(steps: &[Step]) -> Vec<u64> {
 }
 
 #[test]
-fn a_new_replica_waits_until_the_one_in_its_room_has_ended_and_says_so() {
+fn a_new_replica_reports_that_it_is_waiting_for_a_stopping_one() {
     for agent_is_new in [false, true] {
         let mut world = crowded();
         if agent_is_new {
@@ -44,7 +44,7 @@ fn a_new_replica_waits_until_the_one_in_its_room_has_ended_and_says_so() {
         world.wait(s(2));
         let steps = world.replicas.steps(world.now);
         assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
-        assert_eq!(world.pass(), [], "it takes its time to end");
+        assert_eq!(world.pass(), [], "the old replica is still stopping");
         world.engine.run(&steps[0]);
         world.replicas.ended(&steps[0], Ok(()), world.now);
         assert_eq!(started(&world.pass()), [2]);
@@ -53,7 +53,7 @@ fn a_new_replica_waits_until_the_one_in_its_room_has_ended_and_says_so() {
 }
 
 #[test]
-fn those_that_fit_begin_at_once_and_count_while_they_start() {
+fn replicas_that_fit_start_immediately_and_reserve_their_memory() {
     let mut world = crowded();
     order(&mut world, &[(2, 300), (3, 160), (4, 160), (5, 64)]);
     assert_eq!(started(&world.replicas.steps(world.now)), [3, 5]);
@@ -61,13 +61,13 @@ fn those_that_fit_begin_at_once_and_count_while_they_start() {
 }
 
 #[test]
-fn nothing_waits_for_replicas_that_stay_or_have_died() {
+fn new_replicas_do_not_wait_for_staying_or_crashed_ones() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 600)]);
     assert_eq!(
         started(&world.pass()),
         [2],
-        "as the leader may want for an update"
+        "the leader may overcommit during an update"
     );
 
     let mut world = crowded();
@@ -77,7 +77,7 @@ fn nothing_waits_for_replicas_that_stay_or_have_died() {
 }
 
 #[test]
-fn a_replica_that_sleeps_keeps_its_room() {
+fn a_sleeping_replica_keeps_its_memory_reservation() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 200)]);
     world.pass();

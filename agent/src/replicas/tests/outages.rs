@@ -41,7 +41,7 @@ impl World {
 }
 
 #[test]
-fn a_replica_that_ended_with_the_engine_comes_back_once_however_often_that_happens() {
+fn a_replica_restarts_once_after_each_engine_outage() {
     let mut world = World::with_r1_ready();
     for code in [0, 137, 143, 255, 0, 0] {
         world.replicas.lost_sight();
@@ -54,7 +54,7 @@ fn a_replica_that_ended_with_the_engine_comes_back_once_however_often_that_happe
 }
 
 #[test]
-fn what_the_engines_shutdown_caused_before_it_was_noticed_is_taken_back() {
+fn failures_just_before_an_engine_outage_are_discounted() {
     let shutdowns: [fn(&mut World); 4] = [
         World::miss_probes,
         |world| {
@@ -114,7 +114,7 @@ fn a_replica_that_outlives_the_engine_is_left_alone_and_still_has_health_checks(
 }
 
 #[test]
-fn a_replica_that_the_engine_lost_was_not_removed_by_hand() {
+fn a_replica_lost_by_the_engine_is_not_reported_as_manually_removed() {
     let mut world = World::with_r1_ready();
     world.replicas.lost_sight();
     world.engine = FakeEngine::new();
@@ -122,7 +122,7 @@ fn a_replica_that_the_engine_lost_was_not_removed_by_hand() {
 }
 
 #[test]
-fn a_replica_that_ended_with_the_machine_is_not_blamed_either() {
+fn a_replica_is_not_blamed_for_a_machine_restart() {
     let mut world = World::with_r1_ready();
     world.dies(R1, 255);
     world.replicas = Replicas::new(MEMORY);
@@ -131,7 +131,7 @@ fn a_replica_that_ended_with_the_machine_is_not_blamed_either() {
 }
 
 #[test]
-fn sleeping_replicas_get_through_an_outage() {
+fn sleeping_replicas_survive_an_outage() {
     let mut frozen = World::with_r1_ready();
     frozen.engine.run(&Step::Freeze { replica: R1 });
     frozen.look();
@@ -166,7 +166,7 @@ fn earlier_crashes_stay_on_the_record() {
 }
 
 #[test]
-fn a_replica_whose_every_start_takes_the_engine_down_is_slowed_down_in_the_end() {
+fn a_replica_that_keeps_crashing_the_engine_is_eventually_backed_off() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     for _ in 0..4 {
@@ -180,7 +180,7 @@ fn a_replica_whose_every_start_takes_the_engine_down_is_slowed_down_in_the_end()
 }
 
 #[test]
-fn a_restart_that_was_due_for_one_run_does_not_hit_the_next() {
+fn a_pending_restart_does_not_affect_the_next_run() {
     let mut world = World::with_r1_ready();
     world.miss_probes();
     world.dies(R1, 1);
@@ -193,7 +193,7 @@ fn a_restart_that_was_due_for_one_run_does_not_hit_the_next() {
 }
 
 #[test]
-fn a_replica_that_the_agent_stops_did_not_end_by_itself() {
+fn a_stop_by_the_agent_is_not_reported_as_a_crash() {
     let mut world = World::with_r1_ready();
     world.miss_probes();
     let stop = world.begin();

@@ -16,7 +16,7 @@ fn node() -> (tempfile::TempDir, KeptVersions) {
     (state, kept)
 }
 
-/// An update brings this version.
+/// Installs this version as an update.
 fn bring(kept: &KeptVersions, text: &str, update: u64) {
     let received = kept.unfinished(Some(0)).unwrap();
     fs::write(&received, UpdateFile::new(text, SCRIPT).pack()).unwrap();
@@ -24,7 +24,7 @@ fn bring(kept: &KeptVersions, text: &str, update: u64) {
     kept.install(version(text), update).unwrap();
 }
 
-/// The version that a card with 0.5.0 starts, and the one before it, if it is on trial.
+/// Returns the version that a card with 0.5.0 starts and, if that is on trial, its fallback.
 fn starts(kept: &KeptVersions) -> Option<(String, Option<String>)> {
     let chosen = kept.choose(version("0.5.0"))?;
     assert!(chosen.program.exists());
@@ -43,7 +43,7 @@ fn good(version: &str) -> Option<(String, Option<String>)> {
 }
 
 #[test]
-fn a_version_that_never_proves_itself_is_left_after_three_starts() {
+fn an_unproven_version_is_abandoned_after_three_starts() {
     let (_state, kept) = node();
     assert_eq!(starts(&kept), None);
     bring(&kept, "0.6.0", 7);
@@ -58,7 +58,7 @@ fn a_version_that_never_proves_itself_is_left_after_three_starts() {
     );
     let problem = kept.problem(version("0.6.0"), 7).unwrap();
     assert_eq!(problem.id().unwrap().id, "updates.trial-crashed");
-    // The next update may bring it again.
+    // The next update may install it again.
     assert_eq!(kept.problem(version("0.6.0"), 8), None);
     bring(&kept, "0.6.0", 8);
     assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
@@ -90,7 +90,7 @@ fn a_newer_card_or_package_wins_over_an_older_download() {
 }
 
 #[test]
-fn a_version_that_lost_bits_on_the_card_is_not_started_and_comes_anew() {
+fn a_corrupt_version_is_restored_instead_of_started() {
     let (_state, kept) = node();
     bring(&kept, "0.6.0", 1);
     kept.prove(version("0.6.0")).unwrap();
@@ -109,7 +109,7 @@ fn a_version_that_lost_bits_on_the_card_is_not_started_and_comes_anew() {
 }
 
 #[test]
-fn a_version_that_forgot_how_it_fared_proves_itself_once_more() {
+fn a_damaged_trial_record_restarts_the_trial() {
     let (_state, kept) = node();
     bring(&kept, "0.6.0", 1);
     kept.prove(version("0.6.0")).unwrap();
@@ -123,7 +123,7 @@ fn a_version_that_forgot_how_it_fared_proves_itself_once_more() {
 }
 
 #[test]
-fn what_a_power_cut_left_is_no_version_and_in_nobodys_way() {
+fn partial_files_from_a_power_cut_are_ignored() {
     let (_state, kept) = node();
     bring(&kept, "0.6.0", 1);
     let half = kept.folder.join(".new/builtin");
@@ -146,12 +146,15 @@ fn a_program_that_does_not_run_here_is_refused_before_the_node_stops() {
     kept.keep(&received).unwrap();
     let error = kept.install(version("0.6.0"), 1).unwrap_err().to_string();
     assert!(error.ends_with("GLIBC_2.99 not found"), "{error}");
-    assert!(!kept.folder.join(NEW).exists(), "it takes no room");
+    assert!(
+        !kept.folder.join(NEW).exists(),
+        "the unpacked files should be removed"
+    );
     assert_eq!(starts(&kept), None);
 }
 
 #[test]
-fn an_update_is_refused_in_words_where_the_card_has_no_room_for_it() {
+fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
     let mb = |mb: u64| mb << 20;
     assert!(check_room(Some(mb(60)), mb(120)).is_ok());
     let refused = check_room(Some(mb(60)), mb(119)).unwrap_err().to_string();
@@ -159,7 +162,10 @@ fn an_update_is_refused_in_words_where_the_card_has_no_room_for_it() {
         refused.contains("120 MB are needed, but only 119 MB are free"),
         "{refused}"
     );
-    assert!(check_room(None, mb(511)).is_err(), "it may be a long one");
+    assert!(
+        check_room(None, mb(511)).is_err(),
+        "a file of unknown size may be large"
+    );
     assert!(check_room(None, mb(512)).is_ok());
 }
 
@@ -175,7 +181,7 @@ fn the_newest_signed_update_on_a_stick_is_found() {
 }
 
 #[test]
-fn a_program_that_hangs_when_it_is_tried_is_ended() {
+fn a_program_that_hangs_during_its_check_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("bramble");
     replace(&program, 0o700, |file| {
