@@ -22,17 +22,17 @@ pub struct NodeConfig {
     pub program: Program,
     /// The settings on its card.
     pub settings: Settings,
-    /// The addresses for HTTP; port 8080 of all addresses where there are none.
+    /// The addresses for HTTP. Defaults to port 8080 on all addresses.
     pub http: Vec<SocketAddr>,
     /// The address for Prometheus. Defaults to port 8082 on all addresses, unless `http` lists addresses.
     pub metrics: Option<SocketAddr>,
     /// The address for other nodes. Defaults to port 7443 on all addresses.
     pub node_port: Option<SocketAddr>,
-    /// Places at which other nodes may be, beside those of the settings.
+    /// The addresses of other nodes, in addition to those in the settings.
     pub peers: Vec<Peer>,
     /// The network that connects the members.
     pub network: Network,
-    /// The threads for ordinary invocations; the node's own runtime where there are none.
+    /// The threads for ordinary invocations. Defaults to the node's own runtime.
     pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
@@ -44,19 +44,19 @@ pub struct NodeConfig {
     pub virtual_board: Option<VirtualBoard>,
     /// The plugs of all virtual Pis of a demo.
     pub plugs: Option<Arc<dyn Plugs>>,
-    /// The node's lights, in place of those of the settings.
+    /// The node's lights, which override those in the settings.
     pub lights: Vec<LightConfig>,
     /// The file for the message on this Pi's screen.
     pub screen_message: Option<PathBuf>,
-    /// The root of the kernel's files on board and sensors.
+    /// The root of the kernel files that describe the board and its sensors.
     pub root: PathBuf,
     /// How replicas are run.
     pub engine: EngineConfig,
-    /// The directory of the built-in functions' files.
+    /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
     /// The functions in the store.
     pub catalogue: Catalogue,
-    /// The admin's password, set whenever this node leads.
+    /// The admin password, which is set whenever this node is the leader.
     pub admin_password: Option<String>,
 }
 

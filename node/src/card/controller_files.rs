@@ -69,7 +69,7 @@ impl NodeDirectory {
         }
     }
 
-    /// Recovers the bramble from the controller's files. The result takes their place when a controller is started again.
+    /// Recovers the bramble from the controller's files. The result replaces them when a controller next starts.
     pub(crate) fn recover_controller(&self, recovery: &Recovery) -> Result<()> {
         let new = self.path().join("raft-recovering");
         remove(&new)?;
@@ -93,7 +93,7 @@ impl NodeDirectory {
         remove(&self.damaged_dir())
     }
 
-    /// Replaces a damaged log by a new one, where others can send everything; `false` where they cannot.
+    /// Replaces a damaged log with a new one if other controllers can resend everything. Returns `false` otherwise.
     pub(crate) fn renew_controller(&self) -> Result<bool> {
         let (node, _) = self.next()?;
         if !others_have_it::<State>(node, &RealDisk::new(&self.raft_dir())?) {
@@ -106,7 +106,7 @@ impl NodeDirectory {
         Ok(true)
     }
 
-    /// This node, and the directory of its next log's beginning.
+    /// Returns this node's id, and the directory that holds the start of its next log.
     fn next(&self) -> Result<(NodeId, PathBuf)> {
         let (identity, _) = self.membership()?.context("this node is not part of a bramble")?;
         let bramble = BrambleId::from_authority(identity.authority()).to_string();
@@ -124,7 +124,7 @@ impl NodeDirectory {
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
         let safely = || {
-            // The names of new directories have to be safe on disk before anything else is removed.
+            // New directory names must be synced to disk before anything else is removed.
             if let Some(parent) = from.parent() {
                 File::open(parent)?.sync_all()?;
             }
@@ -135,7 +135,7 @@ impl NodeDirectory {
     }
 }
 
-/// Removes a directory, if it is there.
+/// Removes a directory if it exists.
 fn remove(directory: &Path) -> Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_controller_promised_is_kept_while_there_is_none_also_outside_of_the_bramble() {
+    fn promises_survive_removing_the_controller_and_leaving_the_bramble() {
         let (_folder, home) = home();
         let (identity, membership) = joins(&home);
         let promised = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recovered_bramble_takes_the_place_of_the_old_one_also_after_a_power_cut() {
+    fn a_recovered_bramble_replaces_the_old_one_even_after_a_power_cut() {
         let (_folder, home) = home();
         let (identity, _) = joins(&home);
         let recovery = Recovery {
@@ -206,7 +206,7 @@ mod tests {
             home.recover_controller(&recovery).unwrap();
             assert!(!log(&home).contains("was recovered"), "nothing has changed yet");
             if is_cut {
-                // While the old one was being deleted.
+                // The power is cut while the old log is being deleted.
                 remove(&home.raft_dir()).unwrap();
             }
             assert!(home.has_controller());
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_log_stays_where_nobody_has_another() {
+    fn a_damaged_log_is_retained_if_there_is_no_other_copy() {
         let (_folder, home) = home();
         joins(&home);
         fs::create_dir(home.raft_dir()).unwrap();

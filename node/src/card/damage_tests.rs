@@ -17,15 +17,15 @@ use crate::card::home::{
 enum Then {
     /// The data is unchanged.
     Same,
-    /// As if the file was not there.
+    /// The file is treated as missing.
     Without,
 }
 
-/// A file, what the node reads there, and what becomes of that.
+/// A file, the function that reads it, and the expected outcome.
 type Row = (&'static str, fn(&NodeDirectory) -> Option<String>, Then);
 
 const FILES: &[Row] = &[
-    // Each is there twice.
+    // Each of these files has a copy.
     ("identity/key.pem", member, Then::Same),
     ("identity/certificate.pem", member, Then::Same),
     ("identity/authority.pem", member, Then::Same),
@@ -36,7 +36,7 @@ const FILES: &[Row] = &[
     ("member.toml", member, Then::Same),
     // The file is rewritten.
     ("name", name, Then::Same),
-    // That it is there is all that counts.
+    // Only the file's existence matters.
     ("removed", removed, Then::Same),
     // The leader sends the list again.
     ("nodes", members, Then::Without),
@@ -73,7 +73,7 @@ fn authority(home: &NodeDirectory) -> Option<String> {
     Some(format!("{:?}", home.founding()?.certificate()))
 }
 
-/// The files below `folder`, as they are called from `home` on.
+/// Returns the files under `folder`, with paths relative to `home`.
 fn files(folder: &Path, home: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let files = entries.flat_map(|path| match path.is_dir() {
@@ -84,7 +84,7 @@ fn files(folder: &Path, home: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-fn no_flipped_bit_and_no_missing_end_makes_a_node_another_one() {
+fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
     let (_folder, home) = home();
     joins(&home);
     home.note_name("window").unwrap();
@@ -128,7 +128,7 @@ fn no_flipped_bit_and_no_missing_end_makes_a_node_another_one() {
 }
 
 #[test]
-fn a_founder_whose_authority_was_damaged_begins_anew_as_the_same_node() {
+fn a_founder_with_a_damaged_authority_starts_over_as_the_same_node() {
     let (_folder, home) = home();
     let (identity, _) = joins(&home);
     home.begin_founding(&Authority::create().unwrap()).unwrap();

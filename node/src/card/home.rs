@@ -54,7 +54,7 @@ pub(crate) struct Membership {
     /// Whether a user is known to have changed the bramble. If so, this node never leaves it automatically.
     #[serde(default)]
     pub(crate) work: bool,
-    /// This node's name in the bramble, where it was reported.
+    /// This node's name in the bramble, once it has been reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
     /// The nodes that ran a controller when this one joined.
@@ -182,7 +182,7 @@ impl NodeDirectory {
         write(&self.membership_file(), &checksum::add(&text))
     }
 
-    /// Saves that a person has changed something in the bramble: written once in a membership.
+    /// Records that a user has changed something in the bramble. This is written once per membership.
     pub(crate) fn note_modified(&self) -> Result<()> {
         self.note(|membership| membership.work = true)
     }
@@ -222,7 +222,7 @@ impl NodeDirectory {
         Ok(())
     }
 
-    /// The members of the bramble, as this node last heard; `None` where it has heard nothing yet.
+    /// Returns the last known members of the bramble, or `None` if none have been received yet.
     pub(crate) fn known(&self) -> Result<Option<SavedMembers>> {
         match fs::read(self.nodes_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -245,13 +245,13 @@ impl NodeDirectory {
         decode(&fs::read(self.https_file()).ok()?).ok()
     }
 
-    /// Saves that.
+    /// Saves the HTTPS certificates.
     pub(crate) fn keep_certificates(&self, certificates: &Certificates) -> Result<()> {
         let text = String::from_utf8(encode_checked(certificates)).expect("JSON is text");
         write(&self.https_file(), &text)
     }
 
-    /// Saves that this node was removed from the bramble of this name.
+    /// Records that this node was removed from the named bramble.
     pub(crate) fn note_removed(&self, bramble: &str) -> Result<()> {
         write(&self.removed_file(), bramble)
     }
@@ -265,8 +265,7 @@ impl NodeDirectory {
         }
     }
 
-    /// Deletes the membership, and the files that belong to it. The node's key stays. Continues where it was
-    /// interrupted.
+    /// Deletes the membership and its files, but not the node's key. Resumes if it was interrupted earlier.
     pub(crate) fn leave(&self) -> Result<()> {
         write(&self.leaving_file(), "")?;
         self.forget_controller()?;
@@ -286,7 +285,7 @@ impl NodeDirectory {
         Ok(())
     }
 
-    /// Saves that this node is part of a bramble.
+    /// Saves this node's membership in a bramble.
     pub(crate) fn join(&self, identity: &Identity, membership: &Membership) -> Result<()> {
         self.save_membership(membership)?;
         identity
@@ -325,7 +324,7 @@ impl NodeDirectory {
     }
 }
 
-/// Removes a file, if it is there.
+/// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -335,7 +334,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Writes a file that only its owner may read, whole or not at all.
+/// Atomically writes a file that only its owner can read.
 pub(crate) fn write(path: &Path, text: &str) -> Result<()> {
     let written = replace(path, 0o600, |file| file.write_all(text.as_bytes()));
     written.with_context(|| format!("failed to write {}", path.display()))
@@ -352,7 +351,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_node_keeps_its_key_and_is_part_of_nothing_at_first() {
+    fn a_new_node_keeps_its_key_and_has_no_membership() {
         let (_folder, home) = home();
         let id = home.key().unwrap().id();
         assert_eq!(home.key().unwrap().id(), id);
@@ -360,7 +359,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_founder_that_was_interrupted_finds_its_authority_again() {
+    fn an_interrupted_founder_reloads_its_authority() {
         let (_folder, home) = home();
         assert!(home.founding().is_none());
         let authority = Authority::create().unwrap();
@@ -392,7 +391,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_member_stays_one_after_a_restart() {
+    fn membership_survives_a_restart() {
         let (_folder, home) = home();
         let (identity, membership) = joins(&home);
         let (kept, again) = home.membership().unwrap().unwrap();
@@ -400,7 +399,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_member_whose_file_is_damaged_founds_no_bramble_of_its_own() {
+    fn a_member_with_a_damaged_file_does_not_found_a_new_bramble() {
         let (_folder, home) = home();
         let (identity, _) = joins(&home);
         for damaged in [&b"name = \"g\xe1rden\""[..], b"\0\0\0", b""] {
@@ -413,7 +412,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_takes_part_is_kept_and_forgotten_with_the_bramble() {
+    fn members_are_saved_until_the_node_leaves() {
         let (_folder, home) = home();
         joins(&home);
         assert_eq!(home.known().unwrap(), None);
@@ -429,7 +428,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn that_somebody_worked_with_a_bramble_and_what_it_calls_a_node_is_kept() {
+    fn the_modified_flag_and_node_name_are_saved() {
         let (_folder, home) = home();
         joins(&home);
         home.note_modified().unwrap();
@@ -441,7 +440,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_system_hears_what_a_node_is_called_by_its_bramble_and_by_itself_without_one() {
+    fn the_host_name_is_the_assigned_name_or_else_the_default() {
         let (_folder, home) = home();
         let told = || fs::read_to_string(home.path().join("name")).unwrap();
         home.save_host_name("pi-4b-7f2a").unwrap();
@@ -456,7 +455,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_leaves_forgets_the_bramble_and_stays_who_it_is() {
+    fn leaving_deletes_the_membership_but_keeps_the_key() {
         let (_folder, home) = home();
         let (identity, _) = joins(&home);
         fs::create_dir_all(home.raft_dir().join("log")).unwrap();
@@ -468,7 +467,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_was_removed_knows_it_until_somebody_lets_it_in_again() {
+    fn a_removal_is_remembered_until_the_node_is_readmitted() {
         let (_folder, home) = home();
         joins(&home);
         home.note_removed("garden").unwrap();
@@ -479,7 +478,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn leaving_that_was_interrupted_goes_on_at_the_next_start() {
+    fn an_interrupted_leave_resumes_at_the_next_start() {
         let (_folder, home) = home();
         joins(&home);
         fs::create_dir_all(home.raft_dir()).unwrap();

@@ -15,7 +15,7 @@ use crate::card::home::{Membership, NodeDirectory, remove, write};
 
 const FILES: [&str; 3] = ["key.pem", "certificate.pem", "authority.pem"];
 
-/// The folder of the copy, in that of the identity.
+/// The copy's folder, inside the identity folder.
 const COPY: &str = "copy";
 
 /// Restores damaged files from the copy, or else refreshes the copy. Writes only files that differ. A failed write does
@@ -29,17 +29,19 @@ pub(crate) fn keep(home: &NodeDirectory) {
     }
 }
 
-/// Loads the identity in `directory`, or its copy: on a card that takes nothing more, the damaged one stays.
+/// Loads the identity in `directory`, or else its copy, because a damaged file cannot be repaired on a card that is no
+/// longer writable.
 pub(crate) fn whole<T, E>(directory: &Path, load: impl Fn(&Path) -> Result<T, E>) -> Result<T, E> {
     load(directory).or_else(|error| load(&directory.join(COPY)).map_err(|_| error))
 }
 
-/// The copy of the membership of the node whose identity is in `directory`.
+/// Returns the path of the membership copy for the identity in `directory`.
 pub(crate) fn of_membership(directory: &Path) -> PathBuf {
     directory.join(COPY).join("member.toml")
 }
 
-/// Brings back files of a member that the repair of a file system dropped. A node that leaves has removed the copy of its membership.
+/// Restores a member's files that a file system repair dropped. A node that leaves deletes its membership copy, so that
+/// is not restored.
 fn restore_missing(home: &NodeDirectory) -> Result<()> {
     let directory = home.identity_dir();
     let membership = of_membership(&directory);
@@ -97,7 +99,8 @@ fn keep_membership(home: &NodeDirectory) -> Result<()> {
     }
 }
 
-/// The text in a file, with a checksum, which earlier versions did not write; `None` if it is damaged, or not there.
+/// Reads a file and verifies its checksum, which files from earlier versions lack. Returns `None` if it is damaged or
+/// missing.
 fn text_in(file: &Path) -> Option<String> {
     checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
 }
@@ -127,7 +130,7 @@ mod tests {
     use crate::card::home::tests::{home, joins};
 
     #[test]
-    fn a_node_stays_itself_when_a_bit_of_its_identity_flips() {
+    fn the_identity_survives_a_flipped_bit() {
         let (_folder, home) = home();
         let (identity, membership) = joins(&home);
         for file in FILES {
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_stays_itself_when_a_file_of_its_identity_is_gone() {
+    fn the_identity_survives_a_missing_file() {
         let (_folder, home) = home();
         let (identity, membership) = joins(&home);
         let files = FILES.map(|file| home.identity_dir().join(file));
@@ -156,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_copy_forgets_a_bramble_with_the_node() {
+    fn leaving_also_deletes_the_membership_copy() {
         let (_folder, home) = home();
         joins(&home);
         home.leave().unwrap();

@@ -16,7 +16,7 @@ use api::{
 use tracing::{info, warn};
 use transport::join::JoinSecret;
 
-/// The paths at which the file is searched where none is given; the first one that exists counts.
+/// The default locations of the file. The first one that exists is used.
 const PLACES: [&str; 3] = [
     "/boot/firmware/bramble.toml",
     "/boot/bramble.toml",
@@ -43,7 +43,7 @@ pub fn read(told: Option<PathBuf>) -> Settings {
     }
 }
 
-/// The settings in a file, and its mistakes: read as `bramble-firstboot` reads the file on a card.
+/// Parses a file in the same way as `bramble-firstboot`, and returns its settings and mistakes.
 fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
     let (text, wrong) = text::decode(bytes);
     let (text, _) = text::straighten(&text);
@@ -67,8 +67,8 @@ pub(crate) fn log_setting_problem(written: &Written, words: impl Into<String>) {
     });
 }
 
-/// Logs the interfaces that the card names and that do not exist. They count as soon as they do: a Wi-Fi stick may be
-/// plugged in later.
+/// Logs any configured interfaces that do not exist. They are used as soon as they appear, because a Wi-Fi adapter may
+/// be plugged in later.
 pub(crate) fn check_interfaces(settings: &Settings) {
     let there = agent::discovery::interfaces::all();
     for written in &settings.interfaces {
@@ -91,7 +91,7 @@ fn not_there(name: &str, there: &BTreeSet<String>) -> String {
     format!("interfaces: `{name}` does not currently exist ({there}); check the spelling, or plug it in")
 }
 
-/// The join key, ready for use. One that is too short is reported and does not count.
+/// Returns the join key, ready for use. A key that is too short is reported and ignored.
 pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
     let key = settings.join_key.as_ref()?;
     if let Some(warning) = settings::weak_join_key(key) {
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_join_key_is_the_same_however_an_editor_saved_it() {
+    fn a_join_key_does_not_depend_on_how_the_file_was_saved() {
         let clean = "bramble = \"klasse-4b\"\njoin_key = \"Müller Straße fünf rote Äpfel\"\nnode_name = \"fenster\"\n";
         let (expected, doubts) = understand(clean.as_bytes());
         assert_eq!(doubts, [] as [&str; 0]);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_that_is_not_there_is_named_with_those_that_are() {
+    fn the_warning_for_a_missing_interface_lists_the_available_ones() {
         let there = ["eth0", "lo", "wlan0"].map(str::to_owned).into();
         assert_eq!(
             not_there("eht0", &there),

@@ -12,10 +12,10 @@ use transport::{Client, Peer};
 
 use crate::control::supervisor::LocalController;
 
-/// Pause before the controllers are asked again.
+/// The delay before trying the controllers again.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// Sends `password` until a leader has answered.
+/// Sends `password` until a leader responds.
 pub(crate) async fn send(
     password: String,
     client: Client,

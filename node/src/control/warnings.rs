@@ -24,7 +24,7 @@ pub(crate) fn is_lost(trouble: &Warning) -> bool {
     trouble.code == LOST
 }
 
-/// Its copy of the bramble's state was damaged, and the others send a new one.
+/// The local copy of the state was damaged, and the other controllers are sending a new one.
 pub(crate) fn fetches() -> Warning {
     warning(
         "controller-damaged",
@@ -81,7 +81,7 @@ pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
     )
 }
 
-/// It lacks an update.
+/// The controller needs an update.
 pub(crate) fn outdated() -> Warning {
     Warning {
         light: None,
@@ -101,7 +101,7 @@ pub(crate) fn outdated() -> Warning {
     }
 }
 
-/// It waits for the card.
+/// The controller is waiting for the card.
 pub(crate) fn stalls() -> Warning {
     warning(
         "card-stalls",
@@ -118,7 +118,7 @@ pub(crate) fn stalls() -> Warning {
     )
 }
 
-/// It stopped, mostly because nothing can be written to the card.
+/// The controller stopped, usually because the card is not writable.
 pub(crate) fn stopped(reason: &str) -> Warning {
     warning(
         CONTROLLER_STOPPED,

@@ -8,10 +8,10 @@ use controller::{CALLER, UNKNOWN_CALLER};
 use http::{HeaderValue, Request};
 use tokio::time::{Instant, sleep};
 
-/// How long an unknown replica is waited for: it may send a request before this node has seen it start.
+/// How long to wait for an unknown replica, which may send a request before this node has seen it start.
 const RECOGNISED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Time between two attempts to recognise it.
+/// The interval between attempts to identify the replica.
 const AGAIN: Duration = Duration::from_millis(50);
 
 /// Sets the [`CALLER`] header if a function at `client` queues a call with a callback, and removes it otherwise.
@@ -31,7 +31,7 @@ pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, caller
         .insert(CALLER, name.unwrap_or(UNKNOWN_CALLER));
 }
 
-/// Repeats `recognise` for a moment, until it finds the caller.
+/// Retries `recognise` briefly, until it finds the caller.
 pub(crate) async fn wait_for<T>(recognise: impl Fn() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + RECOGNISED_WITHIN;
     loop {

@@ -24,7 +24,7 @@ use crate::http::connections::{Connection, Connections};
 /// The maximum size of a short request, in bytes.
 const SHORT: usize = 16 << 10;
 
-/// How long a long request may be waited for in all. Each byte that comes gives it a millisecond back.
+/// The total time to wait for a long request. Each byte received extends it by a millisecond.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A client's connection.
@@ -32,7 +32,7 @@ pub(crate) struct ClientStream<S> {
     stream: Take<S>,
     connection: Arc<Connection>,
     connections: Connections,
-    /// Its place among those that wait for a turn.
+    /// Its position in the queue for a turn.
     line: Option<PollSemaphore>,
     turn: Option<Turn>,
 }
@@ -92,7 +92,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
         let this = &mut *self;
         let is_invocation = this.connection.is_invocation.load(Relaxed);
         let kept = this.connection.kept.load(Relaxed);
-        // hyper would read as much as its buffer for headers may have, which is far more.
+        // Otherwise, hyper would read up to the size of its header buffer, which is far larger.
         let mut most = this.connections.piece();
         if is_invocation || kept < SHORT || this.connection.is_whole.load(Relaxed) {
             (this.line, this.turn) = (None, None);
@@ -168,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    /// A client, and its connection as the node reads it.
+    /// Returns a client, and the node's side of its connection.
     async fn connected(connections: &Connections) -> (TcpStream, ClientStream<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_request_waits_for_its_turn_and_short_ones_and_invocations_do_not() {
+    async fn only_long_requests_wait_for_a_turn() {
         let connections = Connections::new(1);
         let free = || connections.turns().available_permits();
         let (mut long, mut first) = connected(&connections).await;
@@ -197,17 +197,20 @@ mod tests {
         short.write_all(&[7; SHORT]).await.unwrap();
         assert!(comes(&mut second, SHORT).await);
         short.write_all(&[7]).await.unwrap();
-        assert!(!comes(&mut second, 1).await, "it is long now");
+        assert!(!comes(&mut second, 1).await, "the request is now a long one");
         second.connection.is_invocation.store(true, Relaxed);
         assert!(comes(&mut second, 1).await);
 
         first.connection.is_whole.store(true, Relaxed);
-        assert!(!comes(&mut first, 1).await, "it only waits for its answer");
+        assert!(
+            !comes(&mut first, 1).await,
+            "the client is only waiting for its response"
+        );
         assert_eq!(free(), 1);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_request_that_comes_in_drops_is_cut_off_and_one_that_comes_slowly_is_not() {
+    async fn a_trickling_request_is_cut_off_but_a_slow_one_is_not() {
         for (bytes, is_cut) in [(1, true), (8_000, false)] {
             let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
             let mut turn = Turn::new(permit);

@@ -41,8 +41,8 @@ const SPARE: usize = 512;
 /// body.
 const LONG_REQUESTS: usize = 32;
 
-/// While there are so few connections, invocations go through hyper in pieces of 64 KB, and else in small ones: some of them wait in
-/// memory if the function or the client takes them slowly.
+/// The number of connections up to which invocations pass through hyper in 64 KB chunks. Above it, chunks are small,
+/// because some stay in memory if the function or client reads slowly.
 const FEW: usize = 256;
 const LARGE_PIECE: usize = 64 << 10;
 const SMALL_PIECE: usize = 4 << 10;
@@ -60,11 +60,11 @@ pub(crate) struct Connections(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     open: Mutex<Open>,
-    /// How many there are. Changes only while `open` is locked.
+    /// The number of connections. It changes only while `open` is locked.
     count: AtomicUsize,
     /// Whether the listener is about to stop.
     is_leaving: AtomicBool,
-    /// Turns of long requests.
+    /// The permits for long requests.
     turns: Arc<Semaphore>,
 }
 
@@ -75,14 +75,14 @@ struct Open {
     next: u64,
 }
 
-/// The present request of a connection.
+/// The state of a connection's current request.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// Notified when the connection must close.
     end: Notify,
-    /// Whether it is an invocation, which goes through the node piece by piece.
+    /// Whether the request is an invocation, which is streamed through the node.
     pub(crate) is_invocation: AtomicBool,
-    /// How many bytes of any other request, or of its headers, are in memory.
+    /// The number of buffered bytes, from headers or from a request that is not an invocation.
     pub(crate) kept: AtomicUsize,
     /// Whether all of that request has been read.
     pub(crate) is_whole: AtomicBool,
@@ -97,7 +97,7 @@ impl Connection {
     pub(crate) fn sent(&self, bytes: usize) {
         let before = self.unsent.load(Relaxed);
         if before > 0 {
-            // Only the task of this connection changes it. Headers were not counted.
+            // Only this connection's task changes the value. Headers are not included in the count.
             self.unsent.store(before.saturating_sub(bytes), Relaxed);
             self.answering.wake();
         }
@@ -121,12 +121,12 @@ impl Connections {
         }))
     }
 
-    /// Turns of long requests.
+    /// Returns the permits for long requests.
     pub(crate) fn turns(&self) -> &Arc<Semaphore> {
         &self.0.turns
     }
 
-    /// How many bytes may wait in memory on either side of an invocation.
+    /// Returns the number of bytes that may be buffered in each direction of an invocation.
     pub(crate) fn piece(&self) -> usize {
         match self.0.count.load(Relaxed) > FEW {
             true => SMALL_PIECE,
@@ -203,7 +203,7 @@ fn origin(address: IpAddr) -> IpAddr {
     }
 }
 
-/// The place of a connection, free again when this is dropped.
+/// A connection's slot, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Place {
     connections: Connections,
@@ -268,7 +268,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Notes that a request has come.
+    /// Records the start of a request.
     pub(crate) fn begin(&self, is_invocation: bool) -> Exchange {
         self.connection.is_invocation.store(is_invocation, Relaxed);
         self.connection.is_whole.store(false, Relaxed);
@@ -289,7 +289,7 @@ pub(crate) struct Exchange {
     most_unsent: usize,
 }
 
-/// The part of a request that is still to come.
+/// The part of a request that has not been received yet.
 #[derive(Debug)]
 pub(crate) struct RequestInProgress(Arc<Connection>);
 
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_has_most_connections_makes_room_with_the_oldest() {
+    async fn the_oldest_connection_from_the_busiest_address_is_evicted() {
         let connections = Connections::default();
         let quiet = connections.admit(address(1)).unwrap();
         let mut many: Vec<_> = (1..MOST)
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_end_after_their_requests_when_the_node_stops() {
+    async fn connections_close_after_their_requests_when_the_node_stops() {
         let connections = Connections::default();
         let place = connections.admit(address(1)).unwrap();
         let answer = |exchange: Exchange| exchange.answer(Response::new(Body::empty()));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_through_a_tunnel_is_an_invocation_to_its_end() {
+    fn a_tunnel_is_treated_as_an_invocation_until_it_closes() {
         let connections = Connections::default();
         let place = connections.admit(address(1)).unwrap();
         let is_invocation = || place.connection.is_invocation.load(Relaxed);
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_not_read_is_not_taken_into_memory() {
+    async fn an_unread_response_is_not_buffered() {
         let connections = Connections::default();
         let place = connections.admit(address(1)).unwrap();
         let pieces = (0..4).map(|_| Ok::<_, std::io::Error>(Frame::data(Bytes::from(vec![0; LARGE_PIECE]))));
@@ -454,7 +454,7 @@ mod tests {
         let body = answer.body_mut();
         assert!(body.frame().await.is_some());
         let next = timeout(Duration::from_millis(50), body.frame()).await;
-        assert!(next.is_err(), "the first piece waits for the client");
+        assert!(next.is_err(), "the first chunk has not been read yet");
         let (next, ()) = tokio::join!(timeout(Duration::from_secs(5), body.frame()), async {
             place.connection.sent(1000);
         });
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv6_counts_as_one_address() {
+    fn an_ipv6_network_is_treated_as_one_address() {
         let origin = |text: &str| origin(text.parse().unwrap());
         assert_eq!(origin("2001:db8:0:1::9"), origin("2001:db8:0:1:ffff::1"));
         assert_ne!(origin("2001:db8:0:1::9"), origin("2001:db8:0:2::9"));

@@ -36,7 +36,7 @@ pub(crate) const PREFIX: &str = "/v1/http";
 /// The status from a node that currently runs no controller. Another node may run one.
 pub(crate) const NO_CONTROLLER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
-/// The header in which the forwarding node reports the address at which it took the request.
+/// The header in which the forwarding node reports the address at which it received the request.
 pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visitor");
 
 /// Knows the controllers and how to reach them.
@@ -73,7 +73,8 @@ impl Forwarder {
         }
     }
 
-    /// The controllers to try, never this node itself: the leader first, or without one the controller that answered last.
+    /// Returns the controllers to try, excluding this node. The leader comes first or, without one, the controller that
+    /// responded last.
     fn candidates(&self) -> Vec<Peer> {
         let me = self.client.id();
         let mut all = self.members.controllers();
@@ -87,7 +88,7 @@ impl Forwarder {
             .collect()
     }
 
-    /// The leader, where it is another node, and was heard of lately.
+    /// Returns the leader, if it is another node and was heard from recently.
     pub(crate) fn leader(&self) -> Option<Peer> {
         let leader = self.members.leader().filter(|_| self.silence() < UNHEARD);
         let id = leader.filter(|leader| *leader != self.client.id())?;
@@ -95,7 +96,7 @@ impl Forwarder {
         Some(Peer { id, address })
     }
 
-    /// How long this node has heard from no leader.
+    /// Returns the time since this node last heard from a leader.
     fn silence(&self) -> Duration {
         self.told.borrow().heard.elapsed()
     }
@@ -109,7 +110,7 @@ impl Forwarder {
         any: bool,
     ) -> Result<Response<Body>, Box<Request<RequestBody>>> {
         let (original, body) = request.into_parts();
-        // Else each file of a page would wait for every controller that is off.
+        // Otherwise, every file of a page would wait for each controller that is offline.
         if self.leader().is_none()
             && let Some(file) = meanwhile::file(&original).await
         {
@@ -126,10 +127,10 @@ impl Forwarder {
                 ));
             }
         }
-        // The nodes use HTTP/2 among themselves, which has none of these.
+        // Nodes communicate over HTTP/2, which does not allow these headers.
         gateway::remove_hop_by_hop(&mut parts.headers);
         let visitor = visitor.to_string();
-        let visitor = HeaderValue::try_from(visitor).expect("an address has plain characters");
+        let visitor = HeaderValue::try_from(visitor).expect("an address is a valid header value");
         parts.headers.insert(VISITOR, visitor);
         parts.extensions.clear();
         let source = RequestSource::new(body);
@@ -144,7 +145,7 @@ impl Forwarder {
         }
         match source.reader() {
             Some(body) => Err(Box::new(Request::from_parts(original, body))),
-            // Its beginning is not there any more.
+            // The start of the request body is no longer available.
             None => Ok(self.answer_without_controller(original).await),
         }
     }
@@ -194,7 +195,7 @@ impl Forwarder {
                     return Some(answer);
                 }
                 Ok(None) => {}
-                // A follower waits for a new leader better than the client.
+                // A follower is better placed than the client to wait for a new leader.
                 Err(error) if error.nothing_was_begun() => {}
                 Err(_) => {
                     return Some(message_response(
@@ -267,7 +268,7 @@ impl Forwarder {
         .await
     }
 
-    /// Returns some time after `leader` was replaced by another node, or fell silent.
+    /// Completes shortly after `leader` is replaced or stops responding.
     async fn gone(&self, leader: Peer) {
         while self.leader().is_some_and(|now| now.id == leader.id) {
             sleep(LOOK).await;

@@ -21,17 +21,17 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, rustls::ServerConfig, server::TlsStream};
 
-/// Most bytes that wait in TLS for a slow client: one record.
+/// The maximum number of bytes that TLS buffers for a slow client, equal to one record.
 const UNSENT: usize = 16 << 10;
 
-/// The port for HTTPS, by the `setting` and the addresses for `http`. A node without port 80 shares its machine, perhaps with a
-/// proxy that the Internet reaches, and leaves 443 alone.
+/// Returns the HTTPS port, given the `setting` and the `http` addresses. A node that does not use port 80 shares its
+/// machine, possibly with an Internet-facing proxy, so it does not use 443 either.
 pub(crate) fn port(setting: Option<u16>, http: &[SocketAddr]) -> Option<u16> {
     let is_usual = http.iter().any(|address| address.port() == 80);
     setting.or(is_usual.then_some(PORT)).filter(|port| *port != 0)
 }
 
-/// HTTPS on this node. Clones share everything.
+/// This node's HTTPS state. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Https(Arc<Inner>);
 
@@ -57,7 +57,8 @@ impl Https {
         self.0.port.store(port, Relaxed);
     }
 
-    /// The port to which plain HTTP is sent away. A node without one serves HTTP whatever the setting is: that is the way back in.
+    /// Returns the port to which plain HTTP is redirected. A node without an HTTPS port serves HTTP regardless of the
+    /// setting, so that users can regain access.
     pub(crate) fn only_port(&self) -> Option<u16> {
         self.0.only.load(Relaxed).then(|| self.port()).flatten()
     }
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cards_have_port_443_and_others_the_one_that_they_are_given() {
+    fn https_uses_port_443_on_cards_and_the_configured_port_elsewhere() {
         let at = |port| SocketAddr::from(([0, 0, 0, 0], port));
         assert_eq!(port(None, &[]), None);
         assert_eq!(port(None, &[at(8080), at(80)]), Some(443));

@@ -27,22 +27,23 @@ use crate::{
     http::{caller, forward::NO_CONTROLLER},
 };
 
-/// The path of the store. Keys follow; behind `~` and a slash those of a replica that shares its address with others.
+/// The path of the store, which is followed by the key. For a replica that shares its address with others, the key
+/// comes after a segment that starts with `~`.
 const PATH: &str = "/kv";
 
-/// How many requests of one function a node passes on at once: each may hold a whole value in memory.
+/// The maximum number of concurrent requests that a node forwards per function. Each may hold a whole value in memory.
 const AT_ONCE: usize = 32;
 
-/// How long a value may take to arrive.
+/// The time limit for receiving a value.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a request waits for a leader: several elections.
+/// How long a request waits for a leader. This allows for several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Time between two attempts to reach the leader.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// Passes requests on. Clones share the limits.
+/// Forwards requests to the leader. Clones share the limits.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyValueRequests {
     client: Client,
@@ -52,7 +53,7 @@ pub(crate) struct KeyValueRequests {
     turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
 }
 
-/// Whether a request for `path` is one to the store.
+/// Returns whether `path` belongs to the store.
 pub(crate) fn is_for_store(path: &str) -> bool {
     path.strip_prefix(PATH)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -92,7 +93,7 @@ impl KeyValueRequests {
             );
         };
         let turns = self.turns(&function);
-        let _turn = turns.acquire().await.expect("never closed");
+        let _turn = turns.acquire().await.expect("the semaphore is never closed");
         let body = Limited::new(body, MAX_VALUE).collect();
         let body = match timeout(BODY_LIMIT, body).await {
             Ok(Ok(body)) => body.to_bytes(),
@@ -139,7 +140,7 @@ impl KeyValueRequests {
         answer
     }
 
-    /// The function that asks, and the key in `path`.
+    /// Returns the calling function, and the key in `path`.
     async fn recognise<'a>(&self, client: IpAddr, path: &'a str) -> Option<(FunctionName, &'a str)> {
         let rest = path.strip_prefix(PATH)?;
         let key = rest.strip_prefix('/').unwrap_or(rest);
@@ -219,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_store_has_one_path_and_all_below_it() {
+    fn the_store_matches_its_path_and_all_subpaths() {
         for path in ["/kv", "/kv/", "/kv/visits", "/kv/~secret/visits"] {
             assert!(is_for_store(path), "{path}");
         }

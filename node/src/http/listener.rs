@@ -36,16 +36,16 @@ use crate::http::{
     router::{ListenerKind, RequestRouter},
 };
 
-/// Largest size of a request's headers: OpenFaaS' own limit, and its slack for the first line.
+/// The maximum size of a request's headers: OpenFaaS's limit, plus its allowance for the request line.
 const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 
-/// Most headers of one request. OpenFaaS has no limit; hyper's default is 100.
+/// The maximum number of headers per request. OpenFaaS has no limit, and hyper's default is 100.
 const MAX_HEADERS: usize = 1024;
 
 /// The time for which a stopping node still accepts requests. Its responses ask clients to close the connection.
 const LEAVING: Duration = Duration::from_millis(250);
 
-/// Time until a port for HTTPS or public functions is tried again that another program had.
+/// The delay before retrying an HTTPS or public port that another program was using.
 const PORT_RETRY: Duration = Duration::from_secs(10);
 
 /// The port on which functions reach the gateway from inside their network (docs/reference/openfaas.md).
@@ -72,7 +72,7 @@ struct Shared {
     router: RequestRouter,
     connections: Connections,
     serving: TaskTracker,
-    /// The runtime for all but ordinary invocations.
+    /// The runtime for everything except ordinary invocations.
     others: Handle,
 }
 
@@ -153,7 +153,8 @@ impl Accepted {
         listener.router.invocations().spawn(serve);
     }
 
-    /// Serves ordinary invocations on a stream that comes `from` that runtime, and hands it on when it brings another request.
+    /// Serves ordinary invocations on a stream that belongs to the runtime `from`, and hands the stream over when any
+    /// other request arrives.
     async fn serve(self, mut stream: Box<dyn Stream>, from: runtime::Id) {
         if from != Handle::current().id() {
             stream.move_here();
@@ -190,7 +191,7 @@ impl Admission for Accepted {
     }
 }
 
-/// Serves requests of every kind, by hyper.
+/// Serves all kinds of requests with hyper.
 async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, router: RequestRouter)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -213,9 +214,9 @@ where
         .with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
-        // A request that is there is read first.
+        // Any pending request is read first.
         biased;
-        // A client that disconnects early is nothing unusual.
+        // It is normal for clients to disconnect early.
         _ = connection.as_mut() => {}
         () = place.ends() => if let Some(patience) = place.patience() {
             connection.as_mut().graceful_shutdown();
@@ -240,7 +241,7 @@ pub(crate) async fn serve_inside(
                     info!(%address, "listening for functions on the container network");
                     listeners.push(listener);
                 }
-                // On a Pi the node's own listener has this port on all addresses already.
+                // On a Pi, the node's own listener is already bound to this port on all addresses.
                 Err(error) => debug!(%address, %error, "failed to listen on the container network"),
             }
         }
@@ -254,7 +255,8 @@ pub(crate) async fn serve_inside(
     Ok(())
 }
 
-/// Serves HTTPS on `port` at `address`; `None` is all addresses. The node does without it as long as it cannot have that port.
+/// Serves HTTPS on `port` at `address`, or on all addresses if that is `None`. The node runs without HTTPS while the
+/// port is unavailable.
 pub(crate) async fn serve_https(
     address: Option<IpAddr>,
     port: u16,
@@ -279,7 +281,8 @@ pub(crate) async fn serve_https(
     Ok(())
 }
 
-/// Serves public functions at the port that the bramble has for them, if it has one, at `address`; `None` is all addresses.
+/// Serves public functions on the bramble's public port, if it has one. Listens at `address`, or on all addresses if
+/// that is `None`.
 pub(crate) async fn serve_public(
     address: Option<IpAddr>,
     router: RequestRouter,
@@ -337,7 +340,7 @@ async fn serve_during(
     while serving.join_next().await.is_some() {}
 }
 
-/// Listens at the given address, else on `port` of all addresses, IPv6 as well where the machine has it.
+/// Listens at the given address, or else on `port` on all addresses, including IPv6 if available.
 pub(crate) fn bind(address: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
     let listened = dns::listen(address, port);
     let place = address.map_or_else(|| format!("port {port}"), |address| address.to_string());

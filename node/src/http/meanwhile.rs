@@ -26,7 +26,7 @@ pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body
     }
 }
 
-/// Responds on behalf of the bramble `name`, with `page` for browsers or `words` for programs.
+/// Responds on behalf of the bramble `name`, with `page` for browsers or `message` for programs.
 pub(crate) async fn answer(
     request: http::request::Parts,
     name: &str,
@@ -42,7 +42,7 @@ pub(crate) async fn answer(
     response
 }
 
-/// Shows visitors how the `search` for a bramble goes, until `stop`.
+/// Shows visitors the progress of the `search` for a bramble, until `stop` is cancelled.
 pub(crate) async fn show(listener: TcpListener, search: Search, stop: CancellationToken) {
     loop {
         let stream = tokio::select! {

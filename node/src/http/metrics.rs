@@ -57,7 +57,7 @@ fn answer(
 ) -> Response<Body> {
     match request.uri().path() {
         "/metrics" => {}
-        // As OpenFaaS's gateway has it there.
+        // OpenFaaS's gateway also serves this path on its metrics port.
         "/healthz" => return text_response(StatusCode::OK, "OK"),
         _ => return text_response(StatusCode::NOT_FOUND, "metrics are at /metrics"),
     }

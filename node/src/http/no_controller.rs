@@ -16,7 +16,7 @@ pub(crate) struct NoController<'a> {
     pub(crate) there: BTreeSet<NodeId>,
     /// The problem that prevents this node's controller from running.
     pub(crate) trouble: Option<Warning>,
-    /// How long it has heard from no leader.
+    /// The time since the node last heard from a leader.
     pub(crate) silence: Duration,
     /// The last routes from the leader.
     pub(crate) routes: &'a Routes,
@@ -33,7 +33,7 @@ impl NoController<'_> {
         (self.silence >= UNHEARD).then(|| Standstill::new(too_few, names.collect(), self.silence))
     }
 
-    /// Why nothing can be changed.
+    /// Explains why changes are impossible.
     pub(crate) fn why(&self) -> Message {
         let status = match self.standstill() {
             Some(standstill) => standstill.message(),
@@ -58,7 +58,7 @@ impl NoController<'_> {
             })
             .collect();
         let pi = |(id, address): (&NodeId, &SocketAddr)| KnownPi {
-            // The leader of an earlier version names only controllers.
+            // A leader that runs an earlier version sends only the names of controllers.
             name: self.routes.names.get(id).cloned().unwrap_or_else(|| id.tail()),
             address: address.ip(),
             answers: is_there(id),
@@ -86,8 +86,8 @@ mod tests {
         NodeId::from_number(number)
     }
 
-    /// Three nodes, of which the second and the third run a controller; a replica of `cows` on each of the first two, and one of `env`
-    /// in another namespace on the third.
+    /// Returns routes for three nodes, of which the second and third run a controller. The first two each have a
+    /// replica of `cows`, and the third has a replica of `env` in another namespace.
     fn routes() -> Routes {
         let function = |nodes: &[u128]| FunctionRoute {
             ready: nodes
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_controllers_names_those_that_are_missed() {
+    fn a_node_without_controllers_names_the_missing_ones() {
         let routes = routes();
         let why = |there: &[u128], seconds| alone(&routes, there, seconds).why();
         assert!(why(&[1], 1).starts_with("No controller is responding"));
@@ -133,7 +133,7 @@ mod tests {
         assert!(why(&[1], 5).ends_with("Plug one of the Pis back in. Missing: window, desk."));
         assert!(
             why(&[1, 2, 3], 5).starts_with("The bramble currently has no leader"),
-            "they are on, and their controllers do not run"
+            "the nodes are online, but their controllers are not running"
         );
         assert!(
             alone(&Routes::default(), &[1], 5)
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_which_functions_still_answer_and_who_else_is_there() {
+    fn the_page_lists_available_functions_and_nodes() {
         let routes = routes();
         assert_eq!(alone(&routes, &[1], 5).page().functions, ["cows"]);
         let page = alone(&routes, &[1, 3], 5).page();

@@ -29,7 +29,7 @@ use transport::{Hosts, Identity, PeerId};
 
 use crate::{control::supervisor::LocalController, http::forward};
 
-/// Longest request for logs that is read.
+/// The maximum size of a request for logs.
 const MAX_LOGS_REQUEST_BYTES: usize = 4096;
 
 /// Routes requests of other nodes.

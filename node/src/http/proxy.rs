@@ -63,10 +63,10 @@ fn take_secure_session(headers: &mut HeaderMap) {
 /// The properties of a request that are needed to adapt its response.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Way {
-    /// The path before all others; empty without one.
+    /// The base path, or an empty string if there is none.
     base: String,
     is_https: bool,
-    /// Whether that is this node's own HTTPS, and no proxy's.
+    /// Whether HTTPS is provided by this node rather than a proxy.
     is_own_https: bool,
 }
 
@@ -104,7 +104,7 @@ impl Way {
         {
             way.base.clone_from(base);
             headers.insert(FORWARDED_PREFIX, prefix);
-            // A packed page could not be changed.
+            // A compressed page could not be rewritten.
             headers.remove(ACCEPT_ENCODING);
         }
         (way, visitor)
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_trusted_proxy_says_who_asks_and_where() {
+    fn forwarding_headers_are_accepted_only_from_trusted_proxies() {
         let mut asked = request();
         let (way, visitor) = Way::of(&mut asked, "10.0.0.1".parse().unwrap(), &settings());
         assert_eq!(visitor.to_string(), "203.0.113.7");
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_base_path_is_taken_from_addresses() {
+    fn the_base_path_is_stripped_from_uris() {
         let without = |path: &str| {
             let uri = without_base_path(&path.parse().unwrap(), &settings());
             uri.map(|uri| uri.to_string())
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn links_redirects_and_cookies_are_below_the_base_path() {
+    async fn the_base_path_is_added_to_links_redirects_and_cookies() {
         let way = || Way {
             base: "/bramble".to_owned(),
             is_https: true,

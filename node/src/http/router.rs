@@ -51,7 +51,7 @@ pub(crate) struct RequestRouter {
     invocations: Threads,
 }
 
-/// The kind of listener at which requests come in.
+/// The kind of listener that receives a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListenerKind {
     /// Plain HTTP.
@@ -152,7 +152,7 @@ impl RequestRouter {
         }
         match request.uri().path().starts_with(INVOCATIONS) {
             true => self.invoke(request, client).await,
-            // Apart, so that invocations do not take its memory.
+            // Boxed, so that invocations do not pay for this future's size.
             false => Box::pin(self.answer_other(request, client, in_progress)).await,
         }
     }
@@ -222,7 +222,7 @@ impl RequestRouter {
             Some((router, _)) if !is_led => answer_here(router, request).await,
             own => match (self.forwarder.send(request, visitor, own.is_none()).await, own) {
                 (Ok(answer), _) => answer,
-                // It waits for the next leader, and knows no less than others that follow.
+                // The local controller waits for the next leader, and knows as much as any other follower.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,
                 (Err(_), None) if recovers => message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy()),
                 (Err(request), None) => {

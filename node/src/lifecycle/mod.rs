@@ -98,7 +98,7 @@ struct Node {
     screen_message: ScreenMessage,
     /// The peers that this node rejected.
     rejected_peers: RejectedPeers,
-    /// Shows a supervisor that this program is alive.
+    /// Signals to a supervisor that this program is alive.
     heartbeat: Heartbeat,
     /// Cancelled when the node is asked to stop.
     asked_to_end: CancellationToken,

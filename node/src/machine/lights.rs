@@ -19,7 +19,7 @@ pub(crate) struct Lights {
 }
 
 impl Lights {
-    /// Starts the configured lights on the machine whose files are below `root`.
+    /// Starts the configured lights on the machine whose file system is at `root`.
     pub(crate) fn start(configs: Vec<LightConfig>, root: &Path) -> Self {
         let (light, dark, mut shining) = (NodeLight::default(), CancellationToken::new(), JoinSet::new());
         for config in configs {
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_comes_before_the_card_and_the_card_before_the_boards_own_light() {
+    fn the_command_line_overrides_the_card_which_overrides_the_board_light() {
         let written = |text: &str| Written {
             line: 1,
             text: text.to_owned(),
@@ -90,6 +90,6 @@ mod tests {
             ["blinkt".parse().unwrap(), "led:ACT".parse().unwrap()]
         );
         let twice = ["rgb:17,27,22", "gpio:27", "gpio:5"].map(written);
-        assert_eq!(wanted(&[], &twice).len(), 2, "a pin is one light's");
+        assert_eq!(wanted(&[], &twice).len(), 2, "each pin belongs to one light");
     }
 }

@@ -10,7 +10,7 @@ use tracing::info;
 
 use crate::{control::supervisor::LocalController, membership::presence::stays};
 
-/// How long all gateways may take to hear that they have to pass this node over.
+/// The time allowed for all gateways to learn that they must avoid this node.
 const PASSED_OVER: Duration = Duration::from_secs(1);
 
 /// Completes when the node must stop for a shutdown or reboot. The leader stops last.

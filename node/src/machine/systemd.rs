@@ -14,8 +14,8 @@ pub(crate) fn ready() {
     notify(NotifyState::Ready);
 }
 
-/// A heartbeat for systemd, if it watches this process: it restarts the node once it hears nothing for longer than its
-/// unit allows. A beat is passed on four times within that, however often it beats.
+/// Returns a heartbeat for systemd's watchdog, if it is enabled. systemd restarts the node if no beat arrives within
+/// the unit's timeout. Beats are forwarded four times per timeout, however often they occur.
 pub(crate) fn heartbeat() -> Heartbeat {
     let Some(patience) = sd_notify::watchdog_enabled() else {
         return Heartbeat::default();
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_beats_one_is_passed_on_in_so_much_time() {
+    fn one_beat_is_forwarded_per_interval() {
         let often = RateLimit::new(Duration::from_secs(20));
         let began = Instant::now();
         let passed = (0..100).filter(|second| often.is_due(began + Duration::from_secs(*second)));

@@ -40,7 +40,7 @@ use crate::{
     },
 };
 
-/// Time between checks of the link, and between queries to the addresses of the list.
+/// The interval between link checks, and between polls of the listed addresses.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// The parts that a node needs to join a bramble.
@@ -58,11 +58,12 @@ pub(crate) struct Candidate<'a> {
     pub(crate) heartbeat: Heartbeat,
     /// The node's light.
     pub(crate) light: NodeLight,
-    /// The peers that this node rejects: reported once it is part of a bramble.
+    /// The peers that this node rejected. They are reported once it belongs to a bramble.
     pub(crate) rejected_peers: RejectedPeers,
-    /// The bramble that this node was part of before, in this run of the program.
+    /// The bramble that this node belonged to earlier in this run of the program.
     pub(crate) formerly: Option<BrambleId>,
-    /// Whether it was removed from a bramble: then it asks to be admitted, and founds none that others would join.
+    /// Whether this node was removed from a bramble. If so, it asks to be admitted, and does not found a bramble that
+    /// others would join.
     pub(crate) was_removed: bool,
 }
 
@@ -71,9 +72,9 @@ enum CandidateEvent {
     JoinRequested(Sighting, bool),
     Answered(NodeId, bootstrap::Answer),
     Admitted(Box<Admitted>),
-    /// This node waits at that one, with this fingerprint.
+    /// This node is waiting for admission at the given node, with this fingerprint.
     Waits(NodeId, String),
-    /// That node refused it, for this reason.
+    /// The given node refused this one, for this reason.
     Refused(NodeId, Refusal),
     Identify(Duration),
 }
@@ -102,7 +103,8 @@ impl Admission for CandidateJoinHandler {
     }
 
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decided> {
-        // Candidates without a key found a bramble together as well; with one, only holders of the same one count.
+        // Candidates without a key also found a bramble together. A candidate with a key accepts only those that have
+        // the same key.
         if request.proved || self.me.secret.is_none() {
             _ = self.news.send(CandidateEvent::JoinRequested(
                 request.sighting.clone(),
@@ -121,7 +123,7 @@ impl Admission for CandidateJoinHandler {
     fn waits_no_longer(&self, _: NodeId) {}
 }
 
-/// The node's timings: shorter where all nodes start at once on one machine.
+/// Returns the node's timings, which are shorter if all nodes start at once on one machine.
 pub(crate) fn timings(fast_start: bool) -> BootstrapTimings {
     if fast_start {
         BootstrapTimings::brisk()
@@ -131,8 +133,8 @@ pub(crate) fn timings(fast_start: bool) -> BootstrapTimings {
 }
 
 impl Candidate<'_> {
-    /// Looks for a bramble until this node is part of one, or until `stop`. Returns the listener, for the member that
-    /// it becomes.
+    /// Looks for a bramble until this node belongs to one, or `stop` is cancelled. Returns the listener, which the node
+    /// keeps using as a member.
     pub(crate) async fn run(
         self,
         listener: TcpListener,
@@ -367,7 +369,7 @@ struct OngoingJoin {
     vote: bool,
 }
 
-/// Asks to join, and reports the result; while it waits for a person that takes long.
+/// Asks to join, and reports the result. This can take a long time if a user must admit the node.
 async fn try_join(
     key: Arc<NodeKey>,
     secret: Option<Arc<JoinSecret>>,
@@ -405,7 +407,7 @@ async fn try_join(
         };
         answer = match join_requested {
             Ok(Answer::Admitted(mut admitted)) => {
-                // The node that admits runs a controller, and was reached at this address.
+                // The admitting node runs a controller, and was reached at this address.
                 if !admitted.controllers.iter().any(|(id, _)| *id == node) {
                     admitted.controllers.push((node, *to));
                 }

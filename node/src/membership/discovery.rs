@@ -7,7 +7,7 @@ use api::{join::Announcement, settings::Peer};
 use tracing::warn;
 use transport::{NodeKey, join::JoinSecret};
 
-/// Time between two queries to an address of the list, once this node is part of a bramble.
+/// The interval between polls of each listed address, once this node belongs to a bramble.
 pub(crate) const CALMLY: Duration = Duration::from_secs(10);
 
 /// The settings for discovery.
@@ -15,7 +15,7 @@ pub(crate) const CALMLY: Duration = Duration::from_secs(10);
 pub(crate) struct DiscoveryConfig {
     /// The interfaces for multicast; `None` disables multicast.
     pub(crate) multicast: Option<Interfaces>,
-    /// The places to query.
+    /// The addresses and host names to poll.
     pub(crate) peers: Vec<Peer>,
     /// The name that this node publishes on the network.
     pub(crate) name: String,
@@ -23,7 +23,7 @@ pub(crate) struct DiscoveryConfig {
     pub(crate) port: u16,
     /// The interface of the network that this node hosts, if any.
     pub(crate) own_network: Option<String>,
-    /// The join key by which it recognizes other nodes.
+    /// The join key with which this node recognises others.
     pub(crate) secret: Option<Arc<JoinSecret>>,
 }
 
@@ -73,7 +73,7 @@ impl NodeDiscovery {
         Some(BrambleName::new(mdns, name, port).with_own_network(self.own_network.clone()))
     }
 
-    /// Waits for the next event. May be dropped and called again.
+    /// Waits for the next event. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Event {
         let mut event = match &mut self.mdns {
             None => self.peers.next().await,

@@ -12,7 +12,7 @@ use transport::join::{Admission, Attempt, Decision, HostSelf, JoinRequest, JoinS
 
 use crate::{control::supervisor::LocalController, membership::candidate::rejected_peer};
 
-/// This node's present announcement.
+/// This node's current announcement.
 pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
 
 /// The join handler of a member.
@@ -22,12 +22,12 @@ pub(crate) struct MemberJoinHandler {
     pub(crate) secret: Option<Arc<JoinSecret>>,
     pub(crate) local_controller: LocalController,
     pub(crate) members: Members,
-    /// Rejected peers, for the report to the leader where that is another node.
+    /// The rejected peers, which are reported to the leader if that is another node.
     pub(crate) rejected_peers: RejectedPeers,
 }
 
 impl MemberJoinHandler {
-    /// The controller of this node, if it leads.
+    /// Returns this node's controller, if it is the leader.
     fn leader(&self) -> Option<Controller> {
         let leads = |controller: &Controller| controller.leadership().borrow().is_me;
         self.local_controller.controller().filter(leads)

@@ -25,10 +25,11 @@ use transport::{
     join::{JoinSecret, look, prove},
 };
 
-/// Most nodes of other brambles that are remembered. More than that are invented by an attacker, and ignored.
+/// The maximum number of tracked nodes from other brambles. Only forged announcements can exceed it, and the excess is
+/// ignored.
 const MAX_IN_SIGHT: usize = 64;
 
-/// Most brambles that are asked for a proof in one round.
+/// The maximum number of brambles that are asked for proof per round.
 const MAX_ASKED: usize = 4;
 
 /// The discovered nodes of other brambles.
@@ -48,13 +49,13 @@ pub(crate) struct OwnBramble {
     pub(crate) bramble: SeenBramble,
     /// How long its leader has been silent.
     pub(crate) silence: Duration,
-    /// Its controller here, if it leads.
+    /// The local controller, if it is the leader.
     pub(crate) leader: Option<Controller>,
     /// This node's timings.
     pub(crate) timings: BootstrapTimings,
 }
 
-/// A running round of checks of other brambles: each returns whether this node is to join one of them alone.
+/// A round of checks on other brambles. Each check returns whether this node should join that bramble alone.
 pub(crate) type MeetingChecks = JoinSet<bool>;
 
 impl Meetings {
@@ -86,7 +87,7 @@ impl Meetings {
         self.in_sight.remove(&node);
     }
 
-    /// Starts to check all of them.
+    /// Starts checking all discovered brambles.
     pub(crate) fn look(&self, own: OwnBramble) -> MeetingChecks {
         let mut brambles: BTreeMap<BrambleId, Vec<Sighting>> = BTreeMap::new();
         for sighting in self.in_sight.values() {
@@ -102,7 +103,7 @@ impl Meetings {
             let last = *lock(&asked_last);
             for (bramble, sightings) in in_turn(brambles, last) {
                 let claims = sightings.iter().filter_map(|one| SeenBramble::of(&one.announcement.standing));
-                // One of its nodes may not know yet that a person has worked with it.
+                // Some of its nodes may not know yet that a user has changed it.
                 let Some(theirs) = claims.max_by_key(|claim| claim.modified_by_user) else {
                     continue;
                 };
@@ -146,7 +147,7 @@ fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
     of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// All brambles, starting behind `last`.
+/// Returns all brambles, starting after `last`.
 fn in_turn<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> Vec<(BrambleId, T)> {
     let behind = match last {
         Some(last) => brambles.extract_if(.., |id, _| *id > last).collect(),
@@ -200,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_has_a_turn_however_many_are_invented() {
+    fn fake_brambles_cannot_starve_a_real_one() {
         let ids = |numbers: &[u128]| -> Vec<BrambleId> {
             numbers.iter().copied().map(BrambleId::from_number).collect()
         };

@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// Time between checks whether this node's announcement has changed.
+/// The interval between checks for changes to this node's announcement.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Time between checks of other brambles.
@@ -46,10 +46,10 @@ const MEET_EVERY: Duration = Duration::from_secs(5);
 const LEADER_STAYS: Duration = Duration::from_secs(5);
 const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
 
-/// How long stopping the remaining replicas may take then.
+/// The time limit for stopping the remaining replicas afterwards.
 const STOPPING: Duration = Duration::from_secs(30);
 
-/// How long a node stays that leaves together with others.
+/// Returns how long a node stays when it leaves together with others.
 pub(crate) fn stays(local_controller: &LocalController) -> Duration {
     match local_controller.controller() {
         Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
@@ -58,7 +58,7 @@ pub(crate) fn stays(local_controller: &LocalController) -> Duration {
     }
 }
 
-/// Announces a member, and follows the others.
+/// Announces a member, and tracks the others.
 pub(crate) struct Presence {
     pub(crate) key: Arc<NodeKey>,
     pub(crate) discovery_config: DiscoveryConfig,
@@ -76,19 +76,19 @@ pub(crate) struct Presence {
     pub(crate) clients: Vec<Client>,
     /// The leader's reports about the bramble.
     pub(crate) notice: watch::Receiver<LeaderNotice>,
-    /// Stops all replicas here, where this node leaves alone.
+    /// Stops all local replicas if this node leaves alone.
     pub(crate) leave: LeaveHandle,
-    /// Completes when nothing runs here any more.
+    /// Completes when no local replicas are left.
     pub(crate) empty: BoxFuture<'static, ()>,
     pub(crate) meetings: Meetings,
     pub(crate) home: NodeDirectory,
-    /// Whether it is saved that a person worked with this bramble.
+    /// Whether the fact that a user changed this bramble has been saved.
     pub(crate) modification_saved: bool,
     pub(crate) timings: BootstrapTimings,
 }
 
 impl Presence {
-    /// This node's standing at this moment, for its announcement.
+    /// Returns this node's current standing, for its announcement.
     fn standing(&self, before: Standing) -> Standing {
         let controller = self.local_controller.controller();
         let leadership = controller
@@ -115,7 +115,7 @@ impl Presence {
         }
     }
 
-    /// Runs until `stop`, or until this node is to leave its bramble: then returns `true`.
+    /// Runs until `stop` is cancelled, or returns `true` when this node must leave its bramble.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> bool {
         tokio::select! {
             () = stop.cancelled() => return false,
@@ -137,7 +137,7 @@ impl Presence {
         self.stopped().await
     }
 
-    /// Completes once nothing runs here any more, or cannot be stopped.
+    /// Completes once all local replicas have stopped, or cannot be stopped.
     async fn stopped(self) -> bool {
         if timeout(STOPPING, self.empty).await.is_err() {
             warn!("some replicas did not stop");
@@ -145,7 +145,7 @@ impl Presence {
         true
     }
 
-    /// The present state of this node's bramble.
+    /// Returns the current state of this node's bramble.
     fn own(&self, standing: Standing) -> Option<meetings::OwnBramble> {
         let controller = self.local_controller.controller();
         Some(meetings::OwnBramble {
@@ -183,7 +183,7 @@ impl Presence {
                         self.update_clients(sighting.announcement.node);
                         self.meetings.sighted(&sighting, self.bramble);
                         let node = sighting.announcement.node;
-                        // Claims of nodes that are not members do not count.
+                        // Claims from non-members are ignored.
                         if self.members.is_reported(node) == Some(true) {
                             one_name.sighted(&sighting.announcement, began.elapsed());
                         }

@@ -11,10 +11,10 @@ use transport::Client;
 
 use crate::card::home::NodeDirectory;
 
-/// Time between checks for changed members. A removed node is to be cut off within a second.
+/// The interval between checks for changed members. A removed node must be cut off within a second.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// The members of the last start; none where they cannot be read.
+/// Loads the saved members. Returns `None` if they cannot be read.
 pub(crate) fn load(home: &NodeDirectory) -> Option<SavedMembers> {
     home.known().unwrap_or_else(|error| {
         warn!(error = %format!("{error:#}"), "failed to read the saved member list; waiting for the leader's");

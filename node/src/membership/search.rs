@@ -26,7 +26,7 @@ pub(crate) struct Search {
 struct Known {
     /// The last reported message.
     words: Option<Message>,
-    /// The nodes in sight with their boards, in the order in which they were found: this one first.
+    /// The discovered nodes and their boards, in order of discovery and starting with this node.
     pis: Vec<(NodeId, String)>,
     link_since: Option<Instant>,
     /// The last response from a bramble, and the node that sent it.
@@ -36,7 +36,7 @@ struct Known {
 }
 
 impl Search {
-    /// The search of a node whose card calls the bramble `bramble`.
+    /// Creates the search for a node whose card names the bramble `bramble`.
     pub(crate) fn new(bramble: &str, timings: BootstrapTimings, screen_message: ScreenMessage) -> Self {
         screen_message.say(None);
         Self {
@@ -86,7 +86,8 @@ impl Search {
         self.tell(message!("joining.node-removed", "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or reflash its card.", bramble));
     }
 
-    /// A bramble in sight does not accept this node's key, and `has_key` or none: one of the two may be mistyped.
+    /// Reports that a discovered bramble does not accept this node's key, which may mean that one key is mistyped.
+    /// `has_key` is whether that bramble has a key.
     pub(crate) fn saw_other_key(&self, has_key: bool) {
         self.known().saw_other_key = true;
         self.tell(match has_key {
@@ -206,7 +207,7 @@ mod tests {
         search.unreachable(pi(3).node);
         assert!(matches!(step(), Step::Waiting { .. }) && search.shown().1.ends_with("7avd-3z0g"));
         search.unreachable(pi(2).node);
-        assert_eq!(step(), looking(5, 20), "nobody could admit it any more");
+        assert_eq!(step(), looking(5, 20), "the node that could admit it is gone");
 
         search.refused(pi(2).node, Refusal::Busy);
         assert_eq!(step(), looking(5, 20));

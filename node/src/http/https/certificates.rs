@@ -33,10 +33,10 @@ use crate::{
     control::{ask, supervisor::LocalController},
 };
 
-/// Time between two looks whether this node has other names or addresses.
+/// The interval between checks for changes to this node's names and addresses.
 const LOOK: Duration = Duration::from_secs(10);
 
-/// Pause before the leader is asked again.
+/// The delay before asking the leader again.
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// The time limit for the leader's response.
@@ -127,7 +127,7 @@ impl CertificateRenewer {
         decode(&answer.into_body().collect().await.ok()?.to_bytes()).ok()
     }
 
-    /// Serves `new`, and saves it unless the card has the same.
+    /// Serves `new`, and saves it if it differs from the copy on the card.
     async fn take(&self, mut new: Certificates, saved: &mut Option<Certificates>) -> Result<()> {
         // A new certificate would trigger another warning for users who accepted the current one.
         if let Some(saved) = saved

@@ -53,7 +53,7 @@ pub(crate) fn redirect_or_refuse<B>(
             .is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
     if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}")) {
-        // No browser may remember it: the setting can be switched off again.
+        // Browsers must not cache the redirect, because the setting can be turned off again.
         *answer.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         answer.headers_mut().insert(LOCATION, location);
         answer
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn browsers_are_sent_to_the_same_page_and_programs_are_refused() {
+    fn browsers_are_redirected_and_programs_are_refused() {
         for (host, to) in [
             ("class-4b.local:8080", "class-4b.local"),
             ("[fd00::7]", "[fd00::7]"),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_this_machine_health_checks_and_a_proxy_with_tls_go_on() {
+    fn functions_local_clients_health_checks_and_tls_proxies_are_allowed() {
         for (client, path, header) in [
             ("172.20.0.5", "/function/env", ("host", "gateway:8080")),
             ("172.20.0.5", "/kv/a", ("host", "gateway.openfaas:8080")),
