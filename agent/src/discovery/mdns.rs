@@ -29,7 +29,7 @@ const LOOK_AT_ADDRESSES: Duration = Duration::from_secs(3);
 
 /// The number of times that the announcement is repeated after an address change. A new IPv6 address cannot send for
 /// its first two seconds, and peers that have the other records do not ask for a missed announcement.
-const SAY_AGAIN: u8 = 2;
+const ANNOUNCEMENT_REPEATS: u8 = 2;
 
 /// The delay between a goodbye packet and the announcement that replaces it. Goodbye packets are repeated after 120 ms.
 pub(super) const GOODBYE: Duration = Duration::from_millis(300);
@@ -140,7 +140,7 @@ impl Mdns {
         let addresses = self.interfaces.addresses();
         let (known, again) = &mut self.addresses;
         if *known != addresses {
-            (*known, *again) = (addresses, SAY_AGAIN);
+            (*known, *again) = (addresses, ANNOUNCEMENT_REPEATS);
         }
         if *again > 0 {
             *again -= 1;

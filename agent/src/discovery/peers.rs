@@ -146,7 +146,7 @@ impl Place {
         let (mut misses, mut nowhere) = (0_u32, 0_u32);
         loop {
             let addresses = lookup(self.peer.clone()).await;
-            nowhere = self.say_whether_it_leads_anywhere(&addresses, nowhere);
+            nowhere = self.log_resolution_change(&addresses, nowhere);
             let addresses = addresses.unwrap_or_default();
             let answers = join_all(addresses.iter().map(|address| ask(&key, *address))).await;
             let sightings: Vec<_> = answers.into_iter().flatten().collect();
@@ -169,11 +169,7 @@ impl Place {
     }
 
     /// Logs once when a name stops resolving, and once when it resolves again. Returns the number of failures.
-    fn say_whether_it_leads_anywhere(
-        &self,
-        addresses: &io::Result<BTreeSet<SocketAddr>>,
-        nowhere: u32,
-    ) -> u32 {
+    fn log_resolution_change(&self, addresses: &io::Result<BTreeSet<SocketAddr>>, nowhere: u32) -> u32 {
         let place = &self.peer.place;
         let why = match addresses {
             Ok(addresses) if !addresses.is_empty() => {

@@ -284,7 +284,7 @@ pub struct Ending {
     /// Its memory limit, if it had one.
     pub memory_limit: Option<Memory>,
     /// The last few lines of its output.
-    pub last_words: String,
+    pub last_output: String,
 }
 
 /// Returns a replica's host name, such as `env-r7`, within the limit of 63 characters.

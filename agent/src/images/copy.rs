@@ -139,7 +139,7 @@ where
         match (fed, loaded) {
             (Ok(()), Ok(loaded)) => return Ok((loaded, copied)),
             (Err(Ended::Differs), _) => info!("no node can resume the transfer; starting again"),
-            (Err(Ended::GaveUp(words)), _) => return Err(CopyError::GaveUp(words)),
+            (Err(Ended::GaveUp(reason)), _) => return Err(CopyError::GaveUp(reason)),
             (Ok(()) | Err(Ended::Closed), Err(error)) => return Err(CopyError::Engine(error)),
             (Err(Ended::Closed), Ok(_)) => {
                 return Err(CopyError::GaveUp(message!(
@@ -463,7 +463,7 @@ mod tests {
             Err::<(), _>("the card is full".to_owned())
         };
         let error = copy(&fakes, load, &quietly).await.unwrap_err();
-        assert!(matches!(error, CopyError::Engine(words) if words == "the card is full"));
+        assert!(matches!(error, CopyError::Engine(reason) if reason == "the card is full"));
     }
 
     proptest::proptest! {

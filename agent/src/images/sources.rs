@@ -206,7 +206,7 @@ impl Holders for Peers {
                 let id = answer.headers().get(message::HEADER);
                 let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
                 let bytes = Limited::new(answer.into_body(), MAX_BYTES).collect().await;
-                let words = bytes.map_or_else(
+                let body_text = bytes.map_or_else(
                     |_| String::new(),
                     |bytes| String::from_utf8_lossy(&bytes.to_bytes()).into_owned(),
                 );
@@ -214,7 +214,7 @@ impl Holders for Peers {
                     "images.copy-refused",
                     "a node could not send it ({status}): {error}",
                     status,
-                    error = Message::from_parts(words, id)
+                    error = Message::from_parts(body_text, id)
                 )))
             }
         }

@@ -354,9 +354,9 @@ impl Sync {
         })
     }
 
-    fn complain(&mut self, peer: Peer, words: &str) {
+    fn complain(&mut self, peer: Peer, reason: &str) {
         if !std::mem::replace(&mut self.cut_off, true) {
-            warn!(controller = %peer.id, address = %peer.address, error = words, "cannot sync with the leader; this node keeps its replicas running");
+            warn!(controller = %peer.id, address = %peer.address, error = reason, "cannot sync with the leader; this node keeps its replicas running");
         }
     }
 
@@ -372,11 +372,11 @@ impl Sync {
                     "the admin password is not set yet: open the portal and choose it with the code {code}"
                 );
             }
-            let words =
+            let prompt =
                 |code: &String| format!("First visit: choose the admin password with the code {code}.");
             self.outputs
                 .screen_message
-                .say(orders.first_visit_code.as_ref().map(words).as_deref());
+                .say(orders.first_visit_code.as_ref().map(prompt).as_deref());
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.leader_knows = orders.holdings;

@@ -19,10 +19,10 @@ impl ScreenMessage {
     }
 
     /// Displays a message. `None` clears it and removes the file.
-    pub fn say(&self, words: Option<&str>) {
+    pub fn say(&self, text: Option<&str>) {
         let Some(file) = &self.0 else { return };
-        let done = match words {
-            Some(words) => write(file, words),
+        let done = match text {
+            Some(text) => write(file, text),
             None => fs::remove_file(file),
         };
         if let Err(error) = done
@@ -34,7 +34,7 @@ impl ScreenMessage {
 }
 
 /// Writes a file that only its owner can read, because it may contain the first-visit code.
-fn write(file: &Path, words: &str) -> io::Result<()> {
+fn write(file: &Path, text: &str) -> io::Result<()> {
     let mut options = fs::OpenOptions::new();
     let mut file = options
         .write(true)
@@ -42,5 +42,5 @@ fn write(file: &Path, words: &str) -> io::Result<()> {
         .truncate(true)
         .mode(0o600)
         .open(file)?;
-    io::Write::write_all(&mut file, format!("{words}\n").as_bytes())
+    io::Write::write_all(&mut file, format!("{text}\n").as_bytes())
 }

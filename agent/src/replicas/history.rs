@@ -21,7 +21,7 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A shorter lack of response is not reported, because every start takes a moment.
-const NOT_WORTH_A_WORD: Duration = Duration::from_secs(3);
+const REPORT_SILENCE_AFTER: Duration = Duration::from_secs(3);
 
 /// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
 /// therefore final only if the engine still responds this long afterwards.
@@ -358,7 +358,7 @@ impl History {
                 }),
             ) => {
                 let silence = now.saturating_sub(self.run_since);
-                if silence < NOT_WORTH_A_WORD || self.last_miss.is_empty() {
+                if silence < REPORT_SILENCE_AFTER || self.last_miss.is_empty() {
                     (Phase::Starting, Message::default())
                 } else if silence < PATIENCE {
                     (Phase::Starting, self.last_miss.clone())

@@ -108,7 +108,7 @@ pub async fn judge(
 ) -> Result<(), Message> {
     let is_default = probe.path.is_none();
     match answer {
-        Answer::Silence(words) => Err(words),
+        Answer::Silence(reason) => Err(reason),
         Answer::Status(200..=399) => Ok(()),
         Answer::Status(404 | 405 | 501) if is_default => Ok(()),
         Answer::Status(_) if is_default && has_lock_file.await => Ok(()),

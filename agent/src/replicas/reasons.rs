@@ -57,7 +57,7 @@ pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
         count => message!("replicas.repeated", "{what} ({count} times)", what, count),
     }];
     parts.extend(advice(ending));
-    let output = ending.last_words.trim();
+    let output = ending.last_output.trim();
     if !ending.out_of_memory && !output.is_empty() {
         parts.push(message!("replicas.last-output", "last output: {output}", output));
     }
@@ -118,7 +118,7 @@ mod tests {
     fn a_crash_loop_is_reported_with_the_last_output() {
         let ending = Ending {
             code: 1,
-            last_words: "no such file: handler.py\n".to_owned(),
+            last_output: "no such file: handler.py\n".to_owned(),
             ..Ending::default()
         };
         assert_eq!(
@@ -133,7 +133,7 @@ mod tests {
             code: 137,
             out_of_memory: true,
             memory_limit: Some(Memory::from_mib(64)),
-            last_words: String::new(),
+            last_output: String::new(),
         };
         assert_eq!(
             death(&ending, Duration::from_secs(3), 1),

@@ -117,12 +117,12 @@ impl World {
     }
 
     fn dies(&mut self, replica: ReplicaId, code: i32) {
-        let last_words = "Traceback: no module named handler".to_owned();
+        let last_output = "Traceback: no module named handler".to_owned();
         self.engine.kill(
             replica,
             Ending {
                 code,
-                last_words,
+                last_output,
                 ..Ending::default()
             },
         );

@@ -262,8 +262,8 @@ impl KeptVersions {
         let said = says_version(&new.join("bramble"), Duration::from_secs(60));
         let said = said.map_err(|error| UpdateError::Unusable(error.to_string()))?;
         if !said.status.success() {
-            let words = String::from_utf8_lossy(&said.stderr);
-            return Err(UpdateError::Unusable(words.trim().to_owned()));
+            let stderr = String::from_utf8_lossy(&said.stderr);
+            return Err(UpdateError::Unusable(stderr.trim().to_owned()));
         }
         let trial = Trial {
             update,

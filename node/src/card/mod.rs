@@ -48,7 +48,7 @@ fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
     let (text, wrong) = text::decode(bytes);
     let (text, _) = text::straighten(&text);
     let (settings, complaints) = settings::read(&text);
-    let wrong = wrong.map(|words| format!("{}: {words}", settings::FILE_NAME));
+    let wrong = wrong.map(|problem| format!("{}: {problem}", settings::FILE_NAME));
     let doubts = wrong
         .into_iter()
         .chain(complaints.iter().map(ToString::to_string));
@@ -60,10 +60,10 @@ fn complain(complaint: &SettingsProblem) {
 }
 
 /// Logs a mistake in a setting of the card that could only be checked here.
-pub(crate) fn log_setting_problem(written: &Written, words: impl Into<String>) {
+pub(crate) fn log_setting_problem(written: &Written, problem: impl Into<String>) {
     complain(&SettingsProblem {
         line: written.line,
-        words: words.into(),
+        words: problem.into(),
     });
 }
 
@@ -155,7 +155,7 @@ mod tests {
             not_there("eht0", &there),
             "interfaces: `eht0` does not currently exist (available: eth0, wlan0); check the spelling, or plug it in"
         );
-        let words = not_there("eth0", &["lo".to_owned()].into());
-        assert!(words.contains("this machine has none"), "{words}");
+        let warning = not_there("eth0", &["lo".to_owned()].into());
+        assert!(warning.contains("this machine has none"), "{warning}");
     }
 }

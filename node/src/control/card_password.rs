@@ -31,8 +31,8 @@ pub(crate) async fn send(
                     "admin_password in bramble.toml was already applied and no longer has any effect; remove the \
                      line, or enter a new password"
                 ),
-                Some((StatusCode::BAD_REQUEST, words)) => {
-                    warn!("bramble.toml, admin_password: {words}");
+                Some((StatusCode::BAD_REQUEST, text)) => {
+                    warn!("bramble.toml, admin_password: {text}");
                 }
                 _ => continue,
             }
@@ -55,6 +55,6 @@ async fn ask(
     let (head, body) = crate::control::ask::controller(peer, request, client, local_controller)
         .await?
         .into_parts();
-    let words = body.collect().await.ok()?.to_bytes();
-    Some((head.status, String::from_utf8_lossy(&words).into_owned()))
+    let text = body.collect().await.ok()?.to_bytes();
+    Some((head.status, String::from_utf8_lossy(&text).into_owned()))
 }

@@ -221,8 +221,8 @@ impl Place {
 
     /// Returns how long the current request may continue, or `None` if the connection must close immediately.
     pub(crate) fn patience(&self) -> Option<Duration> {
-        let goes_on = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
-        goes_on.then(|| self.invocation_patience())
+        let may_continue = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
+        may_continue.then(|| self.invocation_patience())
     }
 
     /// Returns how long the current request may continue if it is an invocation.

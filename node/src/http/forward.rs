@@ -25,7 +25,7 @@ use crate::{
 const LOOK: Duration = Duration::from_millis(100);
 
 /// The time for which a replaced leader's response is still awaited.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const OLD_LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The time that one controller gets before the next is also asked, while there is no leader.
 const HEAD_START: Duration = Duration::from_millis(300);
@@ -273,6 +273,6 @@ impl Forwarder {
         while self.leader().is_some_and(|now| now.id == leader.id) {
             sleep(LOOK).await;
         }
-        sleep(LAST_WORDS).await;
+        sleep(OLD_LEADER_GRACE).await;
     }
 }

@@ -98,12 +98,12 @@ impl KeyValueRequests {
         let body = match timeout(BODY_LIMIT, body).await {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(error)) if error.is::<LengthLimitError>() => {
-                let words = message!(
+                let message = message!(
                     "kv.body-too-large",
                     "the value is larger than {size} KB; split it across several keys",
                     size = MAX_VALUE >> 10
                 );
-                return line_response(StatusCode::PAYLOAD_TOO_LARGE, &words);
+                return line_response(StatusCode::PAYLOAD_TOO_LARGE, &message);
             }
             _ => {
                 return line_response(
@@ -130,11 +130,11 @@ impl KeyValueRequests {
             }
             sleep(AGAIN).await;
         }
-        let words = message!(
+        let message = message!(
             "kv.no-leader-reached",
             "there is currently no leader, so nothing was read or written; try again in a moment"
         );
-        let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &words);
+        let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &message);
         let soon = HeaderValue::from_static("1");
         answer.headers_mut().insert(header::RETRY_AFTER, soon);
         answer

@@ -31,12 +31,12 @@ pub(crate) async fn answer(
     request: http::request::Parts,
     name: &str,
     page: Meanwhile,
-    words: Message,
+    message: Message,
 ) -> Response<Body> {
     if meanwhile::is_for_page(&request) {
         return meanwhile::page(request, name, page).await.map(Body::other);
     }
-    let mut response = message_response(StatusCode::SERVICE_UNAVAILABLE, &words);
+    let mut response = message_response(StatusCode::SERVICE_UNAVAILABLE, &message);
     let soon = HeaderValue::from_static("3");
     response.headers_mut().insert(header::RETRY_AFTER, soon);
     response
@@ -62,8 +62,8 @@ pub(crate) async fn show(listener: TcpListener, search: Search, stop: Cancellati
                 if let Some(file) = file(&request).await {
                     return Ok::<_, Infallible>(file);
                 }
-                let (joining, words) = search.shown();
-                Ok(answer(request, search.bramble(), Meanwhile::Joining(joining), words).await)
+                let (joining, message) = search.shown();
+                Ok(answer(request, search.bramble(), Meanwhile::Joining(joining), message).await)
             }
         });
         let connection = hyper::server::conn::http1::Builder::new()

@@ -8,7 +8,7 @@ use tracing::warn;
 use transport::{NodeKey, join::JoinSecret};
 
 /// The interval between polls of each listed address, once this node belongs to a bramble.
-pub(crate) const CALMLY: Duration = Duration::from_secs(10);
+pub(crate) const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The settings for discovery.
 #[derive(Clone, Debug)]

@@ -29,7 +29,7 @@ use crate::{
     card::home::NodeDirectory,
     control::supervisor::LocalController,
     membership::{
-        discovery::{CALMLY, DiscoveryConfig, NodeDiscovery},
+        discovery::{DiscoveryConfig, MEMBER_POLL_INTERVAL, NodeDiscovery},
         join_handler::OwnAnnouncement,
         meetings::{self, Meetings},
     },
@@ -166,7 +166,7 @@ impl Presence {
     /// Runs until the bramble is dissolved or this node is removed. Returns `true` if the node leaves on its own.
     async fn watch_membership(&mut self) -> bool {
         let began = Instant::now();
-        let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, CALMLY);
+        let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, MEMBER_POLL_INTERVAL);
         looking.announce(&self.announcement());
         let mut bramble_name = looking.bramble_name(&self.name, self.http_port);
         let mut one_name = OneName::new(self.bramble);

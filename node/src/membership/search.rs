@@ -25,7 +25,7 @@ pub(crate) struct Search {
 #[derive(Debug, Default)]
 struct Known {
     /// The last reported message.
-    words: Option<Message>,
+    message: Option<Message>,
     /// The discovered nodes and their boards, in order of discovery and starting with this node.
     pis: Vec<(NodeId, String)>,
     link_since: Option<Instant>,
@@ -55,14 +55,14 @@ impl Search {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn tell(&self, words: Message) {
-        self.screen_message.say(Some(&words));
+    fn tell(&self, message: Message) {
+        self.screen_message.say(Some(&message));
         let mut known = self.known();
         // Logged once, since logs are written to the card.
-        if known.words.as_ref() != Some(&words) {
-            info!("{words}");
+        if known.message.as_ref() != Some(&message) {
+            info!("{message}");
         }
-        known.words = Some(words);
+        known.message = Some(message);
     }
 
     pub(crate) fn link(&self, is_up: bool) {
@@ -154,7 +154,7 @@ impl Search {
             saw_other_key: known.saw_other_key,
         };
         let looking = || message!("joining.node-searching", "This Pi is looking for its bramble.");
-        (joining, known.words.clone().unwrap_or_else(looking))
+        (joining, known.message.clone().unwrap_or_else(looking))
     }
 
     /// Estimates how long the search takes. A node that finds no others waits much longer before it founds a bramble.

@@ -107,7 +107,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
         };
     };
     let lower = said.to_lowercase();
-    let any = |words: &[&str]| words.iter().any(|word| lower.contains(word));
+    let any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
     let text = if any(&[
         "no matching manifest",
         "does not match the specified platform",
@@ -288,9 +288,9 @@ mod tests {
                 "denied access to image `x`",
             ),
         ];
-        for (message, words) in cases {
+        for (message, expected) in cases {
             let text = pull_failed("x", "linux/arm64", refused(message)).message();
-            assert!(text.contains(words), "{message}: {text}");
+            assert!(text.contains(expected), "{message}: {text}");
         }
     }
 

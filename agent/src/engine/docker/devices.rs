@@ -148,15 +148,15 @@ mod tests {
     #[test]
     fn forbidden_or_missing_devices_are_refused() {
         let root = tree(&["gpiochip0"]);
-        let words = refusal(root.path(), "gpio,i2c", "i2c");
+        let refusal_text = refusal(root.path(), "gpio,i2c", "i2c");
         assert!(
-            words.contains("requests gpio in its bramble.devices annotation"),
-            "{words}"
+            refusal_text.contains("requests gpio in its bramble.devices annotation"),
+            "{refusal_text}"
         );
-        let words = refusal(root.path(), "gpio,i2c", "gpio,i2c");
+        let refusal_text = refusal(root.path(), "gpio,i2c", "gpio,i2c");
         assert!(
-            words.contains("requests i2c, but this node currently has no such device"),
-            "{words}"
+            refusal_text.contains("requests i2c, but this node currently has no such device"),
+            "{refusal_text}"
         );
     }
 

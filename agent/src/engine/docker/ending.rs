@@ -43,16 +43,16 @@ impl Endings {
         let state = found.state.unwrap_or_default();
         let limit = found.host_config.and_then(|host| host.memory).unwrap_or(0);
         let limit = u64::try_from(limit).ok().filter(|bytes| *bytes > 0);
-        let last_words = last_words(docker, id).await;
+        let last_output = read_last_output(docker, id).await;
         let ending = Ending {
             code: state
                 .exit_code
                 .and_then(|code| i32::try_from(code).ok())
                 .unwrap_or(-1),
             out_of_memory: state.oom_killed == Some(true)
-                || (limit.is_some() && function_was_killed(&last_words)),
+                || (limit.is_some() && function_was_killed(&last_output)),
             memory_limit: limit.map(Memory::from_bytes),
-            last_words,
+            last_output,
         };
         self.0
             .lock()
@@ -65,12 +65,12 @@ impl Endings {
 /// Returns whether the watchdog last reported that its function was killed. Only the kernel does that to a replica that
 /// should be running. Docker can distinguish it from a crash only if the kernel's report arrives before the container
 /// exits.
-fn function_was_killed(last_words: &str) -> bool {
-    last_words.ends_with("Forked function has terminated: signal: killed")
+fn function_was_killed(last_output: &str) -> bool {
+    last_output.ends_with("Forked function has terminated: signal: killed")
 }
 
 /// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
-async fn last_words(docker: &Docker, id: &str) -> String {
+async fn read_last_output(docker: &Docker, id: &str) -> String {
     let options = LogsOptionsBuilder::default()
         .stdout(true)
         .stderr(true)

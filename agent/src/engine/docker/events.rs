@@ -18,7 +18,7 @@ use super::{client::status, labels};
 
 /// The delays after the last event at which the containers are listed again. Docker reports an exit before it has
 /// released the container's network, so an immediate listing still shows the container as running.
-const AFTERTHOUGHTS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
+const RECHECK_DELAYS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
 
 /// Listens until it is dropped or Docker stops.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ impl Listener {
     }
 }
 
-/// Notifies `changed` on each event, after the [`AFTERTHOUGHTS`] of the last one, and when `events` closes.
+/// Notifies `changed` on each event, after the [`RECHECK_DELAYS`] of the last one, and when `events` closes.
 async fn wake(mut events: impl Stream + Unpin, changed: &Notify) {
     let mut later = [].iter();
     loop {
@@ -97,7 +97,7 @@ async fn wake(mut events: impl Stream + Unpin, changed: &Notify) {
         };
         changed.notify_one();
         match next {
-            Ok(Some(_)) => later = AFTERTHOUGHTS.iter(),
+            Ok(Some(_)) => later = RECHECK_DELAYS.iter(),
             Ok(None) => return,
             Err(_) => {}
         }

@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 use super::usage::groups;
 
 /// The file's contents for a running container and for a frozen one.
-type Words = [&'static str; 2];
+type StateValues = [&'static str; 2];
 
 /// Freezes the containers whose control groups are below this folder.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Freezer {
     }
 
     /// Returns the file that freezes the container `id`.
-    fn file(&self, id: &str) -> Option<(PathBuf, Words)> {
+    fn file(&self, id: &str) -> Option<(PathBuf, StateValues)> {
         let mut files = groups(id).into_iter().flat_map(|group| {
             let file = self.0.join(&group).join("cgroup.freeze");
             let in_version_1 = self.0.join("freezer").join(group).join("freezer.state");
@@ -48,9 +48,9 @@ impl Freezer {
     /// # Errors
     /// Fails if the control group is not writable, or is elsewhere because Docker is rootless or runs in a container.
     pub(super) async fn set(&self, id: &str, freeze: bool) -> io::Result<()> {
-        let (file, words) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
+        let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The kernel changes one control group at a time, and may be starting a container.
-        spawn_blocking(move || fs::write(file, words[usize::from(freeze)])).await?
+        spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await?
     }
 }
 

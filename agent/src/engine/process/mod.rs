@@ -405,14 +405,14 @@ impl Replica {
         if self.unloaded {
             seen.state = State::Unloaded;
         } else if let Some(code) = self.running.code() {
-            let last_words = last_output::of(&self.running.output().tail());
+            let last_output = last_output::of(&self.running.output().tail());
             seen.state = State::Ended(Ending {
                 // The kernel does not kill processes for exceeding this kind of limit, so the allocator's error is the
                 // only sign.
-                out_of_memory: self.memory_limit.is_some() && last_words.contains("memory allocation of"),
+                out_of_memory: self.memory_limit.is_some() && last_output.contains("memory allocation of"),
                 code,
                 memory_limit: self.memory_limit,
-                last_words,
+                last_output,
             });
         } else if self.frozen {
             seen.state = State::Frozen {

@@ -174,7 +174,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let missing = folder.path().join("python3");
         assert!(ask(&missing.to_string_lossy()).is_err());
-        let words = NoPython("its version is 3.8".to_owned()).to_string();
-        assert!(words.contains("(its version is 3.8)") && words.ends_with("install python3 on this Pi"));
+        let error_text = NoPython("its version is 3.8".to_owned()).to_string();
+        assert!(
+            error_text.contains("(its version is 3.8)") && error_text.ends_with("install python3 on this Pi")
+        );
     }
 }

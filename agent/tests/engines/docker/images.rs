@@ -198,7 +198,7 @@ fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
         let replica = wanted(world, &content);
         world.run(start(R1, replica)).await;
         world.ready(R1).await;
-        let told = world.words.lock().unwrap().join("\n");
+        let told = world.progress_log.lock().unwrap().join("\n");
         assert!(told.contains("copying team/copied:1 from pi-other: "), "{told}");
         let copy = copy_of(world, &content).await.unwrap();
         assert_eq!(copy.brought, Some(ImageOrigin::Copied));
@@ -278,10 +278,10 @@ fn a_copy_that_does_not_match_the_deployed_image_is_rejected_and_removed() {
         let real = content_of(world, &mark).await;
         let stop_serving = holder(world, other, "sha256:something-else").await;
         let replica = wanted(world, "sha256:something-else");
-        let words = world.refusal(start(R1, replica)).await;
+        let reason = world.refusal(start(R1, replica)).await;
         assert!(
-            words.contains("the copy from pi-other does not match the deployed image `team/copied:1`"),
-            "{words}"
+            reason.contains("the copy from pi-other does not match the deployed image `team/copied:1`"),
+            "{reason}"
         );
         assert!(world.list().await.is_empty());
         assert_eq!(copy_of(world, &real).await, None);

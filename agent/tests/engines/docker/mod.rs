@@ -219,9 +219,9 @@ fn an_exit_is_reported_with_the_last_output() {
         let ending = world.ending(R1).await;
         assert!(ending.code != 0 && !ending.out_of_memory);
         assert!(
-            ending.last_words.contains("carrier-pigeon"),
+            ending.last_output.contains("carrier-pigeon"),
             "{}",
-            ending.last_words
+            ending.last_output
         );
         // The next start removes the remains.
         world
@@ -274,21 +274,21 @@ fn a_stopping_replica_finishes_its_calls() {
 #[test]
 fn an_unavailable_image_is_reported_with_the_reason() {
     with_docker(async |world| {
-        let words = world
+        let reason = world
             .refusal(start(R1, desired("x", "bramble/nonsense:latest", "")))
             .await;
         assert!(
-            words.contains("unknown built-in function") && words.contains("bramble/env"),
-            "{words}"
+            reason.contains("unknown built-in function") && reason.contains("bramble/env"),
+            "{reason}"
         );
         // A registry that cannot be reached.
-        let words = world
+        let reason = world
             .refusal(start(R1, desired("x", "127.0.0.1:9/nothing/here:1", "")))
             .await;
-        assert!(words.contains("its registry is unreachable"), "{words}");
+        assert!(reason.contains("its registry is unreachable"), "{reason}");
         assert!(
             world
-                .words
+                .progress_log
                 .lock()
                 .unwrap()
                 .contains(&"pulling the image".to_owned())
@@ -305,32 +305,35 @@ fn an_image_is_pulled_once_and_then_reused() {
         world.images.push(image.clone());
         world.run(start(R1, desired("env", &image, ""))).await;
         world.ready(R1).await;
-        assert_eq!(world.words.lock().unwrap()[0], "pulling the image");
-        world.words.lock().unwrap().clear();
+        assert_eq!(world.progress_log.lock().unwrap()[0], "pulling the image");
+        world.progress_log.lock().unwrap().clear();
         world.run(start(R2, desired("env", &image, ""))).await;
         assert!(
             !world
-                .words
+                .progress_log
                 .lock()
                 .unwrap()
                 .iter()
-                .any(|words| words.contains("pulling"))
+                .any(|line| line.contains("pulling"))
         );
 
-        let words = world
+        let reason = world
             .refusal(start(
                 ReplicaId(3),
                 desired("env2", &format!("{registry}/team/none:1"), ""),
             ))
             .await;
-        assert!(words.contains("does not exist or is private"), "{words}");
-        let words = world
+        assert!(reason.contains("does not exist or is private"), "{reason}");
+        let reason = world
             .refusal(start(
                 ReplicaId(3),
                 desired("env2", &format!("{registry}/team/foreign:1"), ""),
             ))
             .await;
-        assert!(words.contains("not built for this kind of Pi (linux/"), "{words}");
+        assert!(
+            reason.contains("not built for this kind of Pi (linux/"),
+            "{reason}"
+        );
     });
 }
 
@@ -345,12 +348,19 @@ fn built_in_images_are_created_once() {
             .unwrap()
             .hash;
         assert_eq!(label, hash);
-        world.words.lock().unwrap().clear();
+        world.progress_log.lock().unwrap().clear();
         world.restart_agent().await;
         world
             .run(start(R2, desired("shasum", "bramble/shasum", "")))
             .await;
-        assert!(!world.words.lock().unwrap().iter().any(|w| w.contains("creating")));
+        assert!(
+            !world
+                .progress_log
+                .lock()
+                .unwrap()
+                .iter()
+                .any(|w| w.contains("creating"))
+        );
         let held = world.engine.images().await.unwrap();
         let env = held
             .iter()
@@ -496,8 +506,8 @@ fn a_replica_can_use_an_allowed_device_as_an_ordinary_user() {
             "head -c 3 /dev/gpiochip0",
             r#","annotations":{"bramble.devices":"gpio"}"#,
         );
-        let words = world.refusal(start(R1, reads.clone())).await;
-        assert!(words.contains("which is not allowed on this node"), "{words}");
+        let reason = world.refusal(start(R1, reads.clone())).await;
+        assert!(reason.contains("which is not allowed on this node"), "{reason}");
         assert!(world.list().await.is_empty());
 
         reads.devices = "gpio".parse().unwrap();

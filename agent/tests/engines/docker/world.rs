@@ -39,7 +39,7 @@ pub(crate) struct World {
     pub(crate) engine: DockerEngine,
     pub(crate) config: DockerConfig,
     pub(crate) engine_facts: EngineFacts,
-    pub(crate) words: Arc<Mutex<Vec<String>>>,
+    pub(crate) progress_log: Arc<Mutex<Vec<String>>>,
     /// Further nodes that this test created.
     pub(crate) neighbours: Vec<NodeId>,
     /// Images that this test fetched.
@@ -123,7 +123,7 @@ impl World {
             engine,
             config,
             engine_facts,
-            words: Arc::default(),
+            progress_log: Arc::default(),
             neighbours: Vec::new(),
             images: Vec::new(),
         }
@@ -136,8 +136,8 @@ impl World {
     }
 
     pub(crate) async fn try_run(&self, step: Step) -> Result<(), EngineError> {
-        let words = self.words.clone();
-        let progress: Progress = Arc::new(move |text| words.lock().unwrap().push(text.into()));
+        let log = self.progress_log.clone();
+        let progress: Progress = Arc::new(move |text| log.lock().unwrap().push(text.into()));
         self.engine.run(&step, &progress).await
     }
 
@@ -180,7 +180,7 @@ impl World {
             let answer = probe::ask(address, &probe).await;
             match probe::judge(answer, &probe, async { false }).await {
                 Ok(()) => return address,
-                Err(words) if began.elapsed() > Duration::from_secs(20) => panic!("never ready: {words}"),
+                Err(reason) if began.elapsed() > Duration::from_secs(20) => panic!("never ready: {reason}"),
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             }
         }

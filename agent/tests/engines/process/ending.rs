@@ -136,7 +136,7 @@ async fn an_exit_is_reported_with_the_last_output() {
         panic!("{:?}", world.state(R1).await)
     };
     assert!(
-        ending.code != 0 && ending.last_words.contains("carrier-pigeon"),
+        ending.code != 0 && ending.last_output.contains("carrier-pigeon"),
         "{ending:?}"
     );
     // The next start succeeds.

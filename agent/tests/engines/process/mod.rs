@@ -124,7 +124,7 @@ impl World {
             };
             match is_ready(address).await {
                 Ok(()) => return address,
-                Err(words) if began.elapsed() > Duration::from_secs(10) => panic!("never ready: {words}"),
+                Err(reason) if began.elapsed() > Duration::from_secs(10) => panic!("never ready: {reason}"),
                 Err(_) => sleep(Duration::from_millis(10)).await,
             }
         }
@@ -383,13 +383,15 @@ async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
 #[tokio::test]
 async fn other_images_are_rejected_with_the_fix() {
     let world = World::new().await;
-    let words = world
+    let reason = world
         .try_start(R1, "ghcr.io/openfaas/figlet:latest", "")
         .await
         .unwrap_err();
     assert!(
-        words.contains("needs Docker") && words.contains("install Docker") && words.contains("bramble/env"),
-        "{words}"
+        reason.contains("needs Docker")
+            && reason.contains("install Docker")
+            && reason.contains("bramble/env"),
+        "{reason}"
     );
     assert!(world.engine.list().await.unwrap().is_empty());
 }

@@ -40,12 +40,12 @@ pub(crate) fn redirect_or_refuse<B>(
         (host, PORT) => format!("https://{host}"),
         (host, port) => format!("https://{host}:{port}"),
     };
-    let words = message!(
+    let message = message!(
         "http.https-only",
         "this bramble serves only HTTPS: use {origin}",
         origin
     );
-    let mut answer = line_response(StatusCode::FORBIDDEN, &words);
+    let mut answer = line_response(StatusCode::FORBIDDEN, &message);
     // A program that followed a redirect would keep sending its password in the clear, unnoticed.
     let opens_page = request.method() == Method::GET
         && headers

@@ -351,20 +351,20 @@ mod tests {
                 error: error.to_owned(),
             })
         };
-        let words = failed(
+        let error_text = failed(
             "Step 1/4 : FROM node:22 AS ship\n",
             "Get \"https://registry-1.docker.io/v2/\": dial tcp: lookup registry-1.docker.io: no such host",
         );
         assert!(
-            words.starts_with("image `node:22` is not on this node") && words.contains("Internet"),
-            "{words}"
+            error_text.starts_with("image `node:22` is not on this node") && error_text.contains("Internet"),
+            "{error_text}"
         );
-        let words = failed(
+        let error_text = failed(
             "Step 2/4 : RUN false\n",
             "The command '/bin/sh -c false' returned a non-zero code: 1",
         );
         assert_eq!(
-            words,
+            error_text,
             "The command '/bin/sh -c false' returned a non-zero code: 1"
         );
     }

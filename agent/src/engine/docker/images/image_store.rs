@@ -309,7 +309,7 @@ fn loaded(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
 fn load_failed(error: Error) -> LoadError {
     let text = said(&error).map_or_else(|| error.to_string(), str::to_owned);
     let lower = text.to_lowercase();
-    let any = |words: &[&str]| words.iter().any(|word| lower.contains(word));
+    let any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
     if any(&["no space left"]) {
         LoadError::NoRoom(message!(
             "images.load-disk-full",
@@ -392,12 +392,12 @@ mod tests {
                 .collect();
             Box::pin(stream::iter(pieces))
         };
-        let words = looks_like_an_archive(of(b"hello".to_vec()))
+        let error_text = looks_like_an_archive(of(b"hello".to_vec()))
             .await
             .err()
             .unwrap()
             .to_string();
-        assert!(words.contains("docker save"), "{words}");
+        assert!(error_text.contains("docker save"), "{error_text}");
         let mut tar = vec![0; 1024];
         tar[257..262].copy_from_slice(b"ustar");
         for good in [tar, b"\x1f\x8b and so on".to_vec()] {
