@@ -80,13 +80,13 @@ impl ToMessage for BuiltinError {
             Self::Missing { path, source } => message!(
                 "engine.built-in-missing",
                 "{path} is missing ({error}); the built-in functions belong in the builtin directory, and \
-                 `make builtin` builds them",
+                 `cargo build` builds them",
                 path = path.display(),
                 error = source
             ),
             Self::NotStatic { path, source } => message!(
                 "engine.built-in-not-static",
-                "{path} cannot be used in an image: {error}; link it statically, as `make builtin` does",
+                "{path} cannot be used in an image: {error}; link it statically, as `cargo build` does",
                 path = path.display(),
                 error = source
             ),
@@ -237,7 +237,7 @@ mod tests {
     fn the_error_for_missing_files_includes_the_fix() {
         let error = Builtins::load(Path::new("/nonexistent")).unwrap_err().to_string();
         assert!(
-            error.contains("/nonexistent/fwatchdog") && error.contains("make builtin"),
+            error.contains("/nonexistent/fwatchdog") && error.contains("cargo build"),
             "{error}"
         );
     }
