@@ -6,6 +6,7 @@
 //! | Modules | Purpose |
 //! | --- | --- |
 //! | `client`, `events` | connection, error messages and change notifications |
+//! | `start`, `containers` | starting, listing, stopping and removing containers |
 //! | `create`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
 //! | `network`, `rules`, `firewall` | open and closed networks |
@@ -16,6 +17,7 @@
 
 mod callers;
 mod client;
+mod containers;
 mod create;
 mod devices;
 mod ending;
@@ -30,41 +32,32 @@ mod logs;
 mod network;
 mod rules;
 mod sleep;
+mod start;
 mod usage;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    net::{IpAddr, SocketAddr},
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use api::{
-    FunctionName, Generation, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
-    namespaces::Egress, node::memory_for_replicas, sync::DesiredReplica,
+    FunctionName, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
+    namespaces::Egress, node::memory_for_replicas,
 };
-use bollard::{
-    Docker,
-    errors::Error,
-    models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
-    query_parameters::{
-        ContainerArchiveInfoOptionsBuilder, CreateContainerOptionsBuilder, ListContainersOptionsBuilder,
-        RemoveContainerOptionsBuilder, StartContainerOptions, StopContainerOptionsBuilder,
-    },
-};
+use bollard::{Docker, errors::Error, query_parameters::ContainerArchiveInfoOptionsBuilder};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
-use tracing::warn;
 
 use super::{
-    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, State, Step,
-    Written, platforms::node_platforms,
+    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Step, Written,
+    platforms::node_platforms,
 };
 use crate::images::Sources;
 use callers::Callers;
 pub use client::connect;
-use client::{ignore_statuses, is_gone, start_failed, status, unreachable};
+use client::{is_gone, unreachable};
 use create::Capabilities;
 use ending::Endings;
 use freezer::Freezer;
@@ -72,7 +65,6 @@ pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
 pub(crate) use images::build::DockerImageBuilder;
 pub use images::image_store::DockerImageStore;
-use labels::Labels;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
 
@@ -180,287 +172,6 @@ impl DockerEngine {
             what,
             source: Box::new(error),
         }
-    }
-
-    /// Lists this node's containers, running or not, optionally only those of `replica`.
-    async fn containers(
-        &self,
-        docker: &Docker,
-        replica: Option<ReplicaId>,
-    ) -> Result<Vec<ContainerSummary>, EngineError> {
-        let mut wanted = vec![format!("{}={}", labels::NODE, self.config.node)];
-        if let Some(replica) = replica {
-            wanted.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
-            wanted.push(format!("{}={replica}", labels::REPLICA));
-        }
-        let filters = HashMap::from([("label".to_owned(), wanted)]);
-        let options = ListContainersOptionsBuilder::default()
-            .all(true)
-            .filters(&filters)
-            .build();
-        docker.list_containers(Some(options)).await.map_err(|error| {
-            self.failed(
-                message!("engine.list-containers", "failed to list the containers"),
-                error,
-            )
-        })
-    }
-
-    /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
-    /// moves to another bramble.
-    async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
-        for container in self.containers(docker, None).await? {
-            let labels = container.labels.unwrap_or_default();
-            if Labels::read(&labels, &self.config.bramble).is_none() {
-                let id = container.id.unwrap_or_default();
-                warn!(
-                    id,
-                    ?labels,
-                    "removing a container of this node that is not a replica of this bramble"
-                );
-                self.remove(docker, &id).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
-        self.log_shares.detach(id);
-        // With cgroup v1, a frozen process cannot even be killed.
-        _ = self.freezer.set(id, false).await;
-        // This also removes the image's anonymous volumes.
-        let options = RemoveContainerOptionsBuilder::default()
-            .force(true)
-            .v(true)
-            .build();
-        ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409]).map_err(|error| {
-            self.failed(
-                message!("engine.remove-container", "failed to remove the container"),
-                error,
-            )
-        })
-    }
-
-    async fn start(
-        &self,
-        open: &Open,
-        replica: ReplicaId,
-        desired: &DesiredReplica,
-        generation: Generation,
-        progress: &Progress,
-    ) -> Result<(), EngineError> {
-        for container in self.containers(&open.docker, Some(replica)).await? {
-            let seen = self.seen(open, &container).await?;
-            let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
-                Some((_, seen)) => match seen.state {
-                    State::Running { .. } => true,
-                    // A container that cannot be restarted is recreated.
-                    State::Unloaded => self.load(open, &container, &seen.egress).await.is_ok(),
-                    _ => false,
-                },
-                None => false,
-            };
-            if is_there {
-                return Ok(());
-            }
-            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
-                .await?;
-        }
-        let spec = &desired.spec;
-        let image = self
-            .images
-            .ensure(&open.docker, desired, &open.platforms, progress)
-            .await?;
-        progress(Message::default());
-        let _turn = self
-            .starting
-            .acquire()
-            .await
-            .expect("the semaphore is never closed");
-        let labels = Labels::new(replica, desired, generation);
-        // Recreates the network if it was removed.
-        let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
-        let network = network::name(self.config.node, &labels.egress);
-        let mut body = create::body(
-            self.config.node,
-            &self.config.bramble,
-            &network,
-            gateway,
-            &labels,
-            spec,
-            &open.can,
-        );
-        let user = images::inspect(&open.docker, &image).await?;
-        let user = user.and_then(|found| found.config?.user).unwrap_or_default();
-        create::allow(&mut body, &user);
-        body.image = Some(image.clone());
-        if !spec.secrets.is_empty() {
-            let secrets = self.config.secrets_dir.join(spec.name.to_string());
-            create::mount_secrets(&mut body, &secrets);
-        }
-        if desired.source.is_some() {
-            let source = self.config.sources_dir.join(spec.name.to_string());
-            create::mount_source(&mut body, &source);
-        }
-        let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
-        devices::give(&mut body, &given);
-        let name = create::container_name(replica, spec.name.name(), self.config.node);
-        let options = CreateContainerOptionsBuilder::default().name(&name).build();
-        let refused = |error: Error| match status(&error) {
-            Some(409) => EngineError::Refused(message!(
-                "engine.name-taken",
-                "the name {name} is used by a container that does not belong to this node; remove or rename it",
-                name
-            )),
-            _ if is_gone(&error) => self.failed(Message::default(), error),
-            _ => start_failed(&spec.image, &open.platform, error),
-        };
-        let id = open
-            .docker
-            .create_container(Some(options), body)
-            .await
-            .map_err(refused)?
-            .id;
-        if let Err(error) = self.check_pages(open, desired, &id, &image).await {
-            _ = self.remove(&open.docker, &id).await;
-            return Err(error);
-        }
-        if let Err(error) = open
-            .docker
-            .start_container(&id, None::<StartContainerOptions>)
-            .await
-        {
-            let error = refused(error);
-            // A container that failed to start would block the next attempt.
-            _ = self.remove(&open.docker, &id).await;
-            return Err(error);
-        }
-        Ok(())
-    }
-
-    /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.
-    async fn check_pages(
-        &self,
-        open: &Open,
-        desired: &DesiredReplica,
-        container: &str,
-        image: &str,
-    ) -> Result<(), EngineError> {
-        if desired.image.is_none() {
-            return Ok(());
-        }
-        let node = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
-        match images::pages::largest(&open.docker, &self.config.image_store, container, image).await {
-            Some(largest) if largest < node => Err(EngineError::Refused(message!(
-                "engine.page-size",
-                "the program in image {image} is linked for {linked} KiB memory pages, but this node uses \
-                 {actual} KiB pages; link it with -z max-page-size=65536, or boot a kernel with smaller pages",
-                image = desired.spec.image,
-                linked = largest / 1024,
-                actual = node / 1024
-            ))),
-            _ => Ok(()),
-        }
-    }
-
-    async fn stop(&self, open: &Open, replica: ReplicaId, grace: Duration) -> Result<(), EngineError> {
-        self.frozen
-            .lock()
-            .expect("the lock is not poisoned")
-            .remove(&replica);
-        for container in self.containers(&open.docker, Some(replica)).await? {
-            self.end(open, &container, grace).await?;
-            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
-                .await?;
-        }
-        Ok(())
-    }
-
-    /// Stops a running or frozen container.
-    async fn end(
-        &self,
-        open: &Open,
-        container: &ContainerSummary,
-        grace: Duration,
-    ) -> Result<(), EngineError> {
-        let id = container.id.as_deref().unwrap_or_default();
-        // A frozen process does not receive signals.
-        _ = self.resume(open, container).await;
-        if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
-            let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
-            let options = StopContainerOptionsBuilder::default().t(seconds).build();
-            let docker = open.docker.clone().with_timeout(grace + Duration::from_secs(60));
-            self.log_shares.detach(id);
-            let stopped = docker.stop_container(id, Some(options)).await;
-            self.log_shares.forget(id);
-            ignore_statuses(stopped, &[304, 404]).map_err(|error| {
-                self.failed(
-                    message!("engine.stop-container", "failed to stop the container"),
-                    error,
-                )
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Returns the replica that a container runs, or `None` if it is not a replica or is being removed.
-    async fn seen(
-        &self,
-        open: &Open,
-        container: &ContainerSummary,
-    ) -> Result<Option<(ReplicaId, Seen)>, EngineError> {
-        let empty = HashMap::new();
-        let Some(labels) = Labels::read(container.labels.as_ref().unwrap_or(&empty), &self.config.bramble)
-        else {
-            return Ok(None);
-        };
-        let id = container.id.clone().unwrap_or_default();
-        let address = self.address(container, &labels.egress);
-        let state = match (container.state, address) {
-            (Some(Shown::RUNNING | Shown::STOPPING), Some(address)) if !self.freezer.is_frozen(&id) => {
-                State::Running { address }
-            }
-            (Some(Shown::RUNNING | Shown::STOPPING | Shown::PAUSED), Some(address)) => {
-                State::Frozen { address }
-            }
-            (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
-            (Some(Shown::EXITED | Shown::DEAD), _) => {
-                let ending = self.endings.of(&open.docker, &id).await;
-                let mut ending = ending.map_err(|error| {
-                    self.failed(
-                        message!("engine.inspect-container", "failed to inspect the container"),
-                        error,
-                    )
-                })?;
-                // The node-wide limit is not reported as the function's own.
-                ending
-                    .memory_limit
-                    .take_if(|limit| Some(*limit) == open.can.memory);
-                State::Ended(ending)
-            }
-            (Some(Shown::REMOVING), _) => return Ok(None),
-            _ => State::Made,
-        };
-        let seen = Seen {
-            function: labels.function,
-            version: labels.version,
-            generation: labels.generation,
-            grace: labels.grace,
-            memory: labels.memory,
-            egress: labels.egress,
-            run: id,
-            state,
-        };
-        Ok(Some((labels.replica, seen)))
-    }
-
-    fn address(&self, container: &ContainerSummary, egress: &Egress) -> Option<SocketAddr> {
-        let networks = container.network_settings.as_ref()?.networks.as_ref()?;
-        let address = networks
-            .get(&network::name(self.config.node, egress))?
-            .ip_address
-            .as_ref()?;
-        Some(SocketAddr::new(address.parse().ok()?, FUNCTION_PORT))
     }
 }
 

@@ -1,0 +1,187 @@
+//! Lists, inspects, stops and removes this node's containers.
+
+use std::{collections::HashMap, net::SocketAddr, time::Duration};
+
+use api::{ReplicaId, message, namespaces::Egress};
+use bollard::{
+    Docker,
+    models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
+    query_parameters::{
+        ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
+    },
+};
+use tracing::warn;
+
+use super::{
+    DockerEngine, FUNCTION_PORT, Open,
+    client::ignore_statuses,
+    labels::{self, Labels},
+    network, sleep,
+};
+use crate::engine::{EngineError, Seen, State};
+
+impl DockerEngine {
+    /// Lists this node's containers, running or not, optionally only those of `replica`.
+    pub(super) async fn containers(
+        &self,
+        docker: &Docker,
+        replica: Option<ReplicaId>,
+    ) -> Result<Vec<ContainerSummary>, EngineError> {
+        let mut wanted = vec![format!("{}={}", labels::NODE, self.config.node)];
+        if let Some(replica) = replica {
+            wanted.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
+            wanted.push(format!("{}={replica}", labels::REPLICA));
+        }
+        let filters = HashMap::from([("label".to_owned(), wanted)]);
+        let options = ListContainersOptionsBuilder::default()
+            .all(true)
+            .filters(&filters)
+            .build();
+        docker.list_containers(Some(options)).await.map_err(|error| {
+            self.failed(
+                message!("engine.list-containers", "failed to list the containers"),
+                error,
+            )
+        })
+    }
+
+    /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
+    /// moves to another bramble.
+    pub(super) async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
+        for container in self.containers(docker, None).await? {
+            let labels = container.labels.unwrap_or_default();
+            if Labels::read(&labels, &self.config.bramble).is_none() {
+                let id = container.id.unwrap_or_default();
+                warn!(
+                    id,
+                    ?labels,
+                    "removing a container of this node that is not a replica of this bramble"
+                );
+                self.remove(docker, &id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
+        self.log_shares.detach(id);
+        // With cgroup v1, a frozen process cannot even be killed.
+        _ = self.freezer.set(id, false).await;
+        // This also removes the image's anonymous volumes.
+        let options = RemoveContainerOptionsBuilder::default()
+            .force(true)
+            .v(true)
+            .build();
+        ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409]).map_err(|error| {
+            self.failed(
+                message!("engine.remove-container", "failed to remove the container"),
+                error,
+            )
+        })
+    }
+
+    pub(super) async fn stop(
+        &self,
+        open: &Open,
+        replica: ReplicaId,
+        grace: Duration,
+    ) -> Result<(), EngineError> {
+        self.frozen
+            .lock()
+            .expect("the lock is not poisoned")
+            .remove(&replica);
+        for container in self.containers(&open.docker, Some(replica)).await? {
+            self.end(open, &container, grace).await?;
+            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Stops a running or frozen container.
+    pub(super) async fn end(
+        &self,
+        open: &Open,
+        container: &ContainerSummary,
+        grace: Duration,
+    ) -> Result<(), EngineError> {
+        let id = container.id.as_deref().unwrap_or_default();
+        // A frozen process does not receive signals.
+        _ = self.resume(open, container).await;
+        if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
+            let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
+            let options = StopContainerOptionsBuilder::default().t(seconds).build();
+            let docker = open.docker.clone().with_timeout(grace + Duration::from_secs(60));
+            self.log_shares.detach(id);
+            let stopped = docker.stop_container(id, Some(options)).await;
+            self.log_shares.forget(id);
+            ignore_statuses(stopped, &[304, 404]).map_err(|error| {
+                self.failed(
+                    message!("engine.stop-container", "failed to stop the container"),
+                    error,
+                )
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the replica that a container runs, or `None` if it is not a replica or is being removed.
+    pub(super) async fn seen(
+        &self,
+        open: &Open,
+        container: &ContainerSummary,
+    ) -> Result<Option<(ReplicaId, Seen)>, EngineError> {
+        let empty = HashMap::new();
+        let Some(labels) = Labels::read(container.labels.as_ref().unwrap_or(&empty), &self.config.bramble)
+        else {
+            return Ok(None);
+        };
+        let id = container.id.clone().unwrap_or_default();
+        let address = self.address(container, &labels.egress);
+        let state = match (container.state, address) {
+            (Some(Shown::RUNNING | Shown::STOPPING), Some(address)) if !self.freezer.is_frozen(&id) => {
+                State::Running { address }
+            }
+            (Some(Shown::RUNNING | Shown::STOPPING | Shown::PAUSED), Some(address)) => {
+                State::Frozen { address }
+            }
+            (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
+            (Some(Shown::EXITED | Shown::DEAD), _) => {
+                let ending = self.endings.of(&open.docker, &id).await;
+                let mut ending = ending.map_err(|error| {
+                    self.failed(
+                        message!("engine.inspect-container", "failed to inspect the container"),
+                        error,
+                    )
+                })?;
+                // The node-wide limit is not reported as the function's own.
+                ending
+                    .memory_limit
+                    .take_if(|limit| Some(*limit) == open.can.memory);
+                State::Ended(ending)
+            }
+            (Some(Shown::REMOVING), _) => return Ok(None),
+            _ => State::Made,
+        };
+        let seen = Seen {
+            function: labels.function,
+            version: labels.version,
+            generation: labels.generation,
+            grace: labels.grace,
+            memory: labels.memory,
+            egress: labels.egress,
+            run: id,
+            state,
+        };
+        Ok(Some((labels.replica, seen)))
+    }
+
+    fn address(&self, container: &ContainerSummary, egress: &Egress) -> Option<SocketAddr> {
+        let networks = container.network_settings.as_ref()?.networks.as_ref()?;
+        let address = networks
+            .get(&network::name(self.config.node, egress))?
+            .ip_address
+            .as_ref()?;
+        Some(SocketAddr::new(address.parse().ok()?, FUNCTION_PORT))
+    }
+}

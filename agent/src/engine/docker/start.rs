@@ -1,0 +1,141 @@
+//! Starts a replica, by reusing its container or creating a new one.
+
+use api::{Generation, Message, ReplicaId, message, sync::DesiredReplica};
+use bollard::{
+    errors::Error,
+    query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
+};
+
+use super::{
+    DockerEngine, Open,
+    client::{is_gone, start_failed, status},
+    create, devices, images,
+    labels::Labels,
+    network,
+};
+use crate::engine::{EngineError, Progress, State};
+
+impl DockerEngine {
+    /// Ensures that `replica` runs as `desired`, and replaces any container of it that does not.
+    pub(super) async fn start(
+        &self,
+        open: &Open,
+        replica: ReplicaId,
+        desired: &DesiredReplica,
+        generation: Generation,
+        progress: &Progress,
+    ) -> Result<(), EngineError> {
+        for container in self.containers(&open.docker, Some(replica)).await? {
+            let seen = self.seen(open, &container).await?;
+            let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
+                Some((_, seen)) => match seen.state {
+                    State::Running { .. } => true,
+                    // A container that cannot be restarted is recreated.
+                    State::Unloaded => self.load(open, &container, &seen.egress).await.is_ok(),
+                    _ => false,
+                },
+                None => false,
+            };
+            if is_there {
+                return Ok(());
+            }
+            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
+                .await?;
+        }
+        let spec = &desired.spec;
+        let image = self
+            .images
+            .ensure(&open.docker, desired, &open.platforms, progress)
+            .await?;
+        progress(Message::default());
+        let _turn = self
+            .starting
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
+        let labels = Labels::new(replica, desired, generation);
+        // Recreates the network if it was removed.
+        let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
+        let network = network::name(self.config.node, &labels.egress);
+        let mut body = create::body(
+            self.config.node,
+            &self.config.bramble,
+            &network,
+            gateway,
+            &labels,
+            spec,
+            &open.can,
+        );
+        let user = images::inspect(&open.docker, &image).await?;
+        let user = user.and_then(|found| found.config?.user).unwrap_or_default();
+        create::allow(&mut body, &user);
+        body.image = Some(image.clone());
+        if !spec.secrets.is_empty() {
+            let secrets = self.config.secrets_dir.join(spec.name.to_string());
+            create::mount_secrets(&mut body, &secrets);
+        }
+        if desired.source.is_some() {
+            let source = self.config.sources_dir.join(spec.name.to_string());
+            create::mount_source(&mut body, &source);
+        }
+        let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
+        devices::give(&mut body, &given);
+        let name = create::container_name(replica, spec.name.name(), self.config.node);
+        let options = CreateContainerOptionsBuilder::default().name(&name).build();
+        let refused = |error: Error| match status(&error) {
+            Some(409) => EngineError::Refused(message!(
+                "engine.name-taken",
+                "the name {name} is used by a container that does not belong to this node; remove or rename it",
+                name
+            )),
+            _ if is_gone(&error) => self.failed(Message::default(), error),
+            _ => start_failed(&spec.image, &open.platform, error),
+        };
+        let id = open
+            .docker
+            .create_container(Some(options), body)
+            .await
+            .map_err(refused)?
+            .id;
+        if let Err(error) = self.check_pages(open, desired, &id, &image).await {
+            _ = self.remove(&open.docker, &id).await;
+            return Err(error);
+        }
+        if let Err(error) = open
+            .docker
+            .start_container(&id, None::<StartContainerOptions>)
+            .await
+        {
+            let error = refused(error);
+            // A container that failed to start would block the next attempt.
+            _ = self.remove(&open.docker, &id).await;
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.
+    async fn check_pages(
+        &self,
+        open: &Open,
+        desired: &DesiredReplica,
+        container: &str,
+        image: &str,
+    ) -> Result<(), EngineError> {
+        if desired.image.is_none() {
+            return Ok(());
+        }
+        let node = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
+        match images::pages::largest(&open.docker, &self.config.image_store, container, image).await {
+            Some(largest) if largest < node => Err(EngineError::Refused(message!(
+                "engine.page-size",
+                "the program in image {image} is linked for {linked} KiB memory pages, but this node uses \
+                 {actual} KiB pages; link it with -z max-page-size=65536, or boot a kernel with smaller pages",
+                image = desired.spec.image,
+                linked = largest / 1024,
+                actual = node / 1024
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
