@@ -39,7 +39,7 @@ const SLEEPERS: usize = 40;
 /// The 30 s after which replicas are frozen, and time to freeze them all.
 const FALL_ASLEEP: Duration = Duration::from_secs(45);
 
-/// What one run of wrk says, and what the processes between it and the function used meanwhile.
+/// The results of one wrk run, and the resource usage of the processes between wrk and the function.
 #[derive(Clone)]
 struct Run {
     per_second: f64,
@@ -251,7 +251,7 @@ fn memory_at_rest() {
     print_memory(&demo);
 }
 
-/// What open pages cost the leader, while a class calls twenty functions.
+/// Measures the cost of open pages to the leader while a class calls twenty functions.
 fn open_pages() {
     let demo = Demo::start();
     for number in 0..20 {
@@ -363,7 +363,7 @@ fn waking() {
             "labels": {"com.openfaas.scale.zero": "true"}, "requests": {"memory": "16Mi"},
         }));
     }
-    // For the bramble, a replica that sleeps is ready: only time tells.
+    // The bramble reports a sleeping replica as ready, so the only option is to wait.
     thread::sleep(FALL_ASLEEP);
     let answers = || {
         let answer = |name: &String| {

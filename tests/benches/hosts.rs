@@ -17,13 +17,13 @@ const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine
 const LIMIT: Duration = Duration::from_secs(300);
 const ROUNDS: usize = 3;
 
-/// How long an idle bramble is looked at, unless somebody says so.
+/// The default time for which an idle bramble is measured.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// How often the leader is killed, unless somebody says so.
+/// The default number of times that the leader is killed.
 const KILLS: usize = 100;
 
-/// A number that somebody may give.
+/// Returns a number that the user can override.
 fn told(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
@@ -36,7 +36,7 @@ fn failovers() {
     let mut took = Vec::new();
     for kill in 0..kills {
         let leader = lan.wait_for_controllers(3, LIMIT);
-        // Who came back a moment ago has to have everything again.
+        // The node that has just returned must catch up first.
         sleep(Duration::from_secs(3));
         let other = (leader + 1) % lan.hosts.len();
         lan.hosts[leader].unplug();
@@ -66,7 +66,7 @@ fn failovers() {
     );
 }
 
-/// So many cards, powered on at once.
+/// Powers on `count` cards at once.
 fn founded(count: usize) -> Option<(Lan, Duration)> {
     let mut lan = Lan::lay()?;
     lan.add(count, CARD);

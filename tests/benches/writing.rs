@@ -104,7 +104,7 @@ fn dockerfile(round: usize, by: &str) -> String {
     format!("FROM bramble/sh\nENV built={by}-{round}\nCOPY Dockerfile /\n")
 }
 
-/// What `faas-cli` sends for this Dockerfile.
+/// Returns the request that `faas-cli` sends for this Dockerfile.
 fn request(dockerfile: &str) -> Vec<u8> {
     let mut archive = Builder::new(Vec::new());
     let config = r#"{"image": "bench-ours"}"#;

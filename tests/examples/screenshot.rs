@@ -17,7 +17,7 @@ use tests::{
     table::{PASSWORD, Table},
 };
 
-/// What runs, and in how many replicas.
+/// The functions and their replica counts.
 const FUNCTIONS: [(&str, u32); 6] = [
     ("cows", 4),
     ("figlet", 3),
@@ -27,7 +27,7 @@ const FUNCTIONS: [(&str, u32); 6] = [
     ("qrcode", 2),
 ];
 
-/// What makes the numbers move.
+/// The functions that are called to generate activity.
 const INVOKED: [&str; 3] = ["cows", "figlet", "nodeinfo"];
 
 /// The whole stack at once.

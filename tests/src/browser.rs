@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// `http://bramble.local` is to the browsers of its users.
 pub const UNTRUSTED_HOST: &str = "bramble.test";
 
-/// What is looked at, and in which colours.
+/// A screen size and colour scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screen {
     /// In words.
@@ -84,7 +84,7 @@ impl Screen {
         dark: false,
     };
 
-    /// What pupils have.
+    /// The screens that pupils use.
     pub const SIZES: [Self; 3] = [Self::phone(false), Self::TABLET, Self::LAPTOP];
 }
 
@@ -108,7 +108,7 @@ impl WebDriverCompatibleCommand for Extension {
 /// One request that the browser made.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// Where it went.
+    /// The request's URL.
     pub url: String,
     /// Bytes of the answer on the wire, head and body, where it came to its end.
     pub bytes: u64,
@@ -273,7 +273,7 @@ impl Browser {
 
     /// Opens another tab and looks at that one from now on; those before are hidden.
     pub fn new_tab(&self) {
-        // Without windows nothing hides a tab: its page has to be told.
+        // Without windows, a tab is never hidden, so its page must be notified explicitly.
         let hide = "Object.defineProperty(document, 'hidden', { value: true });
             document.dispatchEvent(new Event('visibilitychange'));";
         self.run(hide, Vec::new());
@@ -285,7 +285,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("another tab: {error}"));
     }
 
-    /// Where it is.
+    /// Returns the current address.
     pub fn address(&self) -> String {
         let url = self
             .runtime
@@ -325,7 +325,7 @@ impl Browser {
         }
     }
 
-    /// Where the browser is, what it shows and what it said.
+    /// Describes the browser's address, page content and console messages.
     fn story(&self) -> String {
         let shown = self.value("document.body.innerText");
         format!(
@@ -417,7 +417,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("{selector}: {error}"))
     }
 
-    /// What a field holds.
+    /// Returns the value of a field.
     pub fn typed(&self, selector: &str) -> String {
         let value = self.run(
             "return document.querySelector(arguments[0]).value;",
@@ -433,7 +433,7 @@ impl Browser {
             .expect("a page loads again");
     }
 
-    /// What the browser said since it was last asked: errors and warnings, policies broken among them.
+    /// Returns the browser's errors and warnings since the last call, including policy violations.
     pub fn console(&self) -> Vec<String> {
         let entries = self.extension("se/log", json!({"type": "browser"}));
         let said = entries.as_array().into_iter().flatten();
@@ -473,12 +473,12 @@ impl Browser {
         sent.into_iter().map(|(_, request)| request).collect()
     }
 
-    /// What axe finds wrong with the page, for people who cannot see well or use no mouse.
+    /// Returns the accessibility problems that axe finds, which affect users with low vision or without a mouse.
     pub fn barriers(&self) -> Vec<String> {
         if self.value("'axe' in window") == false {
             self.run(include_str!("../vendor/axe.min.js"), Vec::new());
         }
-        // What frames hold is a function's own.
+        // Frames are skipped because their content belongs to functions.
         let script = "return axe.run({ preload: false, iframes: false, resultTypes: ['violations'] }).then(({ violations }) =>
             violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)));";
         serde_json::from_value(self.run(script, Vec::new())).expect("it is a list of texts")

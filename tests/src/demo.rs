@@ -50,8 +50,8 @@ pub fn program() -> PathBuf {
     path
 }
 
-/// Folders of the nodes of a demo with so many that was started in `data` and has ended. A node that is given files of a
-/// machine ([`machine_says`]) before it starts again goes by them.
+/// The node folders of a stopped demo of this size that was started in `data`. A node that is given simulated
+/// machine files ([`machine_says`]) before it restarts uses them.
 pub fn node_folders(data: &Path, nodes: u16) -> Vec<PathBuf> {
     let demo = Demo::builder().data(data).nodes(nodes).engine("process").start();
     let names = demo.node_names();
@@ -73,7 +73,7 @@ pub fn machine_says(node_folder: &Path, files: &[(&str, &str)]) {
 #[derive(Debug)]
 pub struct Demo {
     child: Child,
-    /// Where it is reached.
+    /// The portal's address.
     pub portal: String,
     /// The admin's password.
     pub password: String,
@@ -97,7 +97,7 @@ pub struct DemoBuilder {
 }
 
 impl DemoBuilder {
-    /// With so many controllers; one if not said.
+    /// Sets the number of controllers. The default is one.
     pub fn controllers(mut self, controllers: u8) -> Self {
         self.controllers = Some(controllers);
         self
@@ -121,7 +121,7 @@ impl DemoBuilder {
         self
     }
 
-    /// With so many nodes.
+    /// Sets the number of nodes.
     pub fn nodes(mut self, nodes: u16) -> Self {
         self.nodes = Some(nodes);
         self
@@ -199,8 +199,8 @@ fn read_lines(
     let kept = Arc::clone(&lines);
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
-            kept.lock().expect("nobody panics with it").push(line.clone());
-            // Nobody listens any more once the demo is ready.
+            kept.lock().expect("the lock is not poisoned").push(line.clone());
+            // The receiver is dropped once the demo is ready.
             _ = send.send(line);
         }
     });
@@ -220,7 +220,7 @@ impl Demo {
 
     /// All that it has said, and the ends of its nodes' logs.
     pub fn story(&self) -> String {
-        let mut story = self.lines.lock().expect("nobody panics with it").join("\n");
+        let mut story = self.lines.lock().expect("the lock is not poisoned").join("\n");
         for name in self.node_names() {
             let log = std::fs::read_to_string(self.node_file(&name, "log")).unwrap_or_default();
             let tail: Vec<&str> = log.lines().rev().take(15).collect();
@@ -269,7 +269,7 @@ impl Demo {
         self.node_visitor(node).signed_in("admin", &self.password)
     }
 
-    /// The same without credentials.
+    /// Returns a client for one node, without credentials.
     pub fn node_visitor(&self, node: &str) -> Client {
         let address = wait_for(&format!("{node} to have an address"), || {
             std::fs::read_to_string(self.node_file(node, "http")).ok()
@@ -289,7 +289,7 @@ impl Demo {
             .nodes()
             .into_iter()
             .find(|node| node["leader"] == true)
-            .expect("somebody leads");
+            .expect("there is a leader");
         leader["name"].as_str().expect("nodes have names").to_owned()
     }
 
@@ -307,7 +307,7 @@ impl Demo {
         self.wait_for_ready(deployment["service"].as_str().expect("deployments have names"), 1);
     }
 
-    /// Asks for so many replicas.
+    /// Sets the number of replicas.
     pub fn scale(&self, name: &str, replicas: u32) {
         let body = serde_json::json!({"serviceName": name, "replicas": replicas});
         let answer = self
@@ -316,7 +316,7 @@ impl Demo {
         assert_eq!(answer.status, 202, "{}", answer.text());
     }
 
-    /// Waits until exactly so many replicas are ready, and no others are there.
+    /// Waits until exactly this many replicas are ready and no others exist.
     pub fn wait_for_ready(&self, name: &str, replicas: usize) -> Value {
         self.wait(&format!("{name} to have {replicas} ready replicas"), || {
             let function = self.function(name);
@@ -340,7 +340,7 @@ impl Demo {
         assert!(status.success(), "bramble demo {what} {node}: {status}");
     }
 
-    /// Waits until `look` finds something; tells the demo's story if it does not.
+    /// Waits until `look` finds something. On a timeout, prints the demo's output.
     pub fn wait<T>(&self, for_what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         let deadline = Deadline::after(PATIENCE);
         loop {

@@ -65,7 +65,7 @@ impl DockerEngine {
         self.wait();
     }
 
-    /// Where it is reached, as `DOCKER_HOST` has it.
+    /// Returns its address in the format of `DOCKER_HOST`.
     pub fn place(&self) -> &str {
         &self.place
     }
@@ -73,7 +73,7 @@ impl DockerEngine {
     /// Runs the docker command on it; answers what that prints.
     ///
     /// # Errors
-    /// What it prints where it fails.
+    /// Returns the command's output if it fails.
     pub fn docker(&self, args: &[&str]) -> Result<String, String> {
         let output = Command::new("docker")
             .args(["-H", &self.place])
@@ -89,7 +89,7 @@ impl DockerEngine {
         }
     }
 
-    /// Who `docker` on it signs in as.
+    /// Sets the credentials with which `docker` signs in.
     pub fn set_config(&self, config: &str) {
         fs::write(self.folder.join("config.json"), config).expect("the test's folder is its own");
     }

@@ -1,4 +1,4 @@
-//! An answer that goes on and on: log lines, live events.
+//! A streaming response, such as log lines or live events.
 
 use std::{
     cell::RefCell,
@@ -23,7 +23,7 @@ pub struct Following {
     /// The headers.
     pub headers: HeaderMap,
     lines: mpsc::Receiver<String>,
-    /// What was read until now, for whoever waits in vain.
+    /// The lines read so far, for the failure message if a wait times out.
     read: RefCell<Vec<String>>,
     reading: JoinHandle<()>,
 }
@@ -38,7 +38,7 @@ impl Following {
     pub(crate) fn begin(pool: &Pool<HttpConnector, Full<Bytes>>, request: Request<Full<Bytes>>) -> Self {
         let response = runtime()
             .block_on(pool.request(request))
-            .expect("somebody answers");
+            .expect("the server responds");
         let (parts, mut body) = response.into_parts();
         let (send, lines) = mpsc::channel();
         let reading = runtime().spawn(async move {
@@ -88,7 +88,7 @@ impl Following {
         std::iter::from_fn(|| self.line()).collect()
     }
 
-    /// How many bytes have come until now, in whole lines. Those that were not read are skipped.
+    /// Returns the number of bytes received so far, in whole lines. Unread lines are skipped.
     pub fn received(&self) -> usize {
         let mut read = self.read.borrow_mut();
         read.extend(self.lines.try_iter());

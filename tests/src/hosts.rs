@@ -48,7 +48,7 @@ pub struct Lan {
     pub hosts: Vec<Host>,
     laptop: Laptop,
     switch: Machine,
-    /// Last bytes of addresses that nobody has had yet, in no order.
+    /// The last bytes of the unused addresses, in no particular order.
     leases: Vec<u8>,
     folder: tempfile::TempDir,
 }
@@ -113,7 +113,7 @@ impl Lan {
     /// A cable between a machine and the switch.
     fn plug_in(&self, machine: &Machine, port: &str) {
         let mac: Vec<_> = (0..5).map(|_| format!("{:02x}", fastrand::u8(..))).collect();
-        // Given by nobody, and no multicast.
+        // A locally administered unicast address.
         let mac = format!("02:{}", mac.join(":"));
         machine.run(&format!(
             "ip link add eth0 address {mac} type veth peer name {port} netns {}",
@@ -124,7 +124,7 @@ impl Lan {
         machine.run("ip link set eth0 up");
     }
 
-    /// An address that nobody has had yet.
+    /// Returns an address that has not been used yet.
     pub fn fresh_address(&mut self) -> Ipv4Addr {
         let last = self.leases.pop().expect("there are enough for a test");
         Ipv4Addr::new(10, 77, 0, last)
@@ -155,7 +155,7 @@ impl Lan {
         self.laptop.ask(name)
     }
 
-    /// Does something on somebody else's computer that is plugged in here: on a thread that is in its network.
+    /// Runs code as another computer on this network, on a thread in that computer's network namespace.
     pub fn elsewhere<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         self.laptop.machine.inside(work)
     }
@@ -186,7 +186,7 @@ impl Lan {
         nodes
     }
 
-    /// What each host's node writes to its card meanwhile, in bytes.
+    /// Returns the number of bytes that each host's node writes to its card in that time.
     pub fn written_while_idle(&self, time: Duration) -> Vec<u64> {
         let written = || self.hosts.iter().map(Host::written_bytes);
         let before: Vec<u64> = written().collect();
@@ -241,7 +241,7 @@ impl Lan {
         self.hosts.iter().position(|host| host.address() == address)
     }
 
-    /// Waits until one bramble of all hosts has so many controllers, all of which vote; answers the host that leads.
+    /// Waits until all hosts form one bramble with this many controllers, all of them voters. Returns the leader's host.
     pub fn wait_for_controllers(&self, count: usize, within: Duration) -> usize {
         let what = format!("{count} controllers");
         self.wait(&what, within, |lan| {
@@ -264,7 +264,7 @@ impl Drop for Lan {
     }
 }
 
-/// Where a node is, as the API shows it.
+/// Returns a node's address as the API shows it.
 fn address(node: &Value) -> Option<Ipv4Addr> {
     let (address, _) = node["address"].as_str()?.rsplit_once(':')?;
     address.parse().ok()

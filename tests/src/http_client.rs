@@ -1,4 +1,4 @@
-//! A blocking HTTP client that sends exactly what it is told, as an unmodified OpenFaaS client would.
+//! A blocking HTTP client that sends requests exactly as specified, as an unmodified OpenFaaS client would.
 
 use std::{net::IpAddr, sync::OnceLock, time::Duration};
 
@@ -39,7 +39,7 @@ pub struct Client {
     pool: Pool<HttpConnector, Full<Bytes>>,
 }
 
-/// What came back, whole.
+/// A complete response.
 #[derive(Debug)]
 pub struct Answer {
     /// The status.
@@ -56,7 +56,7 @@ impl Answer {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON; `null` where it is none.
+    /// Returns the body as JSON, or `null` if it is not valid JSON.
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
     }
@@ -82,19 +82,19 @@ impl Client {
         }
     }
 
-    /// The same with a header in every request.
+    /// Adds a header to every request.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// The same with Basic credentials.
+    /// Adds Basic credentials.
     pub fn signed_in(self, user: &str, password: &str) -> Self {
         let credentials = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
         self.with("authorization", &format!("Basic {credentials}"))
     }
 
-    /// The same with the cookie that the portal's sign-in page gives for these credentials.
+    /// Adds the cookie that the portal's sign-in page sets for these credentials.
     pub fn with_session(self, user: &str, password: &str) -> Self {
         let password = password.replace('%', "%25").replace('+', "%2B");
         let answer = self
@@ -126,7 +126,7 @@ impl Client {
         self
     }
 
-    /// The same, for which nobody answers where no whole answer came within so long.
+    /// Sets the timeout after which an incomplete response is treated as no response.
     pub fn patient(mut self, patience: Duration) -> Self {
         self.patience = Some(patience);
         self
@@ -142,7 +142,7 @@ impl Client {
         request.body(Full::new(body.into())).expect("a request")
     }
 
-    /// GET of an answer that goes on: its lines, as they come.
+    /// Sends a GET request and returns the lines of the streaming response as they arrive.
     pub fn follow(&self, path: &str) -> Following {
         Following::begin(&self.pool, self.request("GET", path, Bytes::new()))
     }
@@ -166,7 +166,7 @@ impl Client {
         }
     }
 
-    /// Sends a request; `None` where nobody answers it.
+    /// Sends a request. Returns `None` if there is no response.
     pub fn try_send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Option<Answer> {
         let exchange = self.exchange(method, path, body.into());
         runtime().block_on(async {
@@ -180,7 +180,7 @@ impl Client {
     /// Sends a request.
     pub fn send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Answer {
         self.try_send(method, path, body)
-            .unwrap_or_else(|| panic!("nobody answers {method} {}{path}", self.base))
+            .unwrap_or_else(|| panic!("no response to {method} {}{path}", self.base))
     }
 
     /// GET.

@@ -41,7 +41,7 @@ pub use program::node_config;
 use program::{Log, runtime};
 pub use replica::{Invocation, Received, answer_as_replica};
 
-/// How far the clocks move at once. A node hears of what another one did in the same step or in the next.
+/// The step by which the clocks advance. A node sees another node's action in the same step or the next.
 const STEP: Duration = Duration::from_millis(5);
 
 /// How long a bramble may take for anything, by its own clock.
@@ -122,12 +122,12 @@ impl Drop for Clients {
 }
 
 impl Nodes {
-    /// So many, all with this on their cards, and all without power.
+    /// Creates this many nodes, all powered off and with these settings on their cards.
     pub fn set(count: usize, card: &str) -> Self {
         Self::set_apart(&[count], card)
     }
 
-    /// Several groups of so many: each node knows the addresses of its own group only.
+    /// Creates several groups of this size. Each node knows only the addresses of its own group.
     pub fn set_apart(groups: &[usize], card: &str) -> Self {
         let outside = runtime();
         let listener = outside.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -207,7 +207,7 @@ impl Nodes {
         }
     }
 
-    /// Lets so many seconds pass; in each of them, every replica keeps a processor busy for so long.
+    /// Advances time by this many seconds. In each second, every replica uses the given CPU time.
     pub fn work(&mut self, seconds: u32, busy: Duration) {
         for _ in 0..seconds {
             for node in &self.nodes {
@@ -238,7 +238,7 @@ impl Nodes {
         self.nodes.iter().map(Node::last_lines).collect()
     }
 
-    /// Sends a request, and lets time pass until it is answered; `None` where nobody answers.
+    /// Sends a request and advances time until the response arrives. Returns `None` if there is none.
     fn try_send(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Option<Answer> {
         let sent = self.send(client, method, path, body);
         self.answer_to(sent)
@@ -260,7 +260,7 @@ impl Nodes {
         Sent(self.outside.spawn(client.exchange(method, path, body.into())))
     }
 
-    /// Lets time pass until a request is answered; `None` where nobody answers.
+    /// Advances time until a request gets its response. Returns `None` if there is none.
     pub fn answer_to(&mut self, Sent(exchange): Sent) -> Option<Answer> {
         let until = self.now + PATIENCE;
         while !exchange.is_finished() {
@@ -278,12 +278,12 @@ impl Nodes {
         self.nodes[node].http
     }
 
-    /// Somebody at a node who has not signed in.
+    /// Returns an anonymous client for a node.
     pub fn visitor(&self, node: usize) -> Client {
         Client::new(&format!("http://{}", self.nodes[node].http))
     }
 
-    /// Somebody who has signed in to the portal through a node.
+    /// Returns a client that has signed in to the portal through a node.
     pub fn signed_in(&mut self, node: usize, user: &str, password: &str) -> Client {
         let form = format!("user={user}&password={}", password.replace(' ', "+"));
         let visitor = self
@@ -295,7 +295,7 @@ impl Nodes {
         self.with_session(node, &answer)
     }
 
-    /// Somebody in the session that an answer began.
+    /// Returns a client for the session that a response started.
     pub fn with_session(&self, node: usize, answer: &Answer) -> Client {
         let cookie = answer.header("set-cookie").split(';').next();
         self.visitor(node)
@@ -303,12 +303,12 @@ impl Nodes {
             .with("sec-fetch-site", "same-origin")
     }
 
-    /// Who asks a node for its metrics.
+    /// Returns a client for a node's metrics.
     pub fn prometheus(&self, node: usize) -> Client {
         Client::new(&format!("http://{}", self.nodes[node].metrics))
     }
 
-    /// What a node tells Prometheus.
+    /// Returns a node's Prometheus metrics.
     pub fn metrics(&mut self, node: usize) -> String {
         let prometheus = self.prometheus(node);
         self.answer(&prometheus, "GET", "/metrics", &Value::Null).text()
@@ -317,7 +317,7 @@ impl Nodes {
     /// The answer to a request of `client`.
     pub fn answer(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Answer {
         self.try_send(client, method, path, body)
-            .unwrap_or_else(|| panic!("nobody answers {method} {path}{}", self.last_lines()))
+            .unwrap_or_else(|| panic!("no response to {method} {path}{}", self.last_lines()))
     }
 
     /// The answer of a node to a request of the admin.
@@ -415,7 +415,7 @@ impl Nodes {
         nodes
     }
 
-    /// Waits until `node` answers that so many are up.
+    /// Waits until `node` reports that this many nodes are up.
     pub fn wait_for_up(&mut self, node: usize, count: usize) -> Vec<Value> {
         self.wait(&format!("{count} to be up"), |nodes| {
             let up = nodes.up(node);

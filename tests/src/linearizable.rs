@@ -20,10 +20,10 @@ const KEYS: usize = 4;
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// How long the search for an order may take: where there is none, it may try very many.
+/// The time limit of the search for an order. If there is none, the search may try very many.
 const SEARCH: Duration = Duration::from_secs(120);
 
-/// Values that are put are multiples of this, each another one: a later value tells which one it comes from.
+/// Written values are distinct multiples of this, so that a later value shows which one it derives from.
 const APART: i64 = 1000;
 
 /// A request, with its answer.
@@ -60,7 +60,7 @@ impl Model for Register {
 /// The end of a write without an answer: it may take effect at any later time, or never.
 const NEVER: i64 = i64::MAX;
 
-/// What clients asked and saw. Clones share it.
+/// The clients' requests and their results. Clones share the data.
 #[derive(Clone, Debug, Default)]
 pub struct Requests(Arc<Mutex<Recorded>>);
 
@@ -182,7 +182,7 @@ fn number(answer: &Answer) -> i64 {
     answer.text().parse().expect("only numbers are written")
 }
 
-/// Leaves out values that were put without an answer and that nobody saw: they fit at the end of any order.
+/// Omits writes that got no response and were never read, because they fit at the end of any order.
 fn without_unseen(requests: &[Operation<Register>]) -> Vec<Operation<Register>> {
     let seen = requests.iter().filter_map(|request| match request.op {
         Request::Get(value) | Request::Add(Some(value)) => Some(value / APART),

@@ -18,7 +18,7 @@ use crate::{
     http_client::runtime,
 };
 
-/// The function that loops call: it takes as long as it is told.
+/// The function that loops call. It runs for the requested time.
 const FUNCTION: &str = "sleep";
 
 /// The deployment of the function that loops call, with these labels.
@@ -43,7 +43,7 @@ pub enum Loop {
     InTurn(Duration),
     /// `while true; do curl … & sleep PAUSE; done`: calls begin at regular times.
     Every(Duration),
-    /// So many calls at once, and no more.
+    /// This many concurrent calls, and no more.
     AtOnce(usize),
 }
 
@@ -58,11 +58,11 @@ pub struct RunningLoop {
 /// The calls of a loop until now.
 #[derive(Debug, Default)]
 pub struct Calls {
-    /// How many are under way.
+    /// The number of calls in progress.
     pub in_flight: u32,
-    /// How long those took that were answered with 200.
+    /// The durations of the calls that returned 200.
     pub answered: Vec<Duration>,
-    /// What became of the others.
+    /// The outcomes of the other calls.
     pub failed: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ impl Loop {
 impl RunningLoop {
     /// Its calls until now.
     pub fn calls(&self) -> MutexGuard<'_, Calls> {
-        self.calls.lock().expect("nobody panics with it")
+        self.calls.lock().expect("the lock is not poisoned")
     }
 
     /// Begins no more calls.
@@ -120,7 +120,7 @@ async fn repeat(how: Loop, client: Client, calls: Arc<Mutex<Calls>>, stop: Cance
 }
 
 async fn make_call(client: Client, calls: Arc<Mutex<Calls>>) {
-    let calls = || calls.lock().expect("nobody panics with it");
+    let calls = || calls.lock().expect("the lock is not poisoned");
     calls().in_flight += 1;
     let began = Instant::now();
     let answer = client

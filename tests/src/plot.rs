@@ -12,7 +12,7 @@ const STYLE: &str = "<style>
 
 const WIDTH: f64 = 720.0;
 
-/// Where all curves begin and end.
+/// The horizontal range of all curves.
 const LEFT: f64 = 56.0;
 const RIGHT: f64 = 700.0;
 
@@ -25,7 +25,7 @@ const TIMES: f64 = 48.0;
 /// A quantity over time.
 #[derive(Debug)]
 pub struct Curve {
-    /// What it is, with its unit.
+    /// The name, including the unit.
     pub name: &'static str,
     /// Seconds since the beginning, and the value, if there was one.
     pub points: Vec<(f64, Option<f64>)>,

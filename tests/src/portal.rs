@@ -7,7 +7,7 @@ use crate::demo::Demo;
 /// One page, or one state of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Page {
-    /// What its picture is called.
+    /// The name of its screenshot.
     pub name: &'static str,
     /// Its address.
     pub path: &'static str,

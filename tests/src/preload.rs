@@ -1,4 +1,4 @@
-//! Libraries for `LD_PRELOAD`, which stand in for a part of the system. Their sources are in `preload/`.
+//! Libraries for `LD_PRELOAD`, which replace a part of the system. Their sources are in `preload/`.
 
 use std::{path::Path, process::Command};
 

@@ -1,17 +1,17 @@
 //! Addresses for programs that a test starts.
 //!
-//! A port that was free a moment ago may be somebody else's when the program listens on it: other tests run beside this
+//! A port that was free a moment ago may be taken by the time the program listens on it: other tests run beside this
 //! one, and every connection that is made takes a port, too.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// An address on loopback that nobody else is given as long as this is held: bound, but listening to nobody. The program
-/// that it is for binds it, too, and listens.
+/// A loopback address that is reserved while this value exists: it is bound, but not listening. The program
+/// under test binds it too, and listens.
 #[derive(Debug)]
 pub struct Reserved {
-    /// Where the program is to listen.
+    /// The address for the program to listen on.
     pub address: SocketAddr,
     _held: TcpSocket,
 }
@@ -22,7 +22,7 @@ impl Reserved {
     pub fn new() -> Self {
         let reserve = || {
             let socket = TcpSocket::new_v4()?;
-            // What lets the program bind it besides.
+            // This lets the program bind the address too.
             socket.set_reuseaddr(true)?;
             socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
             Ok::<_, std::io::Error>(Self {

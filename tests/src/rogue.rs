@@ -1,4 +1,4 @@
-//! Somebody who wants to be taken for a bramble: speaks the real protocol, claims the join key that is on the cards, and
+//! An attacker that impersonates a bramble. It speaks the real protocol and claims the join key that is on the cards, but
 //! does not have it.
 
 use std::{net::SocketAddr, sync::Arc};
@@ -24,12 +24,12 @@ pub fn secret(key: &str) -> Arc<JoinSecret> {
     Arc::new(JoinSecret::stretch(key).expect("a key of a test is long enough"))
 }
 
-/// The leader of a bramble of somebody else's, who would let in whoever comes. Goes away with this.
+/// The leader of a rogue bramble, which would admit any node. It stops when this value is dropped.
 #[derive(Debug)]
 pub struct Rogue {
-    /// Where it listens.
+    /// The address that it listens on.
     pub address: SocketAddr,
-    /// What it says of itself to whoever looks around.
+    /// Its announcement to nodes that are searching for a bramble.
     pub announcement: Announcement,
     _stop: DropGuard,
 }
@@ -61,7 +61,7 @@ impl Rogue {
         };
         let join =
             JoinHost::of_member(&identity, Arc::new(Gullible { me })).expect("a certificate can be made");
-        let listener = TcpListener::bind(at).await.expect("nobody else listens there");
+        let listener = TcpListener::bind(at).await.expect("the address is free");
         let address = listener.local_addr().expect("bound above");
         let nothing = hyper::service::service_fn(|_| async {
             Ok::<_, std::convert::Infallible>(http::Response::new(String::new()))
@@ -97,7 +97,7 @@ impl Admission for Gullible {
     }
 
     fn decide<'a>(&'a self, _: &'a JoinRequest) -> BoxFuture<'a, Decision> {
-        panic!("nobody tells it anything");
+        panic!("the rogue must not receive anything");
     }
 
     fn refused(&self, _: &Attempt) {}

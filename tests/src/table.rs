@@ -20,7 +20,7 @@ use crate::{
 /// A join key, as it stands on a card.
 pub const KEY: &str = "join_key = \"otter paper violet engine\"\n";
 
-/// What the first visitor chooses.
+/// The password that the first visitor chooses.
 pub const PASSWORD: &str = "correct horse";
 
 /// One Pi on the table, with a card in it.
@@ -28,9 +28,9 @@ pub const PASSWORD: &str = "correct horse";
 pub struct Pi {
     /// Its card.
     pub folder: PathBuf,
-    /// Where it takes HTTP.
+    /// Its HTTP address.
     pub http: SocketAddr,
-    /// Where it takes other nodes.
+    /// Its address for other nodes.
     pub node_port: SocketAddr,
     /// The board's serial number.
     pub serial: String,
@@ -38,7 +38,7 @@ pub struct Pi {
     pub program: PathBuf,
     /// More words of its command line.
     pub words: Vec<String>,
-    /// What its program finds in its environment besides.
+    /// Additional environment variables for its program.
     pub environment: Vec<(String, String)>,
     child: Option<Child>,
     /// Its addresses stay its own, also while it is unplugged.
@@ -54,7 +54,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// So many, all with this on their cards.
+    /// Creates `count` Pis, all with the settings `card`.
     pub fn set(count: usize, card: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let pis = (0..count).map(|number| {
@@ -81,7 +81,7 @@ impl Table {
         Self { pis, _folder: folder }
     }
 
-    /// The same with other boards.
+    /// Like `set`, but with different boards.
     pub fn set_elsewhere(count: usize, card: &str) -> Self {
         let mut table = Self::set(count, card);
         for (number, pi) in table.pis.iter_mut().enumerate() {
@@ -172,13 +172,13 @@ impl Pi {
     /// Has its program end in good order.
     pub fn end(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // The node ends when nobody holds its input any more.
+            // The node exits when its standard input is closed.
             drop(child.stdin.take());
             child.wait().unwrap();
         }
     }
 
-    /// Has it do nothing at all, as a Pi that waits for its card does; or go on.
+    /// Pauses it completely, like a Pi that is waiting for its card, or resumes it.
     pub fn stall(&self, stalled: bool) {
         let child = self.child.as_ref().expect("it is plugged in");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
@@ -186,22 +186,22 @@ impl Pi {
         kill_process(pid, signal).unwrap();
     }
 
-    /// What it has written since it was first plugged in.
+    /// Returns its log since it was first plugged in.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.join("log")).unwrap_or_default()
     }
 
-    /// What stands on its screen for whoever is in front of it.
+    /// Returns the message on its screen.
     pub fn sign(&self) -> String {
         fs::read_to_string(self.folder.join("sign")).unwrap_or_default()
     }
 
-    /// Where its portal is.
+    /// Returns its portal's address.
     pub fn portal(&self) -> String {
         format!("http://{}", self.http)
     }
 
-    /// Somebody who has not signed in.
+    /// Returns an anonymous client.
     pub fn client(&self) -> Client {
         Client::new(&self.portal())
     }
@@ -216,7 +216,7 @@ impl Pi {
         self.client().with_session("admin", PASSWORD)
     }
 
-    /// The code for the first visit, as it stands in this Pi's log.
+    /// Returns the first-visit code from this Pi's log.
     pub fn code(&self) -> String {
         wait_for("this Pi to show the code", || {
             let log = self.log();
@@ -225,7 +225,7 @@ impl Pi {
         })
     }
 
-    /// Somebody comes first and chooses the password.
+    /// Performs the first visit and sets the password.
     pub fn first_visit(&self) {
         let visit = json!({"code": self.code(), "password": PASSWORD});
         let answer = self.client().post_json("/api/v1/first-visit", &visit);
@@ -239,7 +239,7 @@ impl Pi {
         list.map_or_else(Vec::new, |answer| answer.json().as_array().cloned().unwrap())
     }
 
-    /// Who waits to be let in.
+    /// Returns the nodes that are waiting for admission.
     pub fn waiting(&self) -> Vec<Value> {
         let answer = self.admin().try_send("GET", "/api/v1/waiting", "");
         let list = answer.filter(|answer| answer.status == 200);
@@ -258,14 +258,14 @@ impl Pi {
         statuses.filter(alive).count()
     }
 
-    /// Puts a card into it that was flashed anew, with the same settings.
+    /// Gives it a reflashed card with the same settings.
     pub fn flash(&mut self) {
         self.unplug();
         fs::remove_dir_all(self.folder.join("state")).unwrap();
         fs::rename(self.folder.join("log"), self.folder.join("log-before")).unwrap();
     }
 
-    /// Lets no file on its card grow beyond so many bytes; `None`: there is room again.
+    /// Limits the size of each file on its card, in bytes. `None` removes the limit.
     pub fn fill_card(&self, bytes: Option<u64>) {
         let child = self.child.as_ref().expect("it is plugged in");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
@@ -281,7 +281,7 @@ impl Pi {
         damage_log(&self.folder.join("state/raft"));
     }
 
-    /// Whether `text` is in its controller's log, as far as it has one.
+    /// Whether `text` is in its controller's log, if it has one.
     pub fn has_logged(&self, text: &str) -> bool {
         let is_in = |log: Vec<u8>| log.windows(text.len()).any(|bytes| bytes == text.as_bytes());
         let raft = self.folder.join("state/raft");
@@ -325,7 +325,7 @@ pub(crate) fn damage_log(raft: &Path) {
 impl Drop for Pi {
     fn drop(&mut self) {
         if self.child.is_some() {
-            // Who is stalled would never end.
+            // A stalled node would never exit.
             self.stall(false);
         }
         if let Some(mut child) = self.child.take() {
@@ -335,7 +335,7 @@ impl Drop for Pi {
                 eprintln!("── {}", self.folder.display());
                 tail.into_iter().rev().for_each(|line| eprintln!("{line}"));
             }
-            // The node ends in good order when nobody holds its input any more.
+            // The node shuts down gracefully when its standard input is closed.
             drop(child.stdin.take());
             _ = child.wait();
         }

@@ -174,7 +174,7 @@ fn names(folder: &Path) -> Names {
     all
 }
 
-/// What was synced, with none, some or all of the sectors that were written since.
+/// Returns the synced data with none, some or all of the sectors that were written since.
 fn tear(mut kept: Vec<u8>, written: &[u8], random: &mut Rng) -> Vec<u8> {
     let halves = random.u8(0..=2);
     for (number, sector) in written.chunks(SECTOR).enumerate() {

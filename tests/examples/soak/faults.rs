@@ -1,4 +1,4 @@
-//! What goes wrong in a history.
+//! The faults that are injected into a history.
 
 use std::{net::IpAddr, time::Duration};
 

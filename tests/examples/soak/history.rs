@@ -1,4 +1,4 @@
-//! One history: a bramble is founded, users work for a minute while things go wrong, and then all has to come right by itself.
+//! One history: a bramble is founded, users work for a minute while faults occur, and then it must recover automatically.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,13 +19,13 @@ use crate::{
     users::{Users, ask, list},
 };
 
-/// How far the clocks move at once: also the least time that bytes take from node to node.
+/// The step by which the clocks advance, which is also the minimum latency between nodes.
 const STEP: Duration = Duration::from_millis(10);
 
-/// How long things go wrong.
+/// The duration of the fault phase.
 const STORM: Duration = Duration::from_secs(60);
 
-/// How long a bramble may take to come right: a queued call waits for up to two minutes.
+/// How long a bramble may take to recover. A queued call waits for up to two minutes.
 const PATIENCE: Duration = Duration::from_secs(240);
 
 pub(crate) struct History {
@@ -111,7 +111,7 @@ impl History {
         self.pis[node].unplug();
         self.pis[node].card.flash();
         self.pis[node].power_on(self.now);
-        // If it found nobody, it would found another bramble, with a log of its own.
+        // If it discovered no other node, it would found another bramble, with a log of its own.
         let certificate = self.pis[node].card.folder.join("identity/authority.pem");
         self.wait(|_| {
             certificate
@@ -159,7 +159,7 @@ impl History {
         }
     }
 
-    /// The nodes with controllers, once all are up and enough vote. A node with a new card is told that it replaces its former self.
+    /// The nodes with controllers, once all are up and enough vote. A node with a new card takes over its old identity.
     fn controllers(&mut self) -> Result<Vec<usize>, String> {
         let admin = self.users.any_node().clone();
         let nodes = self.finish(async move {

@@ -1,4 +1,4 @@
-//! What the nodes log, in one order; and what has to hold of it at all times: one leader in each term, and the same state on
+//! The nodes' merged log, and the invariants that are checked on it: one leader in each term, and the same state on
 //! all controllers that have applied the same entries.
 
 use std::{
@@ -26,7 +26,7 @@ pub(crate) struct Seen {
     pub(crate) now: Duration,
     /// The node whose turn it is.
     pub(crate) node: usize,
-    /// Who led in each term.
+    /// The leader of each term.
     pub(crate) leaders: BTreeMap<u64, usize>,
     /// The last entry that each node has applied.
     pub(crate) applied: BTreeMap<usize, u64>,

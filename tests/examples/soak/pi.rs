@@ -40,9 +40,9 @@ pub(crate) struct Pi {
     pub(crate) address: Ipv4Addr,
     pub(crate) card: Card,
     pub(crate) engine: SharedFakeEngine,
-    /// Whether its program stands still, while its clocks go on.
+    /// Whether its program is paused. Its clocks keep running.
     pub(crate) is_paused: bool,
-    /// What its wall clock shows beyond the time of the simulation.
+    /// The offset of its wall clock from the simulation's time.
     pub(crate) wall: Duration,
     /// The longest time that its card takes for a write.
     pub(crate) write: Duration,
@@ -114,7 +114,7 @@ impl Pi {
         self.engine = SharedFakeEngine::default();
     }
 
-    /// Kills the program. Its replicas go on, and so does the kernel with what was written.
+    /// Kills the program. Its replicas keep running, and the kernel keeps the written data.
     pub(crate) fn crash(&mut self, until: Duration) {
         (self.program, self.next_start) = (None, until);
     }
@@ -146,7 +146,7 @@ impl Pi {
                 .turns
                 .outcome(program.ended)
                 .map_err(|error| format!("{error:#}"));
-            tracing::warn!(?ended, "the program ended by itself");
+            tracing::warn!(?ended, "the program exited unexpectedly");
             return self.crash(now + RESTART);
         }
         self.program = Some(program);

@@ -20,13 +20,13 @@ use tokio::{
     time::sleep,
 };
 
-/// Where `preload/simulated.c` leads connections.
+/// The port to which `preload/simulated.c` redirects connections.
 const PORT: u16 = 7444;
 
 /// The longest time after which lost bytes are sent again.
 const RESEND: Duration = Duration::from_millis(800);
 
-/// What is wrong with the network.
+/// The current network faults.
 #[derive(Default)]
 pub(crate) struct Links {
     /// Nothing gets from the first to the second.

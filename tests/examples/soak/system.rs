@@ -72,7 +72,7 @@ pub(crate) fn begin_turn(monotonic: Duration, wall: Duration, node: Option<Ipv4A
         .unwrap();
 }
 
-/// Has `sync` stand in for each sync of a file or a folder; it says whether that worked.
+/// Calls `sync` in place of each sync of a file or folder. It returns whether the sync succeeded.
 pub(crate) fn on_sync(sync: impl Fn(&Path) -> bool + Send + 'static) {
     let listener = UnixListener::bind("/run/syncs").unwrap();
     thread::spawn(move || {

@@ -46,7 +46,7 @@ impl Turns {
         self.runtime.spawn(task)
     }
 
-    /// What a task that has finished came to.
+    /// Returns the result of a finished task.
     pub(crate) fn outcome<T>(&self, task: JoinHandle<T>) -> T {
         self.runtime.block_on(task).unwrap()
     }

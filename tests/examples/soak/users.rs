@@ -20,13 +20,13 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Where all replicas answer.
+/// The address that serves all replicas.
 pub(crate) const REPLICAS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
 
 /// The first one uses the key-value store; the others are deployed again and again, with up to as many replicas as there are nodes.
 const FUNCTIONS: [&str; 4] = ["store", "red", "green", "blue"];
 
-/// What each replica requests: five fit on a node, so that there is room for all only while most nodes are up.
+/// Each replica's resource request. Five fit on a node, so all of them fit only while most nodes are up.
 pub(crate) const REQUEST_MIB: u32 = 160;
 
 /// Clones are the same users.

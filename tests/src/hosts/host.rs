@@ -20,7 +20,7 @@ use crate::{
     docker::DockerEngine,
 };
 
-/// How long an answer is waited for: a host that is cut off gives none.
+/// The response timeout. A host that is cut off never responds.
 const ANSWER: Duration = Duration::from_secs(15);
 
 /// One host.
@@ -58,7 +58,7 @@ impl Host {
         fs::write(self.folder.join("bramble.toml"), card).expect("the test's folder is its own");
     }
 
-    /// Where its files are.
+    /// Returns the folder with its files.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -68,7 +68,7 @@ impl Host {
         self.start(&[]);
     }
 
-    /// Switches it on where nobody else is: it does not look around for long before it founds a bramble.
+    /// Powers it on as the only node, so that it searches only briefly before it founds a bramble.
     pub fn power_on_alone(&mut self) {
         self.start(&["--brisk"]);
     }
@@ -117,7 +117,7 @@ impl Host {
         }
     }
 
-    /// Has its node stand still, with all connections open; or go on.
+    /// Pauses its node with all connections open, or resumes it.
     pub fn pause(&self, is_paused: bool) {
         let node = Pid::from_child(self.node.as_ref().expect("it is switched on"));
         let signal = if is_paused { Signal::STOP } else { Signal::CONT };
@@ -150,7 +150,7 @@ impl Host {
         *self.lease.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Its address is another one from now on, and the old one is nobody's.
+    /// Changes its address and leaves the old one unused.
     pub fn lend(&mut self, address: Ipv4Addr) {
         let uplink = &self.uplink;
         self.run(&format!(
@@ -231,7 +231,7 @@ impl Drop for Host {
             tail.into_iter().rev().for_each(|line| eprintln!("{line}"));
         }
         if self.docker.is_some() {
-            // The node first, which would start anew what is taken from it; containers need their engine to go.
+            // Stop the node first, or it would restart whatever is removed. Removing containers requires their engine.
             if let Some(mut node) = self.node.take() {
                 _ = node.kill();
                 _ = node.wait();

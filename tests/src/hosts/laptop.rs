@@ -1,5 +1,5 @@
-//! The computer of somebody on the same network: asks by multicast who has a name, and is the way on which the test
-//! program, which is in another network, reaches each host's HTTP port.
+//! A user's computer on the same network. It resolves names by multicast and forwards connections so that the test
+//! program, which is in another network, can reach each host's HTTP port.
 
 use std::{
     collections::BTreeSet,
@@ -17,11 +17,11 @@ use tokio::{
 
 use super::machine::{Machine, enter};
 
-/// Where everybody listens for questions of multicast DNS.
+/// The multicast DNS group address.
 const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const PORT: u16 = 5353;
 
-/// How long answers are waited for: a second, since the same is not said by multicast more often than that, and some.
+/// How long to wait for responses: a little over a second, because a record is multicast at most once a second.
 const ANSWERS: Duration = Duration::from_millis(1600);
 
 /// The port on which hosts take HTTP.
@@ -33,7 +33,7 @@ pub(super) type Lease = Arc<Mutex<Ipv4Addr>>;
 /// One record of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Answer {
-    /// Who said so.
+    /// The responder's address.
     pub from: Ipv4Addr,
     /// The address that the name has.
     pub address: Ipv4Addr,
@@ -41,7 +41,7 @@ pub struct Answer {
     pub ttl_s: u32,
 }
 
-/// Somebody's computer.
+/// A user's computer.
 #[derive(Debug)]
 pub(super) struct Laptop {
     pub(super) machine: Machine,
@@ -61,7 +61,7 @@ impl Laptop {
                 .enable_all()
                 .build()
                 .expect("a runtime can be made");
-            // Everything that goes on ends with the runtime.
+            // All running tasks stop with the runtime.
             runtime.block_on(async {
                 while let Some((listener, to)) = new_ways.recv().await {
                     tokio::spawn(carry(listener, to));
@@ -82,7 +82,7 @@ impl Laptop {
         let here = listener.local_addr().expect("bound above");
         listener
             .set_nonblocking(true)
-            .expect("sockets can be told not to block");
+            .expect("the socket can be made non-blocking");
         let ways = self.ways.as_ref().expect("taken only at the end");
         ways.send((listener, Arc::clone(host)))
             .expect("the thread lives as long as this");
@@ -101,7 +101,7 @@ impl Laptop {
         query.questions.push(question);
         let query = query.build_bytes_vec().expect("a short question");
         self.machine.inside(|| {
-            let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).expect("nobody else asks here");
+            let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).expect("the port is free");
             socket
                 .join_multicast_v4(&GROUP, &self.address)
                 .expect("the computer is plugged in");
@@ -125,7 +125,7 @@ impl Laptop {
     }
 }
 
-/// What a packet says of the addresses of `name`. A record that holds for no time at all takes one back.
+/// Returns the addresses of `name` in a packet. A record with a TTL of zero withdraws an address.
 fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<Answer> {
     let Ok(packet) = Packet::parse(packet) else {
         return Vec::new();
@@ -149,7 +149,7 @@ async fn carry(listener: TcpListener, to: Lease) {
     while let Ok((mut here, _)) = listener.accept().await {
         let address = IpAddr::from(*to.lock().unwrap_or_else(PoisonError::into_inner));
         tokio::spawn(async move {
-            // Where nobody answers, whoever waits for it is cut off.
+            // If the host does not respond, the client is disconnected.
             if let Ok(mut there) = TcpStream::connect((address, HTTP_PORT)).await {
                 _ = tokio::io::copy_bidirectional(&mut here, &mut there).await;
             }

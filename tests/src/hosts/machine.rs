@@ -1,4 +1,4 @@
-//! A machine of its own, as far as its network, its host name and what is mounted go.
+//! A simulated machine with its own network, host name and mounts.
 //!
 //! A process that does nothing holds the namespaces. It ends when the test program does, however that ends, and with
 //! it everything goes that was plugged in.
@@ -18,10 +18,10 @@ use rustix::{
     thread::{LinkNameSpaceType, move_into_link_name_space},
 };
 
-/// What every machine calls itself: nodes must not mind.
+/// The host name of every machine. Nodes must cope with the duplicates.
 pub const HOSTNAME: &str = "raspberrypi";
 
-/// How long killed processes may take to be gone.
+/// How long killed processes may take to exit.
 const DYING: Duration = Duration::from_secs(10);
 
 /// A machine without interfaces, but for the loopback.
@@ -34,7 +34,7 @@ pub(super) struct Machine {
 impl Machine {
     /// `Err` says why there can be none here.
     pub(super) fn start() -> Result<Self, String> {
-        // What is said of interfaces in /sys depends on who mounted it.
+        // The interfaces in /sys are those of the namespace that mounted it.
         let begin = format!(
             "mount -t sysfs sysfs /sys && hostname {HOSTNAME} && ip link set lo up && echo ready && exec cat"
         );

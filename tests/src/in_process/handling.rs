@@ -1,4 +1,4 @@
-//! What somebody does with the nodes: plugs, cards, cables; and what can be seen of them.
+//! Physical actions on the nodes (plugs, cards and cables), and ways to observe them.
 
 use std::{fs, path::PathBuf};
 
@@ -50,7 +50,7 @@ impl Nodes {
         self.nodes[node].running.is_some()
     }
 
-    /// Has a node's program stand still, with its connections open; or go on.
+    /// Pauses a node's program with its connections open, or resumes it.
     pub fn freeze(&mut self, node: usize, frozen: bool) {
         self.nodes[node].frozen = frozen;
     }
@@ -82,7 +82,7 @@ impl Nodes {
         }
     }
 
-    /// Puts a card into a node that was flashed anew, with the same settings.
+    /// Gives a node a reflashed card with the same settings.
     pub fn flash(&mut self, node: usize) {
         self.unplug(node);
         fs::remove_dir_all(&self.nodes[node].folder).unwrap();
@@ -113,17 +113,17 @@ impl Nodes {
         self.nodes[node].card = change(&self.nodes[node].card);
     }
 
-    /// What a node has written to its log.
+    /// Returns a node's log.
     pub fn log(&self, node: usize) -> String {
         String::from_utf8_lossy(&self.nodes[node].log.0.lock().unwrap()).into_owned()
     }
 
-    /// The message on a node's screen; empty where there is none.
+    /// The message on a node's screen; empty if there is none.
     pub fn screen(&self, node: usize) -> String {
         fs::read_to_string(self.nodes[node].screen()).unwrap_or_default()
     }
 
-    /// Replaces the images of a node's engine; the node is not told.
+    /// Replaces the images of a node's engine without notifying the node.
     pub fn hold(&self, node: usize, images: Vec<HeldImage>) {
         self.nodes[node].engine.lock().images = images;
     }
@@ -142,14 +142,14 @@ impl Nodes {
         frozen.count()
     }
 
-    /// How many replicas on a node are stopped because nobody called them.
+    /// How many replicas on a node are stopped because they were idle.
     pub fn stopped(&self, node: usize) -> usize {
         let replicas = self.nodes[node].engine.lock().list();
         let stopped = replicas.values().filter(|seen| seen.state == State::Unloaded);
         stopped.count()
     }
 
-    /// Where the files of a node's machine are, if the test gives it any.
+    /// Returns the folder with a node's simulated machine files, if the test provides any.
     pub fn machine(&self, node: usize) -> PathBuf {
         self.nodes[node].machine()
     }

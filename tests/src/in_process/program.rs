@@ -25,7 +25,7 @@ use tracing_subscriber::{EnvFilter, fmt::MakeWriter};
 
 use super::{Node, Running, STEP};
 
-/// What a node writes to its log.
+/// A node's log output.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Log(pub(super) Arc<Mutex<Vec<u8>>>);
 
@@ -120,7 +120,7 @@ impl Node {
         self.folder.with_extension("machine")
     }
 
-    /// What runs the node next, as its card decides at each start.
+    /// Returns the program that runs the node next, which its card determines at each start.
     fn program(&self) -> Program {
         let first = first_program(&self.folder);
         let kept = KeptVersions::new(&self.folder, first.key.clone());
@@ -171,7 +171,7 @@ impl Node {
             match ended {
                 Ok(End::Power(PowerAction::Shutdown)) => {}
                 Ok(End::Power(PowerAction::Reboot) | End::ForAnotherVersion) => self.power_on(),
-                ended => panic!("a node ended by itself: {ended:?}{}", self.last_lines()),
+                ended => panic!("a node exited unexpectedly: {ended:?}{}", self.last_lines()),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What answers in place of replicas, and the invocations that it received.
+//! A server that simulates replicas and records the invocations that it receives.
 
 use std::{
     convert::Infallible,
@@ -30,7 +30,7 @@ pub struct Invocation {
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
-/// Answers every request with `hello`, as a replica would: invocations after so many milliseconds, probes at once. It is too
+/// Answers every request with `hello`, as a replica would: invocations after the given delay, probes immediately. It is too
 /// busy for the first request for `/busy`.
 pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
     let hello = move |request: Request<Incoming>| {

@@ -15,13 +15,13 @@ use super::{
     world::{AFTERMATH_MS, Event, NodeNumber, World},
 };
 
-/// How often an agent looks around without being woken, in milliseconds.
+/// The interval at which an agent checks its state without being woken, in milliseconds.
 const AGENT_TICK_MS: u64 = 250;
 
-/// How often the controller does; as the real one.
+/// The controller's interval, which is the same as in the real controller.
 const CONTROLLER_TICK_MS: u64 = 250;
 
-/// How long the bramble may take to come to rest after the last fault, in milliseconds: the longest pause after
+/// How long the bramble may take to settle after the last fault, in milliseconds: the longest pause after
 /// repeated failures is a minute.
 const PATIENCE_MS: u64 = 180_000 + QUIET_MS;
 
@@ -41,9 +41,9 @@ pub(super) struct Bramble {
     nodes: Vec<Node>,
     /// Invocations that really ended, by function.
     truth: BTreeMap<Which, u64>,
-    /// How many calls somebody tried to queue.
+    /// The number of attempts to queue a call.
     queued: u64,
-    /// How often a function gave its last word to each queued call, by the call's id.
+    /// The number of final responses to each queued call, by call id.
     made: BTreeMap<String, u64>,
     summary: Summary,
 }
@@ -110,7 +110,7 @@ impl Bramble {
         self.stay_at_rest()
     }
 
-    /// From now on nothing breaks any more, nobody wants anything, and the load stays as it is.
+    /// Stops all faults and user requests, and keeps the load constant.
     fn calm(&mut self) {
         self.world.unreliable = false;
         for number in 0..self.nodes.len() {
@@ -145,7 +145,7 @@ impl Bramble {
                         .acknowledged
                         .last()
                         .ok_or("nothing ever happened")?;
-                    return Err(format!("it never comes to rest: the last change is `{last}`"));
+                    return Err(format!("it never settles: the last change is `{last}`"));
                 }
                 _ => {}
             }
@@ -253,7 +253,7 @@ impl Bramble {
         self.make_calls()
     }
 
-    /// Something changed for the controller: it goes on planning, answering and writing.
+    /// Lets the controller continue planning, responding and writing after a change.
     fn controller_woken(&mut self) {
         let now = self.world.now;
         self.controller.reconcile(now);
@@ -380,7 +380,7 @@ impl Bramble {
         }
         match answer {
             SyncAnswer::Orders(orders) => node.take(self.world.now, request, orders)?,
-            other => return Err(format!("{} was told {other:?}", node.facts.name)),
+            other => return Err(format!("{} received {other:?}", node.facts.name)),
         }
         self.agent_looks(number);
         Ok(())

@@ -1,4 +1,4 @@
-//! What must hold: at every step, after every crash, and when everything has come to rest.
+//! The invariants, which are checked at every step, after every crash and once everything has settled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,7 @@ pub(super) fn allowed(before: &State, after: &State, command: &Command) -> Resul
             .function(function)
             .is_none_or(|f| f.version != placement.version)
         {
-            return Err(format!("a version of {function} was placed that nobody wants"));
+            return Err(format!("an unwanted version of {function} was placed"));
         }
         let Some(node) = before.node(placement.node) else {
             return Err(format!("{function} was placed on a node that is not there"));
@@ -92,14 +92,14 @@ pub(super) fn calls_made(
         };
         for call in calls {
             if !made.contains_key(&call.id) && !given_up.contains(call.id.as_str()) {
-                return Err(format!("the queued {} was accepted, and nobody made it", call.id));
+                return Err(format!("the queued {} was accepted, but never ran", call.id));
             }
         }
     }
     Ok(())
 }
 
-/// What is still not as it should be, if anything.
+/// Returns an error that describes any remaining deviation from the desired state.
 pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
     let state = &process.state;
     let observed = Observed {
@@ -178,7 +178,7 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
             .is_some_and(|refusals| refusals.len() == state.nodes().len());
         if !complete && !refused {
             return Err(format!(
-                "{} of {} replicas of {name} are ready, and nobody says why",
+                "{} of {} replicas of {name} are ready, and no reason is reported",
                 fresh.len(),
                 function.wanted
             ));
@@ -188,7 +188,7 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
 }
 
 /// Invocations were counted once, however often processes and leaders changed: never more than there were, and at
-/// least all that the processes which still run have counted, and the most that any of them was told.
+/// least the total that the running processes have counted, and the highest total that any of them received.
 pub(super) fn counted_once(
     process: &Process,
     nodes: &[Node],

@@ -1,7 +1,7 @@
 //! The simulated controller: one voter, whose log is the real one on a disk that can lose power.
 //!
 //! Proposals wait for the disk, are written in batches, and are applied when the batch is safe; in the meantime the
-//! world goes on, which is where stale plans come from. The reconciler proposes one action at a time, as the real one
+//! world keeps changing, which is where stale plans come from. The reconciler proposes one action at a time, as the real one
 //! does, and plans again when all are answered.
 
 mod queue;
@@ -39,7 +39,7 @@ type Log = Types<State>;
 /// The world's clock starts here: 2026-11-21.
 const START_MS: u64 = 1_795_219_200_000;
 
-/// Where an answer goes: the node's number, its process, its request.
+/// The recipient of a response: the node's number, its process and its request.
 pub(super) type Sender = (usize, u64, u64);
 
 /// A controller and its disk.
@@ -49,7 +49,7 @@ pub(super) struct Controller {
     id: NodeId,
     bug: Option<Bug>,
     disk: SimDisk,
-    /// How often the process began.
+    /// The number of times that the process has started.
     pub(super) life: u64,
     pub(super) process: Option<Process>,
     /// Everything that was acknowledged, in the order of the log.
@@ -59,18 +59,18 @@ pub(super) struct Controller {
     pub(super) stale: u64,
 }
 
-/// What is lost in a crash.
+/// The state that is lost in a crash.
 #[derive(Debug)]
 pub(super) struct Process {
     wal: Wal<Log>,
     pub(super) state: State,
     pub(super) memory: LeaderMemory,
     queue: VecDeque<Proposal>,
-    /// What the disk is busy with; empty where it is not.
+    /// The proposals being written; empty if the disk is idle.
     writing: Vec<Proposal>,
     proposed: u64,
     answered: u64,
-    /// What the last plan still wants to propose.
+    /// The actions of the last plan that have not been proposed yet.
     planned: VecDeque<Action>,
     /// The proposal that the reconciler waits for.
     awaited: u64,
@@ -135,7 +135,7 @@ impl Controller {
         if commands.len() == self.acknowledged.len() && state != self.last_state {
             return Err("replaying the log gives another state".to_owned());
         }
-        // What was written and not acknowledged may be there: then it holds from now on.
+        // Unacknowledged writes may have survived, in which case they apply from now on.
         self.acknowledged = commands;
         self.process = Some(Process {
             wal,
@@ -168,7 +168,7 @@ impl Controller {
         self.plant();
     }
 
-    /// Proposes what somebody wants; nobody is told where the controller is down.
+    /// Proposes a user's change. If the controller is down, the user gets no response.
     pub(super) fn propose(&mut self, now: u64, user: Option<&str>, action: Action) {
         if let Some(process) = &mut self.process {
             process.propose(now, user, action);
@@ -236,7 +236,7 @@ impl Controller {
         answers
     }
 
-    /// What the reconciler does when it is woken: goes on with its plan, or makes the next one.
+    /// Runs the reconciler when it is woken: continues its plan or creates the next one.
     pub(super) fn reconcile(&mut self, now: u64) {
         let Some(process) = &mut self.process else { return };
         if !process.state.is_founded() || process.answered < process.awaited {
@@ -323,7 +323,7 @@ pub(super) fn moment(now: u64) -> Moment {
     Moment::new(Duration::from_millis(now))
 }
 
-/// The same for the lights.
+/// Returns the current time in the form that the lights use.
 fn lights(now: u64) -> lights::Now {
     lights::Now {
         wall: Timestamp::from_millis(START_MS + now),

@@ -8,7 +8,7 @@
 //!     └─ FakeEngine: containers outlive their agent, not the power
 //! ```
 //!
-//! What is simulated is the world; what decides is the real thing: `cluster`, `agent::Replicas` and the log of
+//! Only the environment is simulated. The real code makes the decisions: `cluster`, `agent::Replicas` and the log of
 //! `raft`. Everything follows from a seed, so that a run which finds something can be run again.
 //!
 //! First comes a busy time with faults, then a quiet one in which everything has to come right:
@@ -18,9 +18,9 @@
 //! - no accepted call of the queue is lost, and none runs twice at the same time under one leader
 //! - in the end every function that fits has its replicas ready and every other one says why not; nothing else runs;
 //!   no node has more than fits; all routes point to what answers; invocations were counted once
-//! - under a constant load the numbers of replicas come to rest, and a bramble at rest writes nothing
+//! - under a constant load the numbers of replicas settle, and a settled bramble writes nothing
 //!
-//! How a bramble comes about is simulated by itself, in [`founding`].
+//! Founding a bramble is simulated separately, in [`founding`].
 //!
 //! Not here: more than one controller, snapshots, the files with the requests of queued calls. The simulation of whole nodes has
 //! them (`examples/soak`), and takes some twenty times as long for a history.
@@ -34,16 +34,16 @@ mod world;
 
 use std::fmt;
 
-/// What is simulated.
+/// The parameters of a simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     /// Everything follows from it.
     pub seed: u64,
-    /// How many Pis there are.
+    /// The number of Pis.
     pub nodes: u16,
-    /// How many functions users play with.
+    /// The number of functions that users work with.
     pub functions: u16,
-    /// How long users and faults are at work, in milliseconds.
+    /// The duration of user activity and faults, in milliseconds.
     pub busy_ms: u64,
     /// A mistake that the simulation has to find.
     pub bug: Option<Bug>,
@@ -61,7 +61,7 @@ impl Scenario {
         }
     }
 
-    /// The same with a planted bug.
+    /// Adds a planted bug.
     #[must_use]
     pub fn with(self, bug: Bug) -> Self {
         Self {
@@ -82,7 +82,7 @@ pub enum Bug {
     NotedEarly,
 }
 
-/// What must not happen, and did.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The scenario's seed.
@@ -100,7 +100,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What happened in a run in which nothing was wrong.
+/// The statistics of a run without violations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Commands that were applied.
@@ -121,9 +121,9 @@ pub struct Summary {
     pub queued: u64,
     /// Queued calls that a function answered more than once, because a leader was lost.
     pub repeated: u64,
-    /// How often a queued call was given up.
+    /// The number of queued calls that failed permanently.
     pub given_up: u64,
-    /// How long the bramble took to come to rest once the faults were over, in milliseconds.
+    /// How long the bramble took to settle once the faults were over, in milliseconds.
     pub settled_after_ms: u64,
     /// The last state, in its stored form.
     pub state: Vec<u8>,

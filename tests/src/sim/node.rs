@@ -38,12 +38,12 @@ pub(super) type Which = (FunctionName, Option<Timestamp>);
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) facts: NodeFacts,
-    /// How often it got power.
+    /// The number of times that it was powered on.
     pub(super) power: u64,
     pub(super) powered: bool,
     /// Whether the network reaches it.
     pub(super) connected: bool,
-    /// How often the agent's process began.
+    /// The number of times that the agent's process has started.
     pub(super) boot: u64,
     pub(super) engine: FakeEngine,
     pub(super) agent: Option<Agent>,
@@ -51,7 +51,7 @@ pub(super) struct Node {
     newest: Generation,
 }
 
-/// What is lost when the agent's process ends.
+/// The state that is lost when the agent's process exits.
 #[derive(Debug)]
 pub(super) struct Agent {
     pub(super) replicas: Replicas,
@@ -62,9 +62,9 @@ pub(super) struct Agent {
     pub(super) asked: Option<(u64, u64)>,
     /// Invocations that ended, by function.
     pub(super) ended: BTreeMap<Which, u64>,
-    /// The totals that the leader told last.
+    /// The totals that the leader last reported.
     told: Totals,
-    /// The most that it ever told of each function.
+    /// The highest total that it ever reported for each function.
     pub(super) most: BTreeMap<Which, u64>,
     /// When each invocation that waits for a replica came.
     waiting: BTreeMap<Which, Vec<u64>>,

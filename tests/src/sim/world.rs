@@ -18,7 +18,7 @@ pub(super) enum Event {
     AgentStarts(NodeNumber),
     /// An agent looks around; its process is the `boot`-th.
     AgentTick { node: NodeNumber, boot: u64 },
-    /// A step of an agent comes to its end.
+    /// An agent's step finishes.
     StepEnds {
         node: NodeNumber,
         boot: u64,
@@ -46,13 +46,13 @@ pub(super) enum Event {
     ControllerTick { life: u64 },
     /// The disk has written and synced a batch.
     DiskDone { life: u64 },
-    /// Somebody does something.
+    /// A user performs an action.
     UserActs,
-    /// Somebody invokes a function.
+    /// A user invokes a function.
     Invocation,
     /// Clients that call a function again and again come or go.
     LoadChanges,
-    /// Somebody queues calls.
+    /// A user queues calls.
     CallsCome,
     /// A queued call ends that the controller's `life`-th process made.
     CallEnds { life: u64, number: u64 },

@@ -169,7 +169,7 @@ fn an_unplugged_nodes_replicas_serve_elsewhere() {
     });
     assert!(
         function["events"].to_string().contains(&victim),
-        "it is told what happened: {}",
+        "the cause is reported: {}",
         function["events"]
     );
     let down = demo

@@ -182,7 +182,7 @@ fn secrets_are_managed_as_clients_expect() {
         );
         assert!(answer.text().contains(word), "{method} {body}: {}", answer.text());
     }
-    // Older clients name the namespace in the address; one that contradicts itself is told so.
+    // Older clients put the namespace in the URL. A request with conflicting namespaces gets an error.
     let in_query = client.send(
         "DELETE",
         "/system/secrets?namespace=openfaas-fn",
@@ -289,7 +289,7 @@ fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
                 &new["address"],
                 &new["version"]
             ),
-            "no replica began anew"
+            "no replica restarted"
         );
     }
 
@@ -324,7 +324,7 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
     assert_eq!(
         client.get("/function/reads").text(),
         VALUE,
-        "it goes on with what it was given"
+        "it keeps the value that it received"
     );
     let why = demo.wait("the reason", || {
         let why = demo.function("reads")["why"].to_string();

@@ -22,7 +22,7 @@ struct Arch {
     name: &'static str,
     /// Class and machine in an ELF file's header.
     elf: (u8, u16),
-    /// What a program there finds itself on.
+    /// The architecture that a program reports there.
     calls_itself: &'static str,
 }
 
@@ -180,7 +180,7 @@ impl Watchdog {
                 break port.trim().parse().unwrap();
             }
         };
-        // What else it says must go somewhere.
+        // The rest of its output must be drained.
         thread::spawn(move || lines.for_each(drop));
         let lock = folder.path().join(".lock");
         wait_for("the lock file", || lock.exists().then_some(()));

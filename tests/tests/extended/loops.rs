@@ -21,7 +21,7 @@ const fn ms(ms: u64) -> Duration {
 }
 
 /// The loop brings replicas within 15 s, on several nodes, as many as `expected`. A minute after its end there is one again.
-/// No call fails, neither those of the loop nor those of somebody else while replicas go away.
+/// No call fails, neither those of the loop nor those of another client while replicas are removed.
 fn replicas_follow(how: Loop, takes: Duration, expected: RangeInclusive<usize>) {
     let demo = Demo::start();
     demo.deploy(function(&json!({})));

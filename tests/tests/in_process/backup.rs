@@ -137,7 +137,7 @@ fn a_new_bramble_restores_all_data_of_a_lost_one() {
     let back = nodes.answer(&replica, "POST", "/api/v1/join", &back);
     assert_eq!(back.json()["namespace"], "ada", "{}", back.text());
 
-    // Once more: all of it is there, and nothing comes twice.
+    // Restore again: everything is present, and nothing is duplicated.
     let (status, again) = restore(&mut nodes, file, PASSPHRASE, false);
     assert_eq!((status, &again["added"]), (200, &json!([])), "{again}");
     node::traces::forget_secrets(id);
@@ -175,7 +175,7 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
     refused(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
     assert!(nodes.list(0, "/api/v1/functions").is_empty());
 
-    // Somebody works here already.
+    // This bramble is already in use.
     let mut other = env(1);
     other["service"] = json!("other");
     nodes.change(0, "POST", "/system/functions", &other);

@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 /// On this machine alone, where nothing answers: no test asks a registry elsewhere.
 const NAME: &str = "127.0.0.1:1/hello:latest";
 
-/// What an engine holds after a build.
+/// Returns the images that an engine holds after a build.
 fn built(number: u32) -> Vec<HeldImage> {
     vec![HeldImage {
         id: format!("sha256:{number}"),

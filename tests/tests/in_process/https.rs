@@ -24,7 +24,7 @@ use super::env;
 
 const NAME: &str = "bramble.local";
 
-/// Somebody who reaches a node by a name, and trusts one certificate.
+/// A client that reaches a node by name and trusts one certificate.
 #[derive(Clone)]
 struct Visitor {
     port: u16,

@@ -17,7 +17,7 @@ use super::that;
 
 const FUNCTIONS: [&str; 2] = ["counter", "other"];
 
-/// So many nodes, each with a replica of both functions; of three and more, three vote.
+/// Starts this many nodes, each with a replica of both functions. With three or more nodes, three vote.
 fn with_functions(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();

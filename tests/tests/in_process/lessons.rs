@@ -44,7 +44,7 @@ fn refused(
     assert!(text.contains(words), "{method} {path}: {text}");
 }
 
-/// Which of the class can run their function, as somebody at another node sees it.
+/// Returns the pupils who can run their function, as seen from another node.
 fn running(nodes: &mut Nodes) -> usize {
     let functions = nodes.list(1, "/api/v1/functions");
     let ready = functions.iter().filter(|function| function["status"] == "ready");
@@ -111,7 +111,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
         "{shown}"
     );
 
-    // What is refused, in words.
+    // Refusals include the reason.
     let (first, visitor) = (pupils[0].clone(), nodes.visitor(0));
     let join = |code: &str, name: &str| json!({"code": code, "name": name});
     let at = ("POST", "/api/v1/join");
@@ -165,7 +165,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     assert_eq!(
         env.json()["limits"]["memory"],
         "128Mi",
-        "nobody's function takes a whole Pi"
+        "no pupil's function takes a whole Pi"
     );
     let others = ("PUT", "/api/v1/functions/ada-1/hello/source");
     refused(
@@ -198,7 +198,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
         answer.text()
     );
 
-    // Somebody comes back on another device.
+    // A pupil returns on another device.
     let back = json!({"code": code, "name": "ADA 7", "again": true});
     let answer = nodes.answer(&visitor, "POST", "/api/v1/join", &back);
     assert_eq!(answer.json(), json!({"namespace": "ada-7", "function": "hello"}));

@@ -44,7 +44,7 @@ mod writing;
 
 use serde_json::{Value, json};
 
-/// A function with a replica on each of so many nodes.
+/// A function with a replica on each of this many nodes.
 fn env(replicas: usize) -> Value {
     json!({
         "service": "env",

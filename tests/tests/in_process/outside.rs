@@ -21,7 +21,7 @@ fn with_functions() -> Nodes {
     nodes
 }
 
-/// The status of an answer; `None` where nobody answers.
+/// Returns the response status, or `None` if there is no response.
 fn status(nodes: &mut Nodes, client: &Client, path: &str) -> Option<u16> {
     let sent = nodes.send(client, "GET", path, &Value::Null);
     nodes.answer_to(sent).map(|answer| answer.status.as_u16())
@@ -118,7 +118,7 @@ fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
     let (_, from) = visitor_of(&mut nodes, "/function/inner/a");
     assert!(
         from.starts_with("127.0.0.1"),
-        "{from}: nobody trusts this proxy yet"
+        "{from}: this proxy is not trusted yet"
     );
 
     let settings = json!({"base_path": "/bramble", "trusted_proxies": ["127.0.0.0/8"]});

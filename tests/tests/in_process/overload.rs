@@ -38,6 +38,6 @@ fn a_burst_on_one_function_holds_up_neither_another_one_nor_the_management_api()
         let took = nodes.now() - asked;
         assert!(took < Duration::from_secs(3), "{took:?}");
     }
-    assert_eq!(nodes.up(0).len(), 2, "nobody was missed");
+    assert_eq!(nodes.up(0).len(), 2, "no node was marked as down");
     drop(clients);
 }

@@ -10,7 +10,7 @@ use crate::{env, name, that};
 /// Time from one plug to the next.
 const NEXT_PLUG: Duration = Duration::from_secs(30);
 
-/// So many nodes, three of which vote.
+/// Starts this many nodes, three of which vote.
 fn with_three_voters(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -19,7 +19,7 @@ fn with_three_voters(count: usize) -> Nodes {
     nodes
 }
 
-/// Waits until so many are up and three of them vote.
+/// Waits until this many nodes are up and three of them vote.
 fn wait_for_voters(nodes: &mut Nodes, count: usize) {
     nodes.wait("three to vote", |nodes| {
         (nodes.up(0).len() == count && voters(nodes, 0).len() == 3).then_some(())

@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::{env, name, that};
 
-/// So many nodes, of which three vote, with a replica of `env` on each.
+/// Starts this many nodes, of which three vote, with a replica of `env` on each.
 fn with_env(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();

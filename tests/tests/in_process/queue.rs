@@ -11,7 +11,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use super::{env, that};
 
-/// So many nodes with a function on three of them.
+/// Starts this many nodes with a function on three of them.
 pub(super) fn with_function(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();

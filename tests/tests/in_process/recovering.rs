@@ -8,7 +8,7 @@ use tests::{http_client::Answer, in_process::Nodes, table::KEY};
 
 use crate::{env, name};
 
-/// So many nodes; `roles` says how many vote, and how many run a controller.
+/// Starts this many nodes. `roles` specifies how many vote and how many run a controller.
 fn settled(count: usize, roles: (usize, usize)) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -125,7 +125,7 @@ fn a_controller_that_missed_the_recovery_stops_leading_when_it_learns_of_it() {
     nodes.power_on(lost);
     wait_for_function(&mut nodes, lost, "before");
     let known = nodes.list(lost, "/system/functions");
-    assert_eq!(known.len(), 1, "nobody has told it: {known:?}");
+    assert_eq!(known.len(), 1, "it has not been informed: {known:?}");
     nodes.power_on(survivor);
     for node in [lost, survivor] {
         wait_for_function(&mut nodes, node, "after");

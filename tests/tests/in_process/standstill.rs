@@ -27,7 +27,7 @@ fn get(nodes: &mut Nodes, node: usize, path: &str) -> Answer {
     nodes.ask(node, "GET", path, &Value::Null)
 }
 
-/// Who leads, the two other controllers, and the node that is none.
+/// Returns the leader, the two other controllers and the node without a controller.
 fn roles(nodes: &mut Nodes) -> (usize, [usize; 2], usize) {
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));
@@ -92,7 +92,7 @@ fn is_told(nodes: &mut Nodes, off: &[usize]) {
             assert!(answer.status == 503 && words.contains(SENTENCE), "{words}");
             assert!(missed.iter().all(|name| words.contains(name)), "{words}");
         }
-        assert!(nodes.invoke(*node, "env"), "functions go on");
+        assert!(nodes.invoke(*node, "env"), "functions keep running");
     }
 }
 
@@ -143,7 +143,7 @@ fn a_node_that_reaches_no_controller_reports_its_own_view() {
         "{}",
         refused.text()
     );
-    assert!(nodes.invoke(simple, "env"), "functions go on");
+    assert!(nodes.invoke(simple, "env"), "functions keep running");
 
     others.iter().for_each(|node| nodes.power_on(*node));
     nodes.wait_for_up(simple, 3);

@@ -29,7 +29,7 @@ fn a_user_is_added_signs_in_changes_the_password_loses_the_old_sessions_and_is_r
         .json();
     let is_this = |session: &Value| session["is_this"].as_bool().unwrap();
     let sessions: Vec<bool> = sessions.as_array().unwrap().iter().map(is_this).collect();
-    assert_eq!(sessions, [true, false], "the newest first, and nobody else's");
+    assert_eq!(sessions, [true, false], "the newest first, and no other user's");
     assert_eq!(status(&mut nodes, &laptop, "/system/functions"), 200);
     let refused = nodes.answer(&laptop, "POST", "/system/functions", &env(1));
     assert_eq!(refused.status, 403, "{}", refused.text());

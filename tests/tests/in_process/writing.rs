@@ -22,7 +22,7 @@ fn hello(text: &str) -> Value {
     })
 }
 
-/// What the replicas of `hello` on `node` run; `None` where there is nothing.
+/// Returns the code that the replicas of `hello` on `node` run, or `None` if there is none.
 fn code(node: NodeId) -> Option<String> {
     let home = agent::files::sources::home(node).join("hello.openfaas-fn");
     let current = fs::read_to_string(home.join("current")).ok()?;
@@ -93,7 +93,7 @@ fn source_code_is_saved_edited_by_two_users_and_reverted_without_replacing_repli
     );
     assert_eq!(conflict["by"], "admin");
     wait_for_code(&mut nodes, &ids, Some("two"));
-    nodes.wait("the API to tell that each replica has it", |nodes| {
+    nodes.wait("the API to report that each replica has it", |nodes| {
         let function = nodes.ask(0, "GET", FUNCTION, &Value::Null).json();
         let mut placements = function["placements"].as_array()?.iter();
         placements
@@ -101,7 +101,7 @@ fn source_code_is_saved_edited_by_two_users_and_reverted_without_replacing_repli
             .then_some(())
     });
 
-    // The same by a deployment, and then back to the first version.
+    // Do the same through a deployment, then revert to the first version.
     nodes.change(1, "PUT", "/system/functions", &hello("three"));
     wait_for_code(&mut nodes, &ids, Some("three"));
     let old = nodes.ask(0, "GET", &format!("{SOURCE}/{}", shown["version"]), &Value::Null);

@@ -85,7 +85,7 @@ fn a_stale_plan_that_is_carried_out_is_found() {
 fn a_queued_call_that_is_marked_as_done_too_early_is_found() {
     let violation = found(Bug::NotedEarly, 10).expect("some leader is lost while a call runs");
     println!("{violation}");
-    assert!(violation.what.contains("nobody made it"), "{violation}");
+    assert!(violation.what.contains("but never ran"), "{violation}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What the functions have to do besides single invocations: clients that come and go, and queued calls.
+//! The load on functions other than single invocations: clients that come and go, and queued calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use cluster::{
 use super::Bramble;
 use crate::sim::{checks, world::Event};
 
-/// Functions that calls are queued for: the first ones, which nobody removes.
+/// Functions that calls are queued for: the first ones, which are never removed.
 pub(super) const QUEUED: u16 = 2;
 
 /// The node whose gateway makes queued calls: the controller's.
@@ -37,7 +37,7 @@ impl Bramble {
         self.world.after(pause, Event::LoadChanges);
     }
 
-    /// Somebody queues some calls. They are accepted once the controller has acknowledged them.
+    /// Queues some calls. They are accepted once the controller has acknowledged them.
     pub(super) fn calls_come(&mut self) {
         let mut calls = Vec::new();
         for _ in 0..self.world.within(1..5) {

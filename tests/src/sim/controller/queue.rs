@@ -8,13 +8,13 @@ use cluster::queue::{Answer, Dispatcher, QueuedCall, Settled, Verdict};
 use super::{Controller, moment};
 use crate::sim::Bug;
 
-/// What a leader knows of the queued calls.
+/// The leader's view of the queued calls.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     dispatcher: Dispatcher,
     /// Those that run, or ended and are not noted in the state yet.
     under_way: BTreeMap<u64, QueuedCall>,
-    /// Those that ended for good.
+    /// The calls that have ended permanently.
     settled: Settled,
     /// Those that are being noted, by the proposal with this number.
     noting: Option<(u64, Settled)>,
@@ -44,7 +44,7 @@ impl Controller {
                 .state
                 .queue()
                 .call(*number)
-                .ok_or("a call is made that nobody queued")?;
+                .ok_or("a call ran that was never queued")?;
             if process.calls.under_way.insert(*number, call.clone()).is_some() {
                 return Err(format!("the queued {} runs twice under one leader", call.id));
             }

@@ -69,7 +69,7 @@ async fn asks_to_join(
     .await
 }
 
-/// What a node hears that asks as a member, with whatever certificate it has.
+/// Returns the response that a node gets when it connects as a member with the certificate that it has.
 async fn calls(identity: &Arc<Identity>, to: Peer, path: &str) -> Option<StatusCode> {
     let request = Request::post(path).body(Body::empty()).unwrap();
     let answer = Client::new(Arc::clone(identity)).request(to, request).await;
@@ -81,7 +81,7 @@ fn activity(pi: &Pi) -> String {
 }
 
 fn is_told(pi: &Pi, what: &str) {
-    wait_for(&format!("people to be told `{what}`"), || {
+    wait_for(&format!("the event `{what}`"), || {
         activity(pi).contains(what).then_some(())
     });
 }
@@ -148,7 +148,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
     let runtime = runtime();
     let key = NodeKey::generate().unwrap();
 
-    // With another key: it goes away by itself, since the bramble proves its own first.
+    // With another key, it leaves on its own, because the bramble proves its key first.
     let wrong = secret("another key of some length");
     let error = runtime
         .block_on(asks_to_join(&key, leader.node_port, Some(wrong.clone())))
@@ -156,7 +156,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     is_told(leader, "it may have a different join key");
 
-    // At a node that runs no controller: it is the leader that people ask. Each of a kind is told once.
+    // Use a node without a controller, although users query the leader. Each kind of attempt is reported once.
     runtime.block_on(async {
         // As a node of a bramble of its own, which does not mind who answers.
         let mut stream = Forger::new().dial_for(other.node_port, b"h2").await.unwrap();
@@ -206,7 +206,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
         told,
         "said once in ten minutes"
     );
-    assert_eq!(leader.nodes().len(), 2, "nobody was let in");
+    assert_eq!(leader.nodes().len(), 2, "no node was admitted");
     assert_eq!(leader.waiting().len(), 0);
 }
 
@@ -255,7 +255,7 @@ fn a_removed_node_that_comes_with_its_certificate_or_the_key_is_turned_away_ever
     let answer = runtime.block_on(asks_to_join(&key, table.pis[0].node_port, Some(secret(KEY))));
     assert!(matches!(answer.unwrap(), Answer::Refused(Refusal::Removed)));
 
-    // Who starts anew and hears nobody still knows it, once it is kept.
+    // Once this is stored, a node that restarts and reaches no other node still knows it.
     let kept = table.pis[1].folder.join("state/nodes");
     wait_for("the other one to have kept it", || {
         let known: serde_json::Value = serde_json::from_slice(&fs::read(&kept).ok()?).ok()?;
@@ -300,7 +300,7 @@ fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
     // So that it sees the rogue first.
     table.pis[0].stall(true);
     table.pis[1].power_on();
-    wait_for("it to trust nobody there", || {
+    wait_for("it to distrust that address", || {
         let trusts = !table.pis[1].log().contains("the responding node is not trusted");
         (!trusts).then_some(())
     });
@@ -319,9 +319,9 @@ fn a_flood_of_join_requests_logs_few_events_and_nodes_with_the_key_still_join() 
     table.pis[0].first_visit();
     let runtime = runtime();
     let to = table.pis[0].node_port;
-    // Who only begins to speak costs neither side much, so that this is a flood on a slow machine too.
+    // Only starting the handshake is cheap for both sides, so this is a flood even on a slow machine.
     let forger = Forger::new();
-    wait_for("people to be told of the flood", || {
+    wait_for("the flood to be reported", || {
         runtime.block_on(forger.asks_to_join(to, 500));
         activity(&table.pis[0])
             .contains("it made too many join attempts")

@@ -12,7 +12,7 @@ use tests::{
     table::{KEY, Pi, Table},
 };
 
-/// So many Pis, all of which are controllers that vote.
+/// Starts `count` Pis, all of which are voting controllers.
 fn controllers(count: usize) -> Table {
     let mut table = Table::set(count, KEY);
     table.power_on();
@@ -52,7 +52,7 @@ fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
     table.pis[2].damage_log();
     table.pis[2].power_on();
 
-    wait_for("people to be told", || {
+    wait_for("it to be reported", || {
         has_problem(&table.pis[0], "controller-damaged")
     });
     wait_for("its gateway to answer", || answers(&table.pis[2]).then_some(()));
@@ -109,7 +109,7 @@ fn with_three_full_cards_functions_keep_running_and_changes_wait_for_free_space(
     table.pis.iter().for_each(|pi| pi.fill_card(Some(64 << 10)));
     let change = json!({"name": "late", "value": "x"});
     let late = table.pis[0].admin().post_json("/system/secrets", &change);
-    assert_ne!(late.status, 202, "nobody can keep it");
+    assert_ne!(late.status, 202, "no controller can store it");
     let until = Instant::now() + Duration::from_secs(12);
     while Instant::now() < until {
         assert!(all_answer().is_some(), "functions need no controller");

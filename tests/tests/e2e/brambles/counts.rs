@@ -8,7 +8,7 @@ use tests::demo::Demo;
 
 const INVOCATIONS: u32 = 20;
 
-/// What the bramble answers, if it does: whoever is asked may have been unplugged.
+/// Returns the bramble's response, if any. The queried node may have been unplugged.
 fn ask(demo: &Demo, path: &str) -> Option<Value> {
     let answer = demo.client().try_send("GET", path, "")?;
     (answer.status == 200).then(|| answer.json())
@@ -44,10 +44,10 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
         assert_eq!(asked.get("/function/env").status, 200);
     }
     waits_until_counted(&demo, INVOCATIONS);
-    // Until the others have been told, as they are with every answer.
+    // Wait until the other nodes have the totals, which are sent with every response.
     sleep(2 * MAX_WAIT);
 
-    // Who counted them all, and who added them up, is gone at once.
+    // The node that counted all calls and the node that summed them disappear at once.
     demo.plug("unplug", &leader);
     demo.wait("another leader", || {
         let nodes = ask(&demo, "/api/v1/nodes")?;

@@ -22,14 +22,14 @@ const IDLE: usize = 10_000;
 /// How much clients may make a node's memory grow, at most (docs/reference/ports-and-limits.md).
 const BOUND: u64 = 200 << 20;
 
-/// What greedy clients do again and again.
+/// An action that greedy clients repeat.
 #[derive(Clone, Copy)]
 enum Habit {
     /// Sends a long request, a byte at a time.
     Drips,
     /// Sends a body that never ends.
     EndlessBody,
-    /// Sends headers until nobody reads them any more.
+    /// Sends headers until the server stops reading.
     HeaderFlood,
     /// Calls a function, and leaves at once.
     HangsUp,

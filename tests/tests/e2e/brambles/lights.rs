@@ -34,7 +34,7 @@ fn wait_for_light(demo: &Demo, name: &str, says: &str) -> Value {
     })
 }
 
-/// Waits until all lights are told to shine so brightly.
+/// Waits until all lights are set to this brightness.
 fn wait_for_brightness(demo: &Demo, percent: u8) {
     demo.wait(&format!("all lights to shine at {percent} %"), || {
         let told = |node: &Value| node["light"]["brightness"] == percent;
@@ -74,12 +74,12 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
     let machine = demo.node_file(&name, "machine");
     demo.end();
 
-    // What is hot for a Pi is an ordinary day for others.
+    // A temperature that is hot for a Pi is normal for other machines.
     write(&machine, "proc/cpuinfo", "Revision : b03114\n");
     write(&machine, "sys/class/hwmon/hwmon0/name", "rpi_volt\n");
     write(&machine, ALARM, "0\n");
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
-    demo.wait("sensors to be told", || {
+    demo.wait("sensors to be reported", || {
         node(&demo, &name).filter(|node| node["sensors"]["under_voltage"] == json!(false))
     });
 
@@ -93,12 +93,12 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
     );
 
     write(&machine, ALARM, "0\n");
-    demo.wait("the dip to be told afterwards", || {
+    demo.wait("the dip to be reported afterwards", || {
         node(&demo, &name).filter(|node| node["problems"][0]["code"] == "power-dipped")
     });
     write(&machine, "sys/class/thermal/thermal_zone0/type", "cpu-thermal\n");
     write(&machine, HEAT, "86000\n");
-    demo.wait("heat to be told", || {
+    demo.wait("heat to be reported", || {
         let node = node(&demo, &name)?;
         let problems = node["problems"].as_array()?.clone();
         problems
@@ -204,7 +204,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
         assert_eq!(
             led("brightness"),
             level,
-            "somebody drives the light of a dead node"
+            "the light of a dead node is still being driven"
         );
     }
 
@@ -229,7 +229,7 @@ fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
     ] {
         write(machine.path(), &format!("{LED}/{file}"), text);
     }
-    // How much of a second it is lit: a board that waits is dark but for blips, one that identifies itself blinks evenly.
+    // The fraction of a second that it is lit: a waiting board only blips, and one that identifies itself blinks evenly.
     let lit = || {
         let file = machine.path().join(LED).join("brightness");
         let lit = (0..100).filter(|_| {

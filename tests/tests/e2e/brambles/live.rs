@@ -61,14 +61,14 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
         assert_eq!(env["placements"][0]["phase"], "ready");
         assert_eq!(env["nodes"][0], env["placements"][0]["node"]);
     }
-    // The same is answered to who asks once.
+    // A single request returns the same data.
     let asked = demo.client().get("/api/v1/functions").json();
     assert_eq!(
         (&asked[0]["status"], &asked[0]["ready"]),
         (&json!("ready"), &json!(1))
     );
 
-    // The first ones tell that there are any; how fast they come is seen by comparing.
+    // The first calls only show that there are calls. The rate is calculated by comparison.
     for total in [20.0, 40.0] {
         for _ in 0..20 {
             assert_eq!(demo.client().get("/function/env").status, 200);

@@ -20,7 +20,7 @@ fn say(demo: &Demo, word: &str) {
     assert_eq!(demo.client().get(&format!("/function/talk?{word}")).status, 200);
 }
 
-/// What is answered at once.
+/// Returns the lines that are available immediately.
 fn lines(client: &Client, query: &str) -> Vec<Value> {
     let answer = client.get(&format!("/system/logs?name=talk&{query}"));
     assert_eq!(answer.status, 200, "{query}: {}", answer.text());
@@ -96,7 +96,7 @@ fn every_log_line_has_its_time_and_its_replica() {
     assert_eq!(
         said(&lines(&client, "tail=-1"), "word-"),
         40,
-        "as clients send it where nobody says"
+        "the default that clients send"
     );
     assert_eq!(lines(&client, "history=false"), [] as [Value; 0]);
     assert_eq!(lines(&client, "since=2100-01-01T00:00:00Z"), [] as [Value; 0]);
@@ -257,7 +257,7 @@ fn a_reader_that_disconnects_leaves_nothing_behind() {
     };
     // The first ones leave connections to the engine that are kept for a while, and used again.
     ten_readers_come_and_go();
-    let before = demo.wait("the nodes to come to rest", || {
+    let before = demo.wait("the nodes to settle", || {
         let count = open_files(&demo);
         let is_same = (0..30).all(|_| {
             sleep(Duration::from_millis(100));

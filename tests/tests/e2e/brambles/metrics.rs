@@ -75,7 +75,7 @@ fn metrics_pass_promtool_and_include_all_that_the_dashboard_uses() {
         assert!(!names.is_empty(), "{query}");
         for name in names {
             let name = name.strip_suffix("_bucket").unwrap_or(name);
-            assert!(written.contains(name), "nobody writes {name}");
+            assert!(written.contains(name), "no node exports {name}");
         }
     }
 }

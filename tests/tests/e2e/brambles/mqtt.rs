@@ -29,7 +29,7 @@ fn runs(client: &Client, function: &str) -> Option<f64> {
 fn a_function_runs_for_each_message_of_its_topics() {
     let (demo, broker) = (Demo::builder().nodes(1).start(), Broker::start(&[]));
     let client = demo.client();
-    // It complains about a file that is named like what it is told.
+    // It complains if a file has the same name as its argument.
     let says = "sh -c 'cat /$Http_X_Topic/$Http_X_Mqtt_Unit/$Http_Content_Type; echo'";
     demo.deploy(json!({
         "service": "water", "image": "bramble/sh:latest", "envProcess": says,
@@ -74,7 +74,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
         "once for each message, although the topics overlap"
     );
     assert!(trigger(&client, "water")["last"].is_string());
-    demo.wait("what the function was told", || {
+    demo.wait("the function's input", || {
         let log = client.get("/system/logs?name=water&follow=false").text();
         log.contains("cat: /garden/3/moist/percent/text/plain")
             .then_some(())
@@ -122,7 +122,7 @@ fn brokers_with_tls_and_with_mqtt_3_are_supported() {
 
     set_secret(&client, "POST", "mqtt-broker-ca", &authority.pem());
     set_secret(&client, "POST", "mqtt-broker", &at("mqtts", broker.ports[1]));
-    demo.wait("a certificate that nobody knows", is_refused);
+    demo.wait("an untrusted certificate", is_refused);
     set_secret(&client, "PUT", "mqtt-broker-ca", &own);
     rings(1.0);
     set_secret(&client, "PUT", "mqtt-broker-ca", &authority.pem());

@@ -38,7 +38,7 @@ fn cards_with_one_join_key_become_one_bramble_and_the_first_visitor_needs_the_co
     assert_eq!(
         last.admin().get("/api/v1/nodes").status,
         401,
-        "nobody can sign in yet"
+        "signing in is not possible yet"
     );
     assert_eq!(
         visit(&code.to_uppercase().replace('-', " "), PASSWORD).status,
@@ -65,7 +65,7 @@ fn cards_with_one_join_key_become_one_bramble_and_the_first_visitor_needs_the_co
     });
     assert!(
         table.pis.iter().all(|pi| !pi.log().contains("otter")),
-        "the key is told to nobody"
+        "the key is never revealed"
     );
 }
 
@@ -81,7 +81,7 @@ fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
         assert_eq!(
             pi.sign(),
             "",
-            "there is nothing to tell whoever is in front of it"
+            "its screen has no message to show"
         );
         let log = pi.log();
         assert!(!log.contains("with the code") && !log.contains("argon2"), "{log}");
@@ -110,7 +110,7 @@ fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
         pi.client().try_send("GET", "/", "").is_some(),
         "it answers, whatever it says"
     );
-    // While it looks for others, while it is part of a bramble, and while that has no leader: it always goes on.
+    // It continues in every state: while searching for other nodes, as part of a bramble, and without a leader.
     let beats = (0..5).filter(|_| hears() == "WATCHDOG=1\n").count();
     assert!(beats >= 3, "{beats}");
 }
@@ -134,7 +134,7 @@ fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
     for at in [&first, &second] {
         assert_eq!(visit(at, 2, &code), 429, "also with the right one");
     }
-    assert_eq!(visit(&second, 3, "k7q2-m9fd"), 403, "somebody else may try");
+    assert_eq!(visit(&second, 3, "k7q2-m9fd"), 403, "another client may try");
     assert_eq!(visit(&first, 3, &code), 204);
 }
 
@@ -191,7 +191,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
     let page = table.pis[leader].admin_in_portal();
     table.pis[leader].unplug();
     let began = Instant::now();
-    // It has no part in the replicated state, and knows nobody but the dead leader.
+    // It has no copy of the replicated state and knows only the dead leader.
     let other = &table.pis[simple];
     let (mut failed, mut refused) = (0, 0);
     wait_for("a change to be taken again", || {
@@ -215,7 +215,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
         "{refused} were refused instead of waiting for another to lead"
     );
     assert_eq!(failed, 0, "invocations do not notice");
-    wait_for("somebody else to lead", || {
+    wait_for("another node to lead", || {
         let nodes = other.nodes();
         nodes
             .iter()

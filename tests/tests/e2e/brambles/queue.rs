@@ -65,7 +65,7 @@ impl Receiver {
         }
     }
 
-    /// How many of `calls` nobody has made yet.
+    /// Returns how many of `calls` have not run yet.
     fn missing(&self, calls: &BTreeSet<u64>) -> usize {
         let made = self.made.lock().unwrap();
         calls.iter().filter(|call| !made.contains_key(call)).count()
@@ -135,16 +135,16 @@ impl Sent {
         self.accepted.lock().unwrap().len()
     }
 
-    /// Sends one call after the other until so many were accepted, to the next of `clients` where one does not answer.
+    /// Sends calls in sequence until this many are accepted, switching to the next of `clients` if one gets no response.
     fn send(&self, mut clients: impl Iterator<Item = Client>, wanted: usize) {
         let mut client = clients.next().unwrap();
         while self.accepted() < wanted {
-            // Where there is no answer, the call may be queued or not: what follows is another one.
+            // Without a response, the call may or may not be queued, so the next attempt is a new call.
             let call = self.next.fetch_add(1, Relaxed);
             let sent = client.clone().with("x-call-id", &call.to_string());
             match sent.try_send("POST", "/async-function/echo", "") {
                 Some(answer) if answer.status == 202 => _ = self.accepted.lock().unwrap().insert(call),
-                // The queue is full, or nobody leads.
+                // The queue is full, or there is no leader.
                 Some(_) => sleep(Duration::from_millis(200)),
                 None => client = clients.next().unwrap(),
             }

@@ -88,7 +88,7 @@ fn nodes_can_be_plugged_in_again_while_there_is_no_leader() {
     others
         .iter()
         .for_each(|node| assert_eq!(plug(&admin, node, true), 204));
-    assert_eq!(plug(&admin, &leader, true), 409, "nobody could undo it");
+    assert_eq!(plug(&admin, &leader, true), 409, "it could not be undone");
     demo.wait("the standstill", || (!is_led()).then_some(()));
     assert_eq!(plug(&admin, &others[0], false), 204);
     demo.wait("a leader", || is_led().then_some(()));

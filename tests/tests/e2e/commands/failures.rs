@@ -138,7 +138,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     );
     check(&[("secret create twice --from-literal x", 1, "twice")]);
 
-    // What a function answers is its own affair: printed, and said by the exit code.
+    // A function's error response is not the command's error: it is printed, and reflected in the exit code.
     let answer = operator.type_in(
         &[
             "deploy",

@@ -217,7 +217,7 @@ fn a_login_is_stored_as_faas_cli_does_and_sent_only_to_its_gateway() {
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
 
-    // Without a word about the gateway it is the one where somebody signed in; in a stack file another one may stand.
+    // The default gateway is the one that the user signed in to. A stack file may specify another.
     assert!(operator.succeeds("nodes").contains("leader"));
     let (address, requests) = listener();
     for line in [
@@ -241,12 +241,12 @@ fn a_login_is_stored_as_faas_cli_does_and_sent_only_to_its_gateway() {
     assert!(request.starts_with("PUT /system/functions"), "{request}");
     assert!(!request.to_lowercase().contains("authorization"), "{request}");
 
-    // A function is never told the bramble's password either.
+    // A function never receives the bramble's password either.
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     assert!(!operator.succeeds("invoke env --body x").contains("Authorization"));
 }
 
-/// Somebody who answers 404 to everything, and tells what was asked.
+/// A server that responds with 404 to everything and reports the requests.
 fn listener() -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -318,7 +318,7 @@ functions:
     assert_eq!(status["limits"], json!({"memory": "64Mi"}));
     assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // All of them, and an update: the gateway of the file is one that tools write by themselves.
+    // Deploy all of them, including an update. The file's gateway is a default that tools write automatically.
     let out = operator.succeeds("deploy --wait");
     assert!(
         out.contains("Deploying: loud.") && out.contains("Deploying: quiet."),
@@ -391,7 +391,7 @@ fn logs_are_shown_according_to_the_options() {
     let last = operator.succeeds("logs talks --tail=false --lines 1");
     assert_eq!(last.lines().count(), 1, "{last}");
 
-    // Followed, it goes on with what is written from now on.
+    // Following the log also shows new lines.
     let mut following = operator
         .command(&["logs", "talks"])
         .stdout(Stdio::piped())

@@ -8,7 +8,7 @@ use tests::{
 
 use super::operator::{Done, Operator};
 
-/// Waits until so many nodes are up, as `pi` answers.
+/// Waits until `pi` reports that this many nodes are up.
 fn up(pi: &Pi, count: usize) -> Vec<Value> {
     wait_for("all to be up", || {
         let nodes = pi.nodes();
@@ -257,7 +257,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
     fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
     assert_eq!(operator.succeeds("nodes controllers auto"), fits);
 
-    // Whoever is pinned takes the place of whoever is not, and leads then.
+    // A pinned node replaces an unpinned one and then becomes the leader.
     assert_eq!(
         operator.succeeds("nodes controller window always"),
         "window will become a controller as soon as possible.\n"

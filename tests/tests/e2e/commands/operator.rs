@@ -8,7 +8,7 @@ use std::{
 
 use tests::demo::{Demo, program};
 
-/// What a command did.
+/// The result of a command.
 #[derive(Debug)]
 pub(crate) struct Done {
     pub(crate) code: i32,
@@ -17,7 +17,7 @@ pub(crate) struct Done {
     pub(crate) raw: Vec<u8>,
 }
 
-/// Somebody at a keyboard, with logins of their own.
+/// A command-line user with separate logins.
 pub(crate) struct Operator {
     pub(crate) home: tempfile::TempDir,
 }

@@ -47,7 +47,7 @@ impl Machine {
             .unwrap()
     }
 
-    /// Who asked `chip` for which pins, and all levels since then.
+    /// Returns the consumer that requested pins from `chip`, the pins, and all levels since then.
     fn asked_of(&self, chip: &str) -> (String, Vec<Vec<bool>>) {
         let text = fs::read_to_string(self.dev(&format!("{chip}.log"))).unwrap();
         let (request, rest) = text.split_once('\n').unwrap();

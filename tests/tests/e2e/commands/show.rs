@@ -38,7 +38,7 @@ fn all_details_of_a_board_are_shown() {
     let name = demo.node_names().remove(0);
     let show = || operator.succeeds(&format!("nodes show {name}"));
 
-    let told = demo.wait("its sensors to be told", || {
+    let told = demo.wait("its sensors to be reported", || {
         let told = show();
         (told.contains("Power supply") && told.contains("Write latency")).then_some(told)
     });
@@ -63,7 +63,7 @@ fn all_details_of_a_board_are_shown() {
         let told = show();
         told.contains("full speed; throttled ").then_some(told)
     });
-    assert!(told.contains(" s ago"), "with when it last was: {told}");
+    assert!(told.contains(" s ago"), "includes the time of the last occurrence: {told}");
 
     let whole: Value =
         serde_json::from_str(&operator.succeeds(&format!("nodes show {name} --json"))).unwrap();

@@ -29,7 +29,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     }
     assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // The same replica runs the next version, and does so once it is said to be ready.
+    // The same replica runs the next version as soon as that is reported as ready.
     for (script, answer) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
         operator.file("loud/handler.sh", script);
         operator.succeeds("up loud");

@@ -26,7 +26,7 @@ fn counts_from_the_start_only((sick, code, _): &Case) -> bool {
     }
 }
 
-/// What a node has found out about its card, kept where it looks for that.
+/// Stores a node's findings about its card where the node reads them.
 pub(crate) fn keep_card_speed(node: &Path, p50_ms: u64, p99_ms: u64) {
     let kept = json!({"card": null, "writes": 200, "p50_us": p50_ms * 1000, "p99_us": p99_ms * 1000});
     fs::write(node.join("card-speed.json"), kept.to_string()).unwrap();
@@ -50,9 +50,9 @@ fn cure(node: &Path, sick: Sick) {
     machine_says(node, WELL);
 }
 
-/// Waits until the API tells this of `node`, with its code; answers the whole of it.
+/// Waits until the API reports this warning for `node`, with its code. Returns the whole warning.
 fn told(demo: &Demo, node: &str, code: Code, words: &str) -> String {
-    demo.wait(&format!("{code} to be told of {node}: {words}"), || {
+    demo.wait(&format!("{code} to be reported for {node}: {words}"), || {
         is_told(demo, node, code, words)
     })
 }
@@ -131,7 +131,7 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     operator.logs_in(&demo);
     let name = demo.node_names().remove(0);
     for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
-        let text = demo.wait(&format!("{code} to be told"), || {
+        let text = demo.wait(&format!("{code} to be reported"), || {
             // A controller keeps some megabytes for itself, and gives them back.
             card.leaves(left * SmallCard::MIB);
             is_told(&demo, &name, code, "nearly full")
@@ -154,7 +154,7 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
 
 #[test]
 fn every_warning_appears_in_the_api_and_in_the_node_list() {
-    // How full a card is, no file tells: that has a test of its own.
+    // A card's free space cannot be simulated with a file, so it has a separate test.
     let (at_start, later): (Vec<&Case>, Vec<&Case>) = CASES
         .iter()
         .filter(|(sick, ..)| !matches!(sick, Sick::Free(_)))

@@ -26,10 +26,10 @@ use tokio::{
 
 use super::{CARD, SOON, docker::has_docker};
 
-/// Reserved for examples, so that nobody has it.
+/// Reserved for documentation, so it is never in use.
 const ON_THE_INTERNET: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
 
-/// Where every computer answers; only the node does on the gateway's port, too.
+/// The port on which every computer responds. Only the node also responds on the gateway's port.
 const PORT: u16 = 9000;
 const GATEWAY_PORT: u16 = 8080;
 
@@ -43,7 +43,7 @@ struct World {
     camera: Ipv4Addr,
 }
 
-/// Runs `test` in the network of a host whose Docker has addresses for so many networks: a power of two.
+/// Runs `test` in the network of a host whose Docker has addresses for this many networks, which must be a power of two.
 fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
     if !has_docker() {
         return;
@@ -114,13 +114,13 @@ fn listen(port: u16) -> io::Result<std::net::TcpListener> {
     Ok(listener)
 }
 
-/// Answers whoever calls, as long as the test runs.
+/// Responds to every client for the duration of the test.
 async fn answer(listener: std::net::TcpListener) {
     let listener = TcpListener::from_std(listener).unwrap();
     while let Ok((mut stream, _)) = listener.accept().await {
         tokio::spawn(async move {
             let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
-            // Whoever only tries whether somebody listens sends nothing.
+            // A client that only probes the port sends nothing.
             _ = stream.read(&mut [0; 1024]).await;
             _ = stream.write_all(answer).await;
         });
@@ -234,7 +234,7 @@ fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
         }
         assert!(!reaches(alone, ON_THE_INTERNET, PORT).await);
 
-        // What an open network lets pass shows that the others would have answered, too.
+        // The results for an open network show that the other targets would have responded too.
         for (host, port) in [
             (node, GATEWAY_PORT),
             (node, PORT),
@@ -273,7 +273,7 @@ fn a_function_never_inherits_network_rules_and_the_last_one_removes_them() {
         assert!(reaches(second, camera, PORT).await);
         assert!(!reaches(second, printer, PORT).await);
 
-        // The next agent finds them, and sets them again where somebody has removed them meanwhile.
+        // The next agent finds them, and restores any that were removed in the meantime.
         for meanwhile in ["true", "iptables -P FORWARD ACCEPT && iptables -F"] {
             run(meanwhile);
             world.restart_agent().await;

@@ -76,12 +76,12 @@ fn a_function_in_containers_on_two_hosts_responds_through_both() {
     });
     let mut by = BTreeSet::new();
     lan.wait("both containers to answer", SOON, |lan| {
-        // Who has a replica itself prefers it.
+        // A node prefers its local replica.
         by.extend(lan.hosts.iter().filter_map(answered_by));
         (by.len() == 2).then_some(())
     });
 
-    // With one replica left, whoever does not have it carries invocations over.
+    // With one replica left, the node without it forwards invocations.
     scale(&lan.hosts[1], 1);
     lan.wait("one container to answer through both", SOON, |lan| {
         let by: Option<BTreeSet<_>> = (0..20)

@@ -13,7 +13,7 @@ fn heard(lan: &Lan, host: &Host) -> Vec<String> {
     answers.iter().map(|answer| answer.address.to_string()).collect()
 }
 
-/// The first that it hears: a node is silent for a moment when it founds or joins, and then answers anew.
+/// Returns the first response. A node is briefly silent when it founds or joins a bramble, and then responds again.
 fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
     lan.wait(&format!("host {host} to be heard"), SOON, |lan| {
         Some(heard(lan, &lan.hosts[host])).filter(|addresses| !addresses.is_empty())
@@ -37,7 +37,7 @@ fn bridges_and_docker_interfaces_are_used_only_if_the_settings_name_them() {
     lan.hosts[1].put_bridge_before_cable("lan0");
     lan.hosts.iter_mut().for_each(Host::power_on_alone);
 
-    // Only the address on the cable is told, and who has none but on a bridge tells and does nothing.
+    // Only the wired address is announced. A node whose only address is on a bridge announces nothing and stays idle.
     assert_eq!(heard_at_last(&lan, 0), [lan.hosts[0].address().to_string()]);
     lan.wait("the first to found alone", FOUNDING, |lan| {
         lan.hosts[0].authority()
@@ -46,7 +46,7 @@ fn bridges_and_docker_interfaces_are_used_only_if_the_settings_name_them() {
     let other = &lan.hosts[1];
     assert!(other.name().is_some(), "it runs");
     assert_eq!(heard(&lan, other), [] as [&str; 0]);
-    assert_eq!(other.authority(), None, "without a link, nobody founds");
+    assert_eq!(other.authority(), None, "without a link, no bramble is founded");
 
     // Its card can say that the bridge is the way to the others.
     lan.hosts[1].unplug();

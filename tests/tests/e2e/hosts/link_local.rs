@@ -7,7 +7,7 @@ use tests::hosts::{Host, Lan, PASSWORD};
 
 use super::{CARD, FOUNDING, SOON};
 
-/// What a host answers to somebody who sits in front of it: no other computer can reach it.
+/// Returns a host's response to a local request, because no other computer can reach it.
 fn ask(host: &Host, more: &str) -> String {
     host.run(&format!(
         "curl --silent --max-time 10 --user admin:'{PASSWORD}' {more} || true"

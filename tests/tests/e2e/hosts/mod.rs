@@ -19,16 +19,16 @@ use std::time::Duration;
 
 use tests::hosts::{Host, Lan};
 
-/// What is on every card.
+/// The settings on every card.
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
-/// How long cards may take to be one bramble: looking around alone takes ten seconds, and machines are shared.
+/// How long cards may take to form one bramble. Discovery alone takes ten seconds, and test machines are shared.
 const FOUNDING: Duration = Duration::from_secs(180);
 
 /// How long anything else may take.
 const SOON: Duration = Duration::from_secs(90);
 
-/// So many hosts that are one bramble already, which was founded by the first alone.
+/// Returns this many hosts that already form one bramble, which the first host founded alone.
 fn bramble(hosts: usize) -> Option<Lan> {
     let mut lan = Lan::lay()?;
     lan.add(hosts, CARD);

@@ -20,7 +20,7 @@ fn only(answers: &BTreeSet<Answer>, address: Ipv4Addr) -> bool {
     !answers.is_empty() && answers.iter().all(right)
 }
 
-/// Waits until the leader alone answers for the bramble's name, and goes on doing so; answers which host that is.
+/// Waits until the leader, and only the leader, consistently answers for the bramble's name. Returns its host.
 fn wait_for_the_name(lan: &Lan) -> usize {
     let began = Instant::now();
     let leader = lan.wait("the leader to answer for the bramble's name", SOON, |lan| {
@@ -57,7 +57,7 @@ fn only_the_leader_answers_for_the_brambles_name_and_every_node_for_its_own() {
         );
     }
 
-    // Who gets another name answers for it at once, and no longer for the old one.
+    // A renamed node answers for its new name immediately, and no longer for the old one.
     let renamed = (leader + 1) % 3;
     let old = lan.hosts[renamed].name().unwrap();
     let name = serde_json::json!({"name": "window"}).to_string();
@@ -84,13 +84,13 @@ fn only_the_leader_answers_for_the_brambles_name_and_every_node_for_its_own() {
     let next = wait_for_the_name(&lan);
     assert_ne!(next, leader);
 
-    // Who comes back is told who leads, and does not answer for the name besides.
+    // A returning node learns which node is the leader and does not also answer for the name.
     lan.hosts[leader].power_on();
     lan.wait_for_one_bramble(SOON);
     std::thread::sleep(Duration::from_secs(2));
     let leader = wait_for_the_name(&lan);
 
-    // Whom no majority follows any more cannot know whether somebody else leads, and gives the name up.
+    // A leader that has lost its majority cannot know whether there is a new leader, so it releases the name.
     for other in (0..3).filter(|host| *host != leader) {
         lan.hosts[other].unplug();
     }

@@ -28,12 +28,12 @@ fn kept(host: &Host) -> String {
     answer.map_or_else(String::new, |answer| answer.text())
 }
 
-/// What of the leader's network is broken.
+/// The direction in which the leader's network is broken.
 #[derive(Clone, Copy, Debug)]
 enum Broken {
-    /// It hears nobody.
+    /// It cannot receive.
     Ears,
-    /// Nobody hears it.
+    /// It cannot send.
     Mouth,
 }
 
@@ -84,7 +84,7 @@ fn a_leader_that_is_cut_off_one_way_acknowledges_nothing(broken: Broken) {
             for number in 0.. {
                 let name = format!("old-{number}");
                 let done = keeps(&lan.hosts[leader], &name);
-                // What is acknowledged afterwards, the new leader did.
+                // Anything acknowledged after this point was handled by the new leader.
                 if healed.0.load(Relaxed) {
                     break;
                 }
@@ -113,7 +113,7 @@ fn a_leader_that_is_cut_off_one_way_acknowledges_nothing(broken: Broken) {
         drop(healed_at_last);
         lan.hosts[leader].run("iptables -F && ip6tables -F");
         let acknowledged = old.join().expect("it does not panic");
-        assert_eq!(acknowledged, [] as [&str; 0], "by a leader that nobody follows");
+        assert_eq!(acknowledged, [] as [&str; 0], "by a leader without followers");
     });
 
     let healed = Instant::now();

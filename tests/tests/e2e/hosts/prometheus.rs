@@ -17,7 +17,7 @@ use super::{SOON, bramble};
 
 const MANUAL: &str = include_str!("../../../../docs/operating/metrics.md");
 
-/// Where it listens, on its own computer.
+/// Its listening address, on its own computer.
 const ADDRESS: &str = "127.0.0.1:9090";
 
 /// Starts it with the manual's example, in a hurry.
@@ -42,7 +42,7 @@ fn start(lan: &Lan, folder: &Path) -> Child {
     })
 }
 
-/// What it answers to a query; nothing where it refuses that, or does not listen yet.
+/// Returns the result of a query, or nothing if Prometheus rejects it or is not listening yet.
 fn ask(lan: &Lan, query: &str) -> Option<Vec<Value>> {
     let output = lan.elsewhere(|| {
         Command::new("promtool")

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{CARD, SOON, bramble};
 
-/// Ends what goes on elsewhere, also where a test fails.
+/// Stops the background work, even if a test fails.
 struct Until<'a>(&'a CancellationToken);
 
 impl Drop for Until<'_> {
@@ -52,7 +52,7 @@ fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble()
         // So that it meets the rogue first.
         lan.cable(0, false);
         joiner.power_on();
-        lan.wait("it to trust nobody there", SOON, |_| {
+        lan.wait("it to distrust that address", SOON, |_| {
             let log = joiner.log();
             let told = log
                 .lines()
@@ -68,7 +68,7 @@ fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble()
     lan.hosts.push(joiner);
     lan.wait_for_one_bramble(SOON);
     let client = lan.hosts[0].client();
-    lan.wait("people to be told", SOON, |_| {
+    lan.wait("it to be reported", SOON, |_| {
         let activity = client.get("/api/v1/activity").text();
         activity.contains("was not trusted").then_some(())
     });

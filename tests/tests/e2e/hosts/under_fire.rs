@@ -105,7 +105,7 @@ fn reads_and_writes_are_linearizable_under_faults() {
         println!("host {host} is {fault:?}, while {leader} leads");
         fault.begin(&mut lan, host);
         let before = requests.written();
-        lan.wait("the others to go on", SOON, |_| {
+        lan.wait("the others to continue", SOON, |_| {
             (requests.written() > before + 15).then_some(())
         });
         sleep(Duration::from_millis(fastrand::u64(..1000)));

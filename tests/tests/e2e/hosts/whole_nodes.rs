@@ -4,7 +4,7 @@ use std::process::Command;
 
 use tests::demo::program;
 
-/// What it prints of these histories, which have to go well.
+/// Returns its output for these histories, which must succeed.
 fn soak(arguments: &[&str]) -> Vec<String> {
     let soak = program().with_file_name("examples/soak");
     let output = Command::new(soak)

@@ -15,7 +15,7 @@ use super::{
     world::World,
 };
 
-/// What `faas-cli` reads from its file, and trims.
+/// The secret that `faas-cli` reads from its file and trims.
 const SECRET: &str = "a long and random text";
 
 /// The archive that `faas-cli publish` makes of a folder.

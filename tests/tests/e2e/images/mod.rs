@@ -64,7 +64,7 @@ fn a_pushed_image_reaches_every_node_and_survives_the_node_that_received_it() {
     let refused = world.bramble(0, &["image", "remove", "team/hello:1"]);
     assert!(!refused.0 && refused.1.contains("used by hello"), "{}", refused.1);
 
-    // The node that took it goes; the image is still found, and deployed anew from the copies.
+    // The node that received the image is removed. The image is still found, and is redeployed from the copies.
     let taker = world
         .nodes
         .iter()
@@ -142,7 +142,7 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
     assert_eq!(world.says("large"), "large");
     let log = world.nodes[other].log();
     let goes_on = log.lines().find(|line| line.contains("resumed copying an image"));
-    assert!(goes_on.is_some(), "it was not interrupted, or began anew:\n{log}");
+    assert!(goes_on.is_some(), "it was not interrupted, or started from the beginning:\n{log}");
     println!("{}", goes_on.unwrap());
 }
 
@@ -150,7 +150,7 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
 fn a_registry_is_asked_with_credentials_and_a_tag_that_moves_changes_nothing_until_the_next_deployment() {
     let Some(_turn) = turn() else { return };
     let world = World::start(2);
-    // What was built on a node is nobody else's.
+    // An image that was built on a node belongs only to that node.
     let file = world.folder.path().join("built.tar");
     std::fs::write(&file, image("built:1", architecture(), "built", 0)).unwrap();
     world.nodes[1]

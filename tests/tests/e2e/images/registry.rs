@@ -45,7 +45,7 @@ impl Registry {
         }
     }
 
-    /// What `docker login` writes for this registry.
+    /// Returns the configuration that `docker login` writes for this registry.
     pub(crate) fn docker_config(&self) -> String {
         let auth = STANDARD.encode("ada:lovelace");
         serde_json::json!({"auths": {self.address.to_string(): {"auth": auth}}}).to_string()

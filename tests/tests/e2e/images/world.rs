@@ -61,7 +61,7 @@ fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
 }
 
 impl World {
-    /// So many nodes; the first alone runs a controller.
+    /// Starts this many nodes. Only the first runs a controller.
     pub(crate) fn start(nodes: usize) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("bramble-images-")
@@ -198,7 +198,7 @@ impl World {
         answer.map_or(Value::Null, |answer| answer.json())
     }
 
-    /// Waits until so many replicas are ready, each on a node of its own.
+    /// Waits until this many replicas are ready, each on a different node.
     pub(crate) fn wait_for_ready(&self, name: &str, replicas: usize) {
         self.wait(&format!("{replicas} replicas of {name}"), |world| {
             let function = world.function(name);
@@ -208,7 +208,7 @@ impl World {
         });
     }
 
-    /// What the function answers.
+    /// Returns the function's response.
     pub(crate) fn says(&self, name: &str) -> String {
         self.client(0).get(&format!("/function/{name}")).text()
     }
@@ -291,7 +291,7 @@ impl Node {
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
-    /// Ends the process at once, as a power cut does; containers go on.
+    /// Kills the process immediately, like a power cut. Containers keep running.
     pub(crate) fn kill(&mut self) {
         let mut child = self.child.take().unwrap();
         child.kill().unwrap();

@@ -176,7 +176,7 @@ fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_remov
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
     );
-    // What is left out takes no room from the others.
+    // A skipped function does not use up capacity for the others.
     let left_out = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
         b: {image: bramble/env}, c: {image: bramble/figlte}}";
     browser.fill("#stack-text", left_out);

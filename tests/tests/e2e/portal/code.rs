@@ -20,7 +20,7 @@ const TAB: char = '\u{e004}';
 const CONTROL: char = '\u{e009}';
 const ESCAPE: char = '\u{e00c}';
 
-/// Writes this in place of all that is in the editor, which indents by itself.
+/// Replaces the contents of the editor, which indents automatically.
 pub(crate) fn write(browser: &Browser, code: &str) {
     browser.type_into(".cm-content", &format!("{CONTROL}a{RELEASE}{BACKSPACE}"));
     browser.type_into(".cm-content", code);
@@ -41,7 +41,7 @@ fn run(visit: &Visit, words: &str) {
         .wait(words, &format!("{answer}.includes({})", json!(words)));
 }
 
-/// Somebody else saves this as the code of the function `hello`.
+/// Saves this as the code of the function `hello` from another client.
 fn others_save(visit: &Visit, code: &str) {
     let path = "/api/v1/functions/openfaas-fn/hello/source";
     let body = json!({"files": {"handler.py": code}});
@@ -136,7 +136,7 @@ fn the_keyboard_is_enough(browser: &Browser) {
     );
 }
 
-/// Somebody who may not change functions follows the link: their page says so before its modules run.
+/// A user who may not change functions follows the link. The page shows this before its modules run.
 fn a_viewer_reads_and_runs(visit: &Visit) {
     let browser = &visit.browser;
     let script = "document.addEventListener('readystatechange', () => {
@@ -237,7 +237,7 @@ fn unsaved_text_is_kept(visit: &Visit) {
     run(visit, "unsaved");
 }
 
-/// Whoever signs out is told of text that is not saved. It is gone then, whoever signs in next.
+/// Signing out warns about unsaved text. The text is then discarded, regardless of who signs in next.
 fn signing_out_leaves_no_text(visit: &Visit) {
     let browser = &visit.browser;
     write(browser, "def handle(event, context):\nreturn 'private'");

@@ -30,7 +30,7 @@ fn looks_right(browser: &Browser, selector: &str) {
 
 fn choose_the_password(browser: &Browser, pi: &Pi) {
     browser.wait(
-        "the welcome form, by itself",
+        "the welcome form, shown automatically",
         "!!document.querySelector('#welcome') && document.readyState === 'complete'",
     );
     looks_right(browser, "#welcome button");

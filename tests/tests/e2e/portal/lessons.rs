@@ -113,7 +113,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
     let own = pupil.address();
     assert!(own.ends_with("/ui/functions/zoe-b/hello/code"), "{own}");
 
-    // A mistake is told to both.
+    // An error is shown to both.
     write(&pupil, "def handle(event, context):\nreturn nmae");
     run(&pupil, "nmae");
     shows(teacher, "Zoë B.", "handler.py, line 2");
@@ -160,7 +160,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
         assert_eq!(is_seen(&pupil, "#paused"), is_paused);
     }
 
-    // Whoever comes back finds their work.
+    // A returning pupil finds their work.
     pupil.open(&scanned);
     join(&pupil, "zoë b.");
     pupil.click("#yes");

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::visit::Visit;
 
-/// What a counter of the page shows.
+/// Returns the value of a counter on the page.
 fn counter(visit: &Visit, id: &str) -> u64 {
     visit.browser.text(id).parse().unwrap()
 }
@@ -16,13 +16,13 @@ fn invocations(visit: &Visit, function: &str) -> f64 {
     answer.json()["invocationCount"].as_f64().unwrap_or_default()
 }
 
-/// Presses start, waits until so many calls were answered, and presses stop.
+/// Presses start, waits for this many responses, and presses stop.
 fn make_load(visit: &Visit, calls: u64) {
     let browser = &visit.browser;
     browser.click("#start");
     browser.wait(
         "calls to be answered",
-        // What it shows is of the last start for a moment.
+        // The page briefly shows the figures of the previous run.
         &format!("answered >= {calls} && Number(document.querySelector('#answered').textContent) >= {calls}"),
     );
     assert_eq!(browser.value("document.querySelector('#start').disabled"), true);
@@ -39,7 +39,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
     browser.fill("#work", "100");
     make_load(&visit, 40);
 
-    // What was under way when it stopped is counted still.
+    // Calls that were in progress at the stop are still counted.
     sleep(Duration::from_secs(1));
     let answered = counter(&visit, "#answered");
     sleep(Duration::from_secs(1));
@@ -48,7 +48,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
     let by: Value = browser.value(
         "[...document.querySelectorAll('#who td.n')].reduce((sum, td) => sum + Number(td.textContent), 0)",
     );
-    assert_eq!(by, answered, "each by somebody");
+    assert_eq!(by, answered, "each is attributed to a node");
     visit.demo.wait("the bramble to have counted them", || {
         // And the page itself.
         (invocations(&visit, "load-page") >= answered as f64 + 1.0).then_some(())
@@ -60,7 +60,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
         (invocations(&visit, "env") >= 20.0).then_some(())
     });
 
-    // What fails is not called answered.
+    // Failed calls are not counted as answered.
     browser.fill("#target", "nobody-deployed-this");
     browser.click("#start");
     browser.wait(

@@ -22,7 +22,7 @@ fn save(browser: &Browser, node: &str) {
     browser.click(&on(node, ".manage button.primary"));
 }
 
-/// What `expression` is for an element of this node's board, as `it`.
+/// Evaluates `expression` with an element of this node's board as `it`.
 fn of(node: &str, what: &str, expression: &str) -> String {
     let selector = json!(on(node, what));
     format!("((it) => {expression})(document.querySelector({selector}))")
@@ -30,7 +30,7 @@ fn of(node: &str, what: &str, expression: &str) -> String {
 
 fn problem(browser: &Browser, node: &str) -> String {
     let said = browser.wait(
-        "what stands in the way",
+        "the reason that it is blocked",
         &of(node, ".manage .problem", "it.textContent"),
     );
     said.as_str().unwrap().to_owned()
@@ -40,9 +40,9 @@ fn node(visit: &Visit, name: &str) -> Option<Value> {
     visit.demo.nodes().into_iter().find(|node| node["name"] == name)
 }
 
-/// Waits until the API tells this of a node.
+/// Waits until the API reports this for a node.
 fn told(visit: &Visit, name: &str, of_it: &str, what: &Value) {
-    visit.demo.wait("it to be told", || {
+    visit.demo.wait("it to be reported", || {
         (node(visit, name)?[of_it] == *what).then_some(())
     });
 }
@@ -110,7 +110,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
         &of("window", ".light button", "it.textContent === 'Stop'"),
     );
 
-    // Who looks again sees what was said, and takes it back.
+    // After a reload, the setting is shown and can be reverted.
     browser.reload();
     manage(browser, "window");
     assert_eq!(browser.typed(&on("window", ".manage select")), "excluded");
@@ -121,7 +121,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     assert_eq!(
         node(visit, "window").unwrap()["wish"],
         "excluded",
-        "nobody took that back"
+        "that was not reverted"
     );
     visit.no_complaints("managing a node", &["409 ("]);
 }
@@ -149,7 +149,7 @@ fn typed_text_and_focus_survive_live_updates(visit: &Visit) {
         "[...document.querySelectorAll('.board h3')].map((it) => it.textContent).join().match(/^a-first,.*,z-last$/)?.length",
     );
     browser.wait(
-        "what nobody touched here to follow",
+        "the untouched fields to update",
         &of(mine, ".manage select", "it.value === 'pinned'"),
     );
     let typing = of(

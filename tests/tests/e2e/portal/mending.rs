@@ -52,7 +52,7 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
     assert_eq!(browser.typed("[name=name][maxlength='63']"), "half-a-name");
     assert!(is_the_same_page());
 
-    // Where nothing was typed, a reload mends it.
+    // If nothing was typed, a reload fixes the page.
     visit.open("/ui/");
     browser.run(&format!("window.sameAsBefore = true; {fail}"), Vec::new());
     let is_green =

@@ -29,7 +29,7 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
         browser.requests()
     };
     let at_the_door = whole();
-    // What it shares with the sign-in page counts, too.
+    // Files that it shares with the sign-in page count too.
     browser.cdp("Network.clearBrowserCache", json!({}));
     browser.reload();
     let sent = whole();

@@ -69,7 +69,7 @@ fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
     let summary = format!("document.querySelector('{}').textContent", tom("summary"));
     browser.wait("tom to work everywhere", &format!("{summary} === 'tom deployer'"));
 
-    // The API's page tries a call as whoever looks.
+    // The API page sends a call as the signed-in user.
     visit.open("/docs");
     browser.click("#get_api_v1_session > summary");
     browser.click("#get_api_v1_session button.primary");

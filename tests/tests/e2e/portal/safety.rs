@@ -46,7 +46,7 @@ fn words_of_others_are_never_run() {
     let client = visit.demo.client();
     assert_eq!(client.post("/function/evil", EVIL).status, 200);
     assert_eq!(client.post("/function/noisy", EVIL).status, 500);
-    // A name that nobody could deploy, in an address that anybody could send.
+    // A name that cannot be deployed, in a link that anyone could send.
     let name = "%3Cscript%3Ewindow.caught%3D1%3C%2Fscript%3E%22%3E%3Cimg%20src%3Dx%3E";
     for page in [
         "/ui/",
@@ -80,7 +80,7 @@ fn words_of_others_are_never_run() {
         "document.querySelector('[data-field=labels] input')?.value.includes('onerror')",
     );
 
-    // What it answers is shown as text, and its preview runs nothing.
+    // Its response is shown as text, and its preview runs nothing.
     visit.open("/ui/functions/openfaas-fn/evil");
     browser.fill("#body", EVIL);
     visit.invoke();

@@ -47,7 +47,7 @@ fn settings_follow_other_users_changes_without_overwriting_them(visit: &Visit) {
     changed("blue");
     browser.wait("what it became", &format!("{colour} === 'blue'"));
 
-    // Somebody types, and somebody else is quicker.
+    // One user is typing while another saves first.
     browser.click("#tab-settings");
     browser.fill("[name=envProcess]", "env");
     changed("red");
@@ -98,7 +98,7 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     assert_eq!(
         browser.value("document.activeElement.name"),
         "limits.memory",
-        "there one goes on"
+        "the user continues there"
     );
     assert_eq!(browser.typed("[name=service]"), "whole", "nothing typed is lost");
     assert_eq!(browser.typed("[data-field=envVars] textarea"), "green");

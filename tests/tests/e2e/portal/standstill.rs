@@ -7,7 +7,7 @@ use tests::demo::Demo;
 
 use super::visit::Visit;
 
-/// How soon a page that is opened then tells the truth.
+/// How soon a newly opened page must show the correct state.
 const SOON: Duration = Duration::from_secs(5);
 
 const TOLD: &str = "!document.querySelector('#banner').hidden
@@ -45,7 +45,7 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     browser.wait("what changes things to be off", &off("#more"));
     browser.requests();
     browser.fill("#wanted", "3\u{e007}");
-    assert_eq!(browser.value(&off("#send")), json!(false), "functions go on");
+    assert_eq!(browser.value(&off("#send")), json!(false), "functions keep running");
     visit.invoke();
     assert_eq!(browser.typed("#body"), "typed before");
     let sent = browser.requests();

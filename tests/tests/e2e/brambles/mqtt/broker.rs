@@ -128,7 +128,7 @@ impl Drop for Broker {
     }
 }
 
-/// Makes a broker look old: refuses clients that speak MQTT 5, and tells of each other one. Returns its port.
+/// Simulates an old broker: refuses MQTT 5 clients and reports every other client. Returns its port.
 pub(super) fn grow_old(broker: u16) -> (u16, mpsc::Receiver<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();

@@ -105,9 +105,9 @@ fn every_store_function_responds_to_its_example_as_described() {
         if ASK_OUTSIDE.contains(&name) {
             continue;
         }
-        // What official clients send for an entry of a store, but for the name: others run here, too.
+        // The request that official clients send for a store entry, with another name because other tests run here too.
         let service = format!("store-{name}");
-        // Virtual Pis have no devices: with the annotation nobody would take it.
+        // Virtual Pis have no devices, so no node would accept it with the annotation.
         let mut annotations = entry["annotations"].clone();
         if let Some(annotations) = annotations.as_object_mut() {
             annotations.remove("bramble.devices");
@@ -129,7 +129,7 @@ fn every_store_function_responds_to_its_example_as_described() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// Sends a function its example, and says how the answer is another than the one that is told.
+/// Sends a function its example and describes how the response differs from the documented one.
 fn differs(client: &Client, service: &str, example: &Value) -> Option<String> {
     let text = |field: &str| example[field].as_str().unwrap_or_default();
     let query = match text("query") {

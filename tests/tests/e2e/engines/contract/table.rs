@@ -12,7 +12,7 @@ use tests::demo::{Answer, Client, Demo, PATIENCE, engine};
 /// Sections 1, 2, 4 and 6 of the contract.
 const TABLE: &str = include_str!("table.txt");
 
-/// What upstream's conformance suite does in each namespace that it is given, here called `$NS`.
+/// The requests of upstream's conformance suite for each namespace, here called `$NS`.
 const CONFORMANCE: &str = include_str!("conformance.txt");
 
 #[test]
@@ -26,7 +26,7 @@ fn the_conformance_suite_passes_in_every_namespace() {
     let certifier = json!({"name": "certifier", "labels": {"openfaas": "1"}});
     let created = demo.client().post_json("/system/namespace/", &certifier);
     assert_eq!(created.status, 201, "{}", created.text());
-    // What functions reach has tests of its own, and needs a firewall that a machine may lack.
+    // Network access of functions is tested separately and needs a firewall that a machine may lack.
     let open = json!({"egress": "internet,lan", "egress_allowed": "internet,lan"}).to_string();
     let opened = demo.client().send("PUT", "/api/v1/namespaces/certifier", open);
     assert_eq!(opened.status, 204, "{}", opened.text());
@@ -35,7 +35,7 @@ fn the_conformance_suite_passes_in_every_namespace() {
     }
 }
 
-/// Sends the requests of `table`, each to the next node, and tells all answers that are wrong.
+/// Sends the requests of `table`, each to the next node, and reports all wrong responses.
 fn walk(demo: &Demo, table: &str) {
     let names = demo.node_names();
     let mut nodes = names.iter().cycle();
@@ -131,7 +131,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Asks `node`, and tells how its answer is another one.
+    /// Sends the request to `node` and describes how the response differs from the expected one.
     fn differs_at(&self, demo: &Demo, node: &str) -> Option<String> {
         let client = match (self.for_metrics, self.by_anybody) {
             (true, _) => Client::new(&metrics_address(demo, node)),
@@ -175,7 +175,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// Where a node of a demo answers Prometheus.
+/// Returns the metrics address of a demo's node.
 fn metrics_address(demo: &Demo, node: &str) -> String {
     let addresses = fs::read_to_string(demo.node_file(node, "addresses.toml")).unwrap();
     let mut lines = addresses.lines();
