@@ -167,7 +167,7 @@ pub(crate) struct ReplicaLoad {
     pub(crate) gate: Gate,
     /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
-    /// How many calls it takes at once; 0 without a limit.
+    /// The maximum number of concurrent calls; 0 means no limit.
     limit: AtomicU32,
     /// The queue for calls on this node while the replica is at its limit.
     line: Arc<Line>,
@@ -184,7 +184,7 @@ impl ReplicaLoad {
         self.line.resize(most as usize);
     }
 
-    /// How many calls it takes at once, if there is a limit.
+    /// The maximum number of concurrent calls, if there is a limit.
     pub(crate) fn limit(&self) -> Option<u32> {
         match self.limit.load(Relaxed) {
             0 => None,
@@ -292,7 +292,7 @@ impl Call {
         self.counts.waiting.fetch_add(1, Relaxed) == 0
     }
 
-    /// How many calls of its function are under way here or wait, with itself.
+    /// The number of active and waiting calls of its function on this node, including this one.
     pub(crate) fn together(&self) -> u32 {
         let waiting = self.counts.waiting.load(Relaxed);
         self.counts.in_flight.load(Relaxed).saturating_add(waiting)

@@ -17,7 +17,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::{runtime::Handle, time::timeout};
 
-/// How long, and how much of, an unwanted body is read.
+/// The time and size limits for reading an unwanted body.
 const LINGER: Duration = Duration::from_secs(30);
 const LINGER_BYTES: usize = 256 << 20;
 

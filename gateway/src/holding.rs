@@ -28,7 +28,7 @@ use crate::{
     table::{ReplicaLocation, Target},
 };
 
-/// How long a call waits for a replica that is frozen, or is just being stopped.
+/// How long a call waits for a replica that is frozen, or is being stopped.
 const THAW_LIMIT: Duration = Duration::from_secs(10);
 
 /// Blocks the calls to one replica while it sleeps.

@@ -42,7 +42,7 @@ impl LastError {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((error, succeeded));
     }
 
-    /// The error, unless more calls than before it have succeeded: then the code was mended.
+    /// Returns the error, unless more calls have succeeded since it occurred, which means that the code was fixed.
     pub(crate) fn report(&self, succeeded: u64) -> Option<CodeError> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (error, before) = kept.as_ref()?;

@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(with_turn(&calls).await, [0, 1, 2]);
         line.resize(1);
         drop((calls.remove(0).await, calls.remove(0).await));
-        assert_eq!(with_turn(&calls).await, [0], "as many as may go on");
+        assert_eq!(with_turn(&calls).await, [0], "only as many as the limit allows");
         drop(calls.remove(0).await);
         assert_eq!(with_turn(&calls).await, [0]);
         line.resize(2);

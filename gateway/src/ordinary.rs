@@ -19,7 +19,7 @@ use crate::{
     request::Outgoing,
 };
 
-/// How long a client is waited for: for its handshake, and for the head of each request.
+/// The timeout for a client's handshake and for the head of each request.
 pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A client's connection at the start of a request that hyper has to serve.

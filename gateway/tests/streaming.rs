@@ -1,7 +1,7 @@
 //! Tests that a gigabyte passes the gateway in little memory. Alone in its file, because it measures the whole
 //! process: client, gateways and replica together.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
+#![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
 mod common;
 

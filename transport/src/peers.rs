@@ -271,7 +271,7 @@ impl PeerPool {
             .handshake::<_, Bytes>(stream)
             .await
             .map_err(|error| ConnectError::Http(error.into()))?;
-        let pings = driver.ping_pong().expect("nobody else asked for it");
+        let pings = driver.ping_pong().expect("it is requested only once");
         let connection = Arc::new(Connection {
             sender,
             busy: AtomicU32::new(0),

@@ -15,7 +15,7 @@ use tokio_util::io::poll_read_buf;
 
 use crate::Stream;
 
-/// How many bytes are read at once while more comes than is asked for.
+/// The read size while more data is arriving than is requested.
 const AHEAD: usize = 64 << 10;
 
 /// A socket that has a buffer only while much is coming.

@@ -23,7 +23,7 @@ pub(super) struct Bounds {
     /// Of address space, in bytes.
     pub(super) memory: u64,
     pub(super) time: Duration,
-    /// How many calls run at once; the others wait.
+    /// The number of concurrent calls; further calls wait.
     pub(super) at_once: &'static Semaphore,
 }
 

@@ -34,7 +34,7 @@ use crate::tools::Failure;
 const MAX_HEADER_BYTES: usize = (1 << 20) + (16 << 10);
 const MAX_HEADERS: usize = 1100;
 
-/// How long the end waits for answers under way: the watchdog's default.
+/// How long shutdown waits for responses in progress: the watchdog's default.
 const DRAIN: Duration = Duration::from_secs(30);
 
 /// Pause after a failed accept: retrying at once does not help when file descriptors run out.

@@ -12,7 +12,7 @@ pub(super) const LOAD: u32 = 0;
 pub(super) const CALL: u32 = 1;
 /// A call takes too long: it is to be answered at once. The body says how long it took.
 pub(super) const STOP: u32 = 2;
-/// The watchdog has another call, and waits until it is told that the runtime is free.
+/// The watchdog has another call and is waiting for the runtime to report that it is free.
 pub(super) const ASK: u32 = 3;
 
 /// The runtime can take another call.
@@ -32,7 +32,7 @@ pub(super) struct Frame {
 /// The messages of the watchdog.
 pub(super) struct Inbox(BufReader<File>);
 
-/// What the watchdog is told, by any thread.
+/// Sends messages to the watchdog from any thread.
 pub(super) struct Outbox(Mutex<File>);
 
 /// Takes over standard input. Programs that the function starts find an empty one.
@@ -93,7 +93,7 @@ impl Outbox {
         let numbers = [kind, call, length(head.as_bytes()), length(body)];
         let start = [numbers.map(u32::to_ne_bytes).as_flattened(), head.as_bytes()].concat();
         let mut socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Where the watchdog has ended, `Inbox::receive` notices.
+        // If the watchdog has exited, `Inbox::receive` detects it.
         _ = socket.write_all(&start).and_then(|()| socket.write_all(body));
     }
 }

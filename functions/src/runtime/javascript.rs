@@ -34,7 +34,7 @@ const EXPLAIN: &str = include_str!("javascript/explain.js");
 /// The name of these files in the engine, which no file of a function can have.
 const OWN: &str = "<bramble>";
 
-/// What the engine's thread reacts to.
+/// An event for the engine's thread.
 enum Event {
     Asked(Frame),
     /// A timer has run out.
@@ -43,7 +43,7 @@ enum Event {
     Fetched(u32, Result<(Parts, Bytes), String>),
 }
 
-/// Which calls the two threads are busy with; 0 is none.
+/// The calls that the two threads are handling; 0 means none.
 #[derive(Default)]
 struct Halt {
     /// The call whose code runs; also 0 while it is not known whose it is.
@@ -151,12 +151,12 @@ async fn serve(
     outbox: &Outbox,
 ) -> Result<(), Error> {
     let ctx = calls.ctx();
-    // Where code was interrupted, until its call is answered.
+    // The location at which the code was interrupted, kept until its call gets a response.
     let mut interrupted = String::new();
     while let Some(event) = coming.recv().await {
         let mut outcome = match event {
             Event::Asked(Frame { kind: LOAD, call, .. }) => {
-                // If it fails, the first call tries again, and tells.
+                // If it fails, the first call tries again, and reports the error.
                 if run_in(calls, "load", ()).is_err() {
                     ctx.catch();
                 }
@@ -195,7 +195,7 @@ async fn serve(
             }
             Event::Fetched(id, Err(sentence)) => run_in(calls, "settle", (id, sentence)),
         };
-        // What promises have to do next.
+        // Run the pending promise jobs.
         loop {
             if let Err(why) = outcome {
                 if !why.is_exception() {

@@ -1,5 +1,5 @@
-//! The runtime for shell scripts: `handler.sh` runs anew for each call, which is its standard input and its environment, as if a
-//! watchdog had started it. What it prints is the answer.
+//! The runtime for shell scripts. `handler.sh` runs once per call, with the request in its standard input and environment, as if a
+//! watchdog had started it. Its output is the response.
 
 use std::collections::HashSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -41,7 +41,7 @@ struct Calls {
 #[derive(Default)]
 struct State {
     open: HashSet<u32>,
-    /// Whether the watchdog waits to be told that another call can come.
+    /// Whether the watchdog is waiting for a notification that it can send another call.
     is_asked: bool,
 }
 

@@ -215,7 +215,7 @@ pub(crate) fn open(name: &OsStr) -> Result<BufReader<File>, Failure> {
     Ok(BufReader::with_capacity(BUFFER, file))
 }
 
-/// Reads the next line with its end into `line`. False when there is none.
+/// Reads the next line, including its line ending, into `line`. Returns `false` at the end of the input.
 pub(crate) fn next_line(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
     line.clear();
     Ok(input.read_until(b'\n', line)? > 0)

@@ -140,7 +140,7 @@ impl Order {
     }
 }
 
-/// The number at the beginning of a text, 0 if there is none.
+/// Returns the number at the start of a string, or 0 if there is none.
 fn number(text: &[u8]) -> f64 {
     let text = text.trim_ascii_start();
     let is_part = |(index, byte): &(usize, &u8)| {

@@ -189,7 +189,7 @@ fn a_text_has_the_same_answer_with_the_mark_that_an_editor_put_before_it() {
 fn the_table_leaves_no_tool_out() {
     let listed: serde_json::Value =
         serde_json::from_slice(&run(functions().args(["list", "--json"]), b"").stdout).unwrap();
-    // Those that do not end, tell about this machine or fail are tested by name below.
+    // Tools that never exit, report on this machine or fail are tested individually below.
     let elsewhere = ["false", "hostname", "printenv", "yes"];
 
     for tool in listed["tools"].as_array().unwrap() {

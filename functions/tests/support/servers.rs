@@ -90,7 +90,7 @@ fn read_request(stream: &mut impl BufRead) -> Option<(String, Vec<u8>)> {
     Some((head, body))
 }
 
-/// The same over TLS, with a self-signed certificate for `localhost` and `127.0.0.1`. Its port.
+/// Starts the TLS variant, with a self-signed certificate for `localhost` and `127.0.0.1`. Returns its port.
 pub fn https() -> u16 {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let made = rcgen::generate_simple_self_signed(names).unwrap();
@@ -136,7 +136,7 @@ pub fn store() -> (String, Stored) {
                 let answer = format!(
                     "HTTP/1.1 {status} Told\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{answer}"
                 );
-                // Whoever asked may be gone.
+                // The client may have disconnected.
                 _ = stream.get_mut().write_all(answer.as_bytes());
             });
         }

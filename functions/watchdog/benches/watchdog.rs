@@ -10,7 +10,7 @@
 //! CPU per request is the watchdog's own (user and system, from `/proc/PID/stat`), without the function's. Memory is
 //! the resident size at rest, and again some seconds after the load. `at most` are the targets. Needs `apt-get
 //! install wrk nginx-light`. `BENCH_SECONDS` (3) is the length of a run. The measured program is `BENCH_WATCHDOG` if
-//! that is set, else `target/builtin/fwatchdog`, the static file that images carry, as `make builtin` last made it, else
+//! that is set, else `target/builtin/fwatchdog` (the static binary for images, as last built by `make builtin`), else
 //! the one that Cargo just built.
 
 #![expect(clippy::print_stdout, reason = "figures are what it is for")]
@@ -184,7 +184,7 @@ fn binary() -> PathBuf {
 struct Watchdog {
     child: Child,
     port: u16,
-    /// Where its function listens in http mode.
+    /// The address of its function in http mode.
     upstream: SocketAddr,
 }
 

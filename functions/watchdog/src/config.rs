@@ -102,7 +102,7 @@ impl Mode {
         }
     }
 
-    /// The command as it was given; empty where there is none.
+    /// The command as it was given; empty if there is none.
     pub(crate) fn command_line(&self) -> &str {
         match self {
             Self::Streaming(fprocess)

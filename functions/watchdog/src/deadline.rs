@@ -47,7 +47,7 @@ impl Limit {
     }
 }
 
-/// The limit of the call that a connection carries at present.
+/// The time limit of the connection's current call.
 #[derive(Debug, Default)]
 pub(crate) struct Deadline {
     limit: Cell<Option<Limit>>,

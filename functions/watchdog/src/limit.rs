@@ -52,7 +52,7 @@ pub(crate) struct Permit {
 }
 
 impl Permit {
-    /// A second permit for the same invocation, which goes on after its answer's head (a tunnel).
+    /// A second permit for the same invocation, which continues after the response head (a tunnel).
     pub(crate) fn share(&self) -> Self {
         self.under_way.set(self.under_way.get() + 1);
         Self {

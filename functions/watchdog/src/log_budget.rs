@@ -11,7 +11,7 @@ use crate::log_sink::Stream;
 /// Bytes that may pass at once after a quiet time. Docker keeps about this much in one log file.
 const BURST: f64 = (1 << 20) as f64;
 
-/// What Docker stores for a line in addition to its text.
+/// Docker's storage overhead per line.
 const PER_LINE: usize = 32;
 
 /// A line, including its end.

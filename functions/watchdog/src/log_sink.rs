@@ -28,10 +28,10 @@ const OVERHEAD: usize = 64;
 const PATIENCE: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(5);
 
-/// How long the end of the program waits for the queue.
+/// How long the program waits for the queue to drain before it exits.
 const LAST_LINES: Duration = Duration::from_secs(1);
 
-/// Most bytes of a batch: a pipe mixes no other writer's bytes into so many (`PIPE_BUF`).
+/// The maximum size of a batch: writes to a pipe are atomic up to this size (`PIPE_BUF`).
 const BATCH: usize = 4096;
 
 static OUTLET: LogSink = LogSink {
@@ -152,7 +152,7 @@ impl State {
         self.batch = batch;
     }
 
-    /// Writes lines at once, as far as that is possible, and queues the rest.
+    /// Writes as many lines as possible immediately and queues the rest.
     fn write(&mut self, stream: Stream, mut lines: &[u8]) {
         if !self.is_busy && !lines.is_empty() {
             lines = &lines[self.write_now(stream, lines)..];
@@ -366,6 +366,6 @@ mod tests {
 
         while queue.next().is_some() {}
 
-        assert!(!queue.is_unread, "somebody read");
+        assert!(!queue.is_unread, "the log was read");
     }
 }

@@ -39,8 +39,8 @@ const ACCEPT_REST: Duration = Duration::from_millis(50);
 pub(crate) const MOST_HEADERS: usize = 1024;
 pub(crate) const MOST_HEADER_BYTES: usize = (1 << 20) + 4096;
 
-/// Time between the end of listening and telling connections to end. Until then each connection's next answer announces
-/// that it is the last: a connection that is just told to end may meet a request on its way, which would not be
+/// The delay between closing the listener and closing connections. Until then, each connection's next response announces
+/// that it is the last, because closing a connection without notice could race with a request, which would not be
 /// answered. Unused connections take this long to end.
 const LAST_WORDS: Duration = Duration::from_millis(250);
 

@@ -54,7 +54,7 @@ impl Service {
         }
     }
 
-    /// Answers one request. `deadline` tells the connection when to cut it.
+    /// Handles one request. `deadline` specifies when the connection is cut.
     pub(crate) async fn answer(
         &self,
         mut request: Request,

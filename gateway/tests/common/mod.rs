@@ -46,7 +46,7 @@ pub(crate) struct Node {
     pub(crate) network: Network,
     /// Whether other nodes count as members.
     pub(crate) admits: Arc<AtomicBool>,
-    /// How many of their requests came on other connections than serial ones.
+    /// The number of their requests that arrived on non-serial connections.
     pub(crate) by_hyper: Arc<AtomicU32>,
     pub(crate) stop: CancellationToken,
 }

@@ -1,6 +1,6 @@
 //! Tests the gateway over real sockets. Tests that measure the whole process are in a separate program, `streaming`.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
+#![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
 mod arrival;
 mod browser;

@@ -26,7 +26,7 @@ fn post(path: &str, body: impl Into<Bytes>) -> Request<Bytes> {
         .unwrap()
 }
 
-/// How many calls the second node has got by HTTP/2, once any thread of the first may take an idle connection.
+/// How many calls the second node has received over HTTP/2, once any thread of the first may take an idle connection.
 async fn by_hyper(bramble: &Bramble) -> u32 {
     sleep(Duration::from_millis(150)).await;
     bramble.nodes[1].by_hyper.load(SeqCst)

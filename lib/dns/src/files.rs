@@ -13,11 +13,11 @@ const MOST_SERVERS: usize = 3;
 pub(super) struct Settings {
     pub(super) servers: Vec<IpAddr>,
     search: Vec<String>,
-    /// A name with so many dots is tried as it is before the search list.
+    /// A name with at least this many dots is tried unchanged before the search list.
     dots: usize,
     /// For one query to one server.
     pub(super) timeout: Duration,
-    /// How often all servers are asked in turn.
+    /// The number of rounds in which all servers are queried.
     pub(super) attempts: usize,
 }
 

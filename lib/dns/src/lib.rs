@@ -2,7 +2,7 @@
 //! they run in (docs/internals/decisions/0021-names-without-the-c-library.md).
 //!
 //! The order is the usual one: `/etc/hosts` first, then the servers of `/etc/resolv.conf`, with its search list. Both
-//! are read anew for each look-up, because engines rewrite them and look-ups are rare.
+//! are read again for each look-up, because engines rewrite them and look-ups are rare.
 //!
 //! `files` reads the two files, `question` queries one server; this module sets the order. [`listen()`] is the other
 //! thing that nodes and those programs share of the network.
@@ -62,7 +62,7 @@ pub enum NamesError {
         name: String,
         /// The server that was asked last.
         server: SocketAddr,
-        /// What was wrong with its answer.
+        /// The problem with its response.
         #[source]
         trouble: Trouble,
     },

@@ -48,7 +48,7 @@ pub(super) async fn ask(server: SocketAddr, name: &str, kind: TYPE) -> Result<Re
     }
 }
 
-/// What a UDP packet means for a query.
+/// The meaning of a UDP packet for a query.
 pub(super) enum Datagram {
     Answer(Records),
     /// The whole answer is available over TCP.

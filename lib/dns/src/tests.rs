@@ -16,7 +16,7 @@ use super::*;
 #[derive(Clone)]
 enum Says {
     Addresses(Vec<IpAddr>),
-    /// So many IPv4 addresses, which do not fit into UDP.
+    /// This many IPv4 addresses, which do not fit into a UDP packet.
     Many(u8),
     /// An answer to another query first, then this address.
     AfterForgery(IpAddr),

@@ -11,7 +11,7 @@ pub struct Response<B> {
     pub status: StatusCode,
     /// Its headers. What they say of the body's length counts only where the body does not know it.
     pub headers: Headers,
-    /// What hyper keeps there: an unusual reason phrase, or the connection after an upgrade.
+    /// Used by hyper for an unusual reason phrase, or for the connection after an upgrade.
     pub extensions: Extensions,
     /// Its body.
     pub body: B,
@@ -28,7 +28,7 @@ impl<B> Response<B> {
         }
     }
 
-    /// The same with another body.
+    /// Replaces the body.
     pub fn map<C>(self, change: impl FnOnce(B) -> C) -> Response<C> {
         Response {
             status: self.status,

@@ -48,7 +48,7 @@ impl Ignored {
 impl Rule {
     /// Whether it fits the path of these `names`, or that of a folder above.
     fn fits(&self, names: &[&str]) -> bool {
-        // How many of the names the parts so far may stand for.
+        // The numbers of names that the parts so far can match.
         let mut taken = BTreeSet::from([0]);
         for part in &self.parts {
             let Some(least) = taken.first().copied() else {

@@ -20,9 +20,9 @@ pub fn bucket(took: Duration) -> Option<usize> {
 /// Durations, counted by bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Durations {
-    /// How many are in each bucket, and in none below it.
+    /// The count of each bucket, excluding lower buckets.
     pub buckets: [u64; BUCKETS.len()],
-    /// How many there are in all.
+    /// The total count.
     pub count: u64,
     /// Their sum.
     pub sum: Duration,

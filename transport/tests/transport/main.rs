@@ -1,7 +1,7 @@
 //! Tests connections of nodes, and of strangers, over real sockets. This file has the node that is called, except by
 //! those that join.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
+#![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
 mod admittance;
 mod identity;

@@ -28,7 +28,7 @@ const NO_PINS: &str = "this function has no access to GPIO pins. Deploy it with 
 struct Asked {
     pin: u32,
     times: u32,
-    /// How long it is on, and how long off.
+    /// The duration of each on phase and each off phase.
     pause: Duration,
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn run() -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// How long to sleep. `position` from 0 to 1 chooses between the least and the most.
+/// How long to sleep. `position` from 0 to 1 chooses between the minimum and the maximum.
 fn wanted(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Duration, Failure> {
     let header = |header: &str| {
         variable(&format!("Http_{}", header.replace('-', "_")))

@@ -14,17 +14,17 @@ const PAGE: &str = include_str!("guestbook.html");
 /// The key of the book.
 const KEY: &str = "guestbook";
 
-/// The newest so many entries are kept.
+/// The maximum number of entries; the newest are kept.
 const MOST_ENTRIES: usize = 200;
 
-/// The longest book that is kept, in bytes: each entry writes it anew, to the cards of all controllers.
+/// The maximum size of the book in bytes: each entry rewrites it on the cards of all controllers.
 const LONGEST_BOOK: usize = 32 * 1024;
 
 /// The longest name and message, in characters.
 const LONGEST_NAME: usize = 40;
 const LONGEST_MESSAGE: usize = 500;
 
-/// How often an entry is added anew because somebody at another replica was faster.
+/// The number of attempts to add an entry when another replica writes first.
 const ATTEMPTS: usize = 20;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -38,8 +38,8 @@ struct Entry {
 /// Newest first.
 type Book = VecDeque<Entry>;
 
-/// The book of this replica alone. Whoever signs holds it, also where another one is kept: one after the other is faster than
-/// all against each other.
+/// This replica's own book. Signing locks it even if the book is stored elsewhere, because taking turns is faster than
+/// retrying after conflicts.
 static OWN: Mutex<Book> = Mutex::const_new(VecDeque::new());
 
 pub(crate) async fn answer(call: Call) -> Reply {

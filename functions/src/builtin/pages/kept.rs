@@ -57,7 +57,7 @@ pub(super) async fn open(key: &str, first: &'static str) -> Result<Option<Kept>,
 }
 
 impl Kept {
-    /// Replaces the value; returns `false` if somebody else has done so since it was read.
+    /// Replaces the value; returns `false` if another writer has changed it since it was read.
     ///
     /// # Errors
     /// Why the store does not take it.

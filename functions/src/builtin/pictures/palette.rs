@@ -57,7 +57,7 @@ fn read(text: &str) -> Result<[u8; 3], Refusal> {
     Ok([red, green, blue])
 }
 
-/// The colour so many degrees further on the colour wheel, as light and as strong.
+/// Returns the colour rotated by the given angle on the colour wheel, with the same lightness and saturation.
 fn turned(colour: [u8; 3], degrees: f64) -> [u8; 3] {
     let [red, green, blue] = colour.map(|channel| f64::from(channel) / 255.0);
     let (most, least) = (red.max(green).max(blue), red.min(green).min(blue));

@@ -111,7 +111,7 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
         )));
     }
 
-    // Where decimals have a comma, programs use another separator.
+    // Programs use another separator in locales with a decimal comma.
     let usual = (separator == b',').then_some(Decimal::Point);
     let kinds = columns::kinds(&rows, names.len(), decimal, usual).map_err(|Ambiguous { row, number }| {
         Refusal::new(format!(

@@ -1,4 +1,4 @@
-//! What JavaScript cannot do without Rust (web.js and calls.js wrap it): the log, files, timers, requests, text.
+//! Host functions for JavaScript (wrapped by web.js and calls.js): logging, files, timers, requests and text.
 
 use std::io::{self, Write};
 use std::rc::Rc;
@@ -120,7 +120,7 @@ fn unescape(text: String) -> String {
     percent_decode_str(&text).decode_utf8_lossy().into_owned()
 }
 
-/// The parts of an address, which may be relative to another one; `undefined` where it is none.
+/// Returns the parts of a URL, which may be relative to another one, or `undefined` if it is invalid.
 fn address(text: String, base: String) -> Option<Vec<String>> {
     let url = match base.as_str() {
         "" => Url::parse(&text),

@@ -44,7 +44,7 @@ fn the_examples_of_the_editor_answer() {
     );
 }
 
-/// What OpenFaaS's template python3-http does with a handler, without its web server.
+/// Runs a handler as OpenFaaS's python3-http template does, without its web server.
 const TEMPLATE: &str = r#"
 import sys
 from types import SimpleNamespace
@@ -57,7 +57,7 @@ answer = handler.handle(event, SimpleNamespace(hostname="localhost"))
 print(answer["statusCode"], answer["body"])
 "#;
 
-/// What OpenFaaS's template node22 does with a handler, without its web server and in our engine.
+/// Runs a handler as OpenFaaS's node22 template does, without its web server and in our engine.
 const NODE_TEMPLATE: &str = r#"
 const handler = require("./function");
 

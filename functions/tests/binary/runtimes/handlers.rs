@@ -1,4 +1,4 @@
-//! What a handler is given, and what it may answer.
+//! Tests of the requests that handlers receive and the responses that they can return.
 
 use serde_json::json;
 

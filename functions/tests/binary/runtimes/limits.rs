@@ -1,4 +1,4 @@
-//! Calls that take too long, or too much, are told in words and hold nobody up.
+//! Calls that exceed a time or size limit fail with a message and do not block other calls.
 
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -15,7 +15,7 @@ fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
     let command = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
     let state = format!("/proc/{}/stat", command.trim());
     let until = Instant::now() + PATIENCE;
-    // Nobody may collect it here, once it has ended.
+    // There may be no process here that reaps it after it exits.
     while fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z ")) {
         assert!(Instant::now() < until, "it outlived its call");
         thread::sleep(Duration::from_millis(5));

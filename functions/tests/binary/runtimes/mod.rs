@@ -26,7 +26,7 @@ struct Written {
     /// Holds the links that it finds in its `PATH`.
     programs: Programs,
     folder: TempDir,
-    /// What it remembers.
+    /// The function's stored values.
     stored: Stored,
 }
 

@@ -1,7 +1,7 @@
 //! Holds answers until the end of their process is known, which the status depends on.
 //!
 //! Small ones are ordinary memory. Large ones go to a file that exists in memory only: its pages are returned to the
-//! system as soon as they are sent, where freed memory may stay with the process for good. All large answers together
+//! system as soon as they are sent, whereas freed memory may never leave the process. All large responses together
 //! have a limit, because a system without memory ends whole replicas.
 
 use std::cell::Cell;

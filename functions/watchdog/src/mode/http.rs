@@ -134,7 +134,7 @@ enum Failure {
 impl Failure {
     /// The failure of a request that was sent, at least in part.
     fn of_exchange(error: Error) -> Self {
-        // The same words as for a request that hyper sends.
+        // Use the same messages as for a request that hyper sends.
         Self::NoAnswer(match error {
             Error::Body(cause) => return Self::NoBody(cause.to_string()),
             Error::Encoded => return Self::Encoded,
@@ -144,7 +144,7 @@ impl Failure {
         })
     }
 
-    /// The same for one that hyper sent.
+    /// Converts the error of a request that hyper sent.
     fn of_hyper(error: &hyper::Error) -> Self {
         let cause = error.source().and_then(|cause| cause.downcast_ref());
         match cause {

@@ -32,7 +32,7 @@ type Link = Connection<TcpStream, Upload>;
 const IDLE: Duration = Duration::from_secs(1);
 
 /// Most idle connections kept. Many, because calls that begin together end together, and each wave of them would open
-/// the connections anew; for a second only.
+/// the connections again. They are kept for only a second.
 const MOST_IDLE: usize = 512;
 
 /// How long a name's addresses are cached: a starting server is probed every few milliseconds, and a burst opens many
@@ -70,7 +70,7 @@ impl Lease {
         self.link.as_mut().expect("it is there until it is dropped")
     }
 
-    /// How many bytes of the answer's body are to come, if that is known.
+    /// The number of bytes left in the response body, if known.
     pub(super) fn remaining(&self) -> Option<u64> {
         self.link.as_ref()?.remaining()
     }

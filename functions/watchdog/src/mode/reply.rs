@@ -46,7 +46,7 @@ impl Reply {
         Ok(Self::Early { pieces, left })
     }
 
-    /// How many bytes are to come, if that is known.
+    /// The number of bytes left, if known.
     fn left(&self) -> Option<u64> {
         match self {
             Self::Direct(lease) => lease.remaining(),

@@ -384,7 +384,7 @@ fn the_watchdog_ends_badly_when_its_function_ends() {
     let mut watchdog = Watchdog::start_unready(&own);
 
     assert_eq!(watchdog.ended().code(), Some(1));
-    eventually("it is told", || {
+    eventually("it is reported", || {
         watchdog
             .log()
             .contains("Forked function has terminated: exit status 0")

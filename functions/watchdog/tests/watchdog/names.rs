@@ -87,7 +87,7 @@ fn inside() {
         "{}",
         answer.text()
     );
-    eventually("the log tells why the function is not there", || {
+    eventually("the log shows why the function is unreachable", || {
         watchdog.log().contains("the name `nowhere` is unknown")
     });
 }

@@ -8,22 +8,22 @@ use super::Error;
 /// Longest line with the size of a chunk, and most bytes of trailers.
 const LONGEST_LINE: usize = 16 << 10;
 
-/// What is to come of a body.
+/// The remaining part of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// So many bytes.
+    /// This many bytes.
     Length(u64),
     /// All until the connection ends.
     UntilClosed,
     /// The size of a chunk.
     ChunkSize,
-    /// So many bytes of a chunk, and the end of their line.
+    /// This many bytes of a chunk, followed by a line ending.
     Chunk(u64),
-    /// Trailers, which nobody gets, and an empty line; so many bytes have passed.
+    /// Trailers, which are discarded, and an empty line. Holds the number of bytes read so far.
     Trailers(usize),
 }
 
-/// What is next.
+/// The next step in reading a body.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Data(Bytes),
@@ -52,7 +52,7 @@ impl Framing {
         Ok(Step::Data(piece.freeze()))
     }
 
-    /// Passes over the lines between chunks, as far as they have arrived.
+    /// Skips the lines between chunks that have arrived so far.
     fn skip_to_data(&mut self, arrived: &mut BytesMut) -> Result<(), Error> {
         while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_)) {
             let mut line = arrived.iter().take(LONGEST_LINE);

@@ -15,7 +15,7 @@ use crate::{
     server, target,
 };
 
-/// How many headers are usual.
+/// The typical number of headers.
 const USUAL_HEADERS: usize = 64;
 
 /// The most that the head of a response may have.
@@ -41,7 +41,7 @@ pub struct RequestHead<'a> {
 }
 
 impl RequestHead<'_> {
-    /// Whether a [`server`] takes it, with a body of so many `bytes`, as an ordinary request.
+    /// Whether a [`server`] treats it as an ordinary request if its body has the length `bytes`.
     pub fn is_ordinary(&self, bytes: usize) -> bool {
         // For the rest of the first line, the lines of the host and of the length, and the empty one.
         const AROUND: usize = 64;
@@ -85,7 +85,7 @@ pub(super) struct ResponseHead {
     pub(super) is_framed: bool,
 }
 
-/// Whether it is worth parsing `arrived` again, of which so many bytes have been `seen`. A head may come byte by byte.
+/// Whether `arrived` is worth parsing again after the first `seen` bytes were examined. A head may arrive byte by byte.
 pub(crate) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
     let new = &arrived[seen.saturating_sub(2)..];
     let has_empty_line = || {

@@ -59,7 +59,7 @@ pub enum Error {
     /// The connection ended in the middle of the response.
     #[error("the response is incomplete")]
     Incomplete,
-    /// What came is not HTTP/1.1.
+    /// The response is not valid HTTP/1.1.
     #[error("the response has {0}")]
     Invalid(&'static str),
     /// The response's body has a transfer coding that cannot be passed on.
@@ -75,11 +75,11 @@ pub enum Error {
 pub struct Connection<S, B> {
     stream: S,
     upload: Upload<B>,
-    /// What has arrived, and was not passed on yet.
+    /// Received bytes that have not been passed on yet.
     arrived: BytesMut,
     next_read: usize,
     head_limit: HeadLimit,
-    /// What is to come of the response's body.
+    /// The remaining part of the response body.
     framing: Framing,
     /// Whether the other side takes another request after this one.
     is_kept_alive: bool,
@@ -184,7 +184,7 @@ where
         }
     }
 
-    /// Goes on with the request's body without reading the response; ready when all is sent, or the other side takes no more.
+    /// Continues sending the request body without reading the response. Ready when all is sent or the peer accepts no more.
     pub fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
         self.upload.go_on(&mut self.stream, context)?;
         let is_over = self.remaining() == Some(0) && !self.is_kept_alive;

@@ -1,4 +1,4 @@
-//! Exchanges over a pipe in memory, which lets only so many bytes through at once.
+//! Exchanges over an in-memory pipe that passes a limited number of bytes at a time.
 
 use std::convert::Infallible;
 
@@ -51,8 +51,8 @@ async fn call(
     Ok(response.map(|()| all))
 }
 
-/// What comes of a server that sends `text` and closes: status, body and whether the connection is kept; or the error. It has to be
-/// the same wherever the text is cut into pieces.
+/// Returns the status, body and keep-alive state, or the error, for a server that sends `text` and closes. The result must be
+/// the same however the text is split.
 async fn outcome(method: Method, text: &str) -> String {
     let mut outcomes = Vec::new();
     for at_once in [1, 2, 3, 7, 1 << 20] {

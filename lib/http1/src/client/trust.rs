@@ -9,7 +9,7 @@ use memchr::memmem;
 
 use crate::{Headers, Name};
 
-/// What is known about one server. All connections to it share this.
+/// The known behaviour of one server, shared by all connections to it.
 #[derive(Debug, Default)]
 pub struct Trust {
     is_node: bool,

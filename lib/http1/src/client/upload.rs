@@ -16,14 +16,14 @@ use crate::BoxError;
 /// Room for heads that an idle connection keeps.
 const KEPT: usize = 2 << 10;
 
-/// What is left to send of a request.
+/// The unsent part of a request.
 #[derive(Debug)]
 pub(super) struct Upload<B> {
     /// `None` once all of it was taken.
     body: Option<B>,
-    /// How many bytes are to be taken from it; `None` if it is sent in chunks.
+    /// The number of bytes to take from it; `None` if it is sent in chunks.
     left: Option<u64>,
-    /// What is written next, in this order: the head or the size of a chunk, from `written` on; a piece of the body; the end of its
+    /// The data to write next, in this order: the head or the size of a chunk, from `written` on; a piece of the body; the end of its
     /// chunk.
     before: Vec<u8>,
     written: usize,

@@ -57,7 +57,7 @@ pub struct Headers {
     bits: u64,
 }
 
-/// Where one header is in the text.
+/// The position of one header in the text.
 #[derive(Clone, Copy)]
 struct Line {
     bit: u64,
@@ -283,12 +283,12 @@ impl Headers {
         self.remove(&HOP_BY_HOP);
     }
 
-    /// How many there are.
+    /// Returns the number of headers.
     pub(crate) fn count(&self) -> usize {
         self.lines.len()
     }
 
-    /// How many bytes they take at most when they are written.
+    /// Returns an upper bound on their size when written, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.text.len()
     }

@@ -26,7 +26,7 @@ const WHOLE_WITHIN: Duration = Duration::from_millis(100);
 /// Time limit for the last words of TLS, which a client that reads nothing never takes.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// What comes next on a connection.
+/// The next event on a connection.
 pub(super) enum Next {
     Ordinary(Request),
     Other,
@@ -36,7 +36,7 @@ pub(super) enum Next {
 
 pub(super) struct Client<S> {
     stream: S,
-    /// What has arrived, and is not part of a request that was taken.
+    /// Received bytes that are not part of an accepted request.
     unread: Vec<u8>,
     idle_limit: Option<Duration>,
     /// One for all requests: to put it off costs little.

@@ -35,7 +35,7 @@ pub struct Escaping<S> {
     cleared: usize,
 }
 
-/// Where in a request the next unexamined byte is.
+/// The position of the next unexamined byte within a request.
 enum Position {
     /// In a head, of which this many bytes were not enough.
     Head(usize),

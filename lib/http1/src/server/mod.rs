@@ -35,7 +35,7 @@ pub use request::Request;
 pub(crate) use request::{LONGEST, MOST_HEADERS};
 pub use rewound::Rewound;
 
-/// What answers the ordinary requests of one connection.
+/// Handles the ordinary requests of one connection.
 pub trait Service {
     /// The body of its responses. One that fails cuts the connection.
     type Body: Body<Data = Bytes> + Unpin;

@@ -30,10 +30,10 @@ pub struct Request {
     pub body: Bytes,
 }
 
-/// What has arrived of a request.
+/// The result of parsing the bytes received so far.
 #[derive(Debug)]
 pub(super) enum Parsed {
-    /// An ordinary one, of so many bytes.
+    /// An ordinary request of this many bytes.
     Whole(Request, usize),
     /// The beginning of what may be one.
     Partial,

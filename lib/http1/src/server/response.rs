@@ -24,13 +24,13 @@ use crate::{
     name::{CONNECTION, CONTENT_LENGTH, DATE, TRANSFER_ENCODING},
 };
 
-/// Pieces that are there already are copied together until they are so many bytes: that costs less than a write for each.
+/// Pieces that are already available are combined up to this size, which is cheaper than one write for each.
 const GATHERED: usize = 32 << 10;
 
 /// Room for the first line, the headers that are added here, and a short body.
 const ROOM: usize = 256;
 
-/// What is left to send of a body.
+/// The unsent part of a body.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Left {
     /// It has none, whatever its headers say.
@@ -88,7 +88,7 @@ where
             }
         }
     }
-    // What it stands for is over before the client knows.
+    // Drop the body first, so that the work it represents is finished before the client sees the end.
     drop(body);
     if !long.is_empty() {
         client.send(&std::mem::take(&mut out), &long).await?;
@@ -98,7 +98,7 @@ where
     client.send(&out, &[]).await.filter(|()| is_whole)
 }
 
-/// What a body yields.
+/// An item that a body yields.
 enum Piece {
     Data(Bytes),
     End,
@@ -170,7 +170,7 @@ fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u
 }
 
 impl Left {
-    /// Appends to `out` what goes before a piece of so many `bytes`; returns `false` if that is more than was promised.
+    /// Appends the prefix for a piece of length `bytes` to `out`. Returns `false` if the piece exceeds the declared length.
     fn begin_piece(&mut self, bytes: usize, out: &mut Vec<u8>) -> bool {
         match self {
             Self::Bytes(left) if *left >= bytes as u64 => *left -= bytes as u64,

@@ -140,7 +140,7 @@ async fn talk(stream: DuplexStream, text: &str) -> String {
     String::from_utf8_lossy(&all).replace("\r\n", "|") + end
 }
 
-/// What comes of `text`, and whether hyper had to take over; the same however it is cut into pieces.
+/// Returns the result for `text` and whether hyper had to take over. Both must be the same however the text is split.
 async fn outcome(text: &str) -> (String, bool) {
     let mut outcomes = Vec::new();
     for at_once in [13, 1000, 1 << 20] {

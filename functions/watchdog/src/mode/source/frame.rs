@@ -10,7 +10,7 @@
 //!   ASK    ► whether another call can come               ◄ FREE, as soon as it can
 //! ```
 //!
-//! What is no message is the last that an interpreter says: Python writes there where it was when it crashes.
+//! Output that is not a message is the interpreter's last: Python writes its traceback there when it crashes.
 
 use std::io;
 

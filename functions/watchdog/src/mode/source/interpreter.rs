@@ -24,7 +24,7 @@ use crate::config::{Fprocess, LogFormat};
 use crate::log::log;
 use crate::mode::http::Forked;
 
-/// How long a process may take to end once it has closed its side.
+/// How long a process may take to exit once it has closed its side.
 const LAST_MOMENTS: Duration = Duration::from_secs(1);
 
 /// A line of the function's code: its file, and its number.
@@ -41,7 +41,7 @@ pub(super) struct Interpreter {
     /// Another number after each message that has come from it since its start; 0 before the first.
     heard: Cell<u32>,
     ended: Cell<Option<Ended>>,
-    /// Where it was when it crashed.
+    /// The location of the crash.
     crashed_in: RefCell<Option<Place>>,
     /// The folder of the code.
     folder: String,
@@ -140,12 +140,12 @@ impl Interpreter {
         Some(self.heard.get()).filter(|heard| *heard != 0)
     }
 
-    /// How the process ended, once it has.
+    /// The process's exit status, once it has exited.
     pub(super) fn ended(&self) -> Option<Ended> {
         self.ended.get()
     }
 
-    /// Where it was when it crashed, if it has said so.
+    /// Returns the location of the crash, if the interpreter reported it.
     pub(super) fn crashed_in(&self) -> Option<Place> {
         self.crashed_in.borrow().clone()
     }
@@ -193,9 +193,9 @@ impl Interpreter {
         self.heard.set(self.heard.get().wrapping_add(1).max(1));
         if frame.is_answer() {
             let waiting = self.calls.borrow_mut().remove(&frame.call);
-            // Who waited may have given up.
+            // The caller may have stopped waiting.
             _ = waiting.map(|waiting| waiting.send(frame));
-            // What other calls do meanwhile is not known.
+            // The state of the other calls is unknown.
             if self.calls_under_way() > 0 {
                 return;
             }
@@ -214,7 +214,7 @@ fn place(trace: &str, folder: &str) -> Option<Place> {
     Some((file.to_owned(), line.to_owned()))
 }
 
-/// Sends messages whole, whoever gives up waiting meanwhile.
+/// Sends each message completely, even if its caller stops waiting.
 async fn send(mut messages: mpsc::UnboundedReceiver<Frame>, write: OwnedWriteHalf) {
     let mut to = BufWriter::new(write);
     while let Some(frame) = messages.recv().await {
@@ -243,7 +243,7 @@ async fn listen(
     let ended = tokio::select! {
         () = &mut hears => timeout(LAST_MOMENTS, when_ended).await.ok(),
         ended = &mut when_ended => {
-            // What it leaves behind may hold its side open.
+            // Leftover child processes may hold its side open.
             kill_rest();
             _ = timeout(LAST_MOMENTS, hears).await;
             Some(ended)

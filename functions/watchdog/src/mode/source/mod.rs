@@ -49,7 +49,7 @@ const SILENCE: Duration = Duration::from_millis(100);
 /// The most interpreters at a time, apart from those that are ending.
 const MOST_INTERPRETERS: usize = 4;
 
-/// How long an interpreter may take to say where a call is that takes too long.
+/// How long an interpreter may take to report the location of a call that has timed out.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// The file with the handler, in each language.
@@ -67,7 +67,7 @@ pub(crate) struct Source {
     relaying: LogFormat,
     children: Rc<Children>,
     exec_timeout: Option<Duration>,
-    /// What the file `current` said last.
+    /// The last value read from the file `current`.
     version: RefCell<String>,
     /// Those of the current version.
     interpreters: RefCell<Vec<Rc<Interpreter>>>,
@@ -131,7 +131,7 @@ impl Source {
         })
     }
 
-    /// Returns when the code is loaded, or took longer than [`START_PATIENCE`]. A first call that finds no code loaded tells why.
+    /// Returns when the code is loaded, or took longer than [`START_PATIENCE`]. If loading failed, the first call reports why.
     pub(crate) async fn started(&self) {
         _ = self
             .exchange(LOAD, Vec::new(), Bytes::new(), Some(START_PATIENCE))
@@ -164,7 +164,7 @@ impl Source {
         };
         // A task of its own: a loop that never ends is stopped also when the caller has left.
         let frame = spawn_local(exchange).await;
-        response(frame.expect("it does not panic, and nobody aborts it")?)
+        response(frame.expect("the task does not panic and is never aborted")?)
     }
 
     /// Waits for the version of the code that the caller has just saved; not for long, as it may never come.
@@ -192,7 +192,7 @@ impl Source {
         self.look().map_err(Failure::NoCode)?;
         // A limit too far away to be represented is no limit.
         let limit = limit.unwrap_or(Duration::MAX);
-        // The start of an interpreter is no part of a call's time, whoever waits for it.
+        // Starting an interpreter does not count towards the time limit of any call that waits for it.
         let is_starting = !self.interpreters.borrow().iter().any(|one| one.is_up());
         let patience = if is_starting {
             START_PATIENCE
@@ -252,7 +252,7 @@ impl Source {
             return Ok(answer);
         }
         if interpreter.calls_under_way() == 1 {
-            // It does not listen, and nobody else needs it.
+            // It is not responding, and no other call needs it.
             interpreter.abort();
             _ = timeout(LAST_WORDS, answer).await;
         }
@@ -276,7 +276,7 @@ impl Source {
         }
     }
 
-    /// Waits until an interpreter may be free. Where there is none, or all hang, another is started.
+    /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
     async fn wait(&self) -> io::Result<()> {
         // Keeps its place in the line while time passes.
         let _waits = self.line.clone();
@@ -287,7 +287,7 @@ impl Source {
                 self.start()?;
             }
             if let Ok(turn) = timeout(SILENCE, turn.as_mut()).await {
-                turn.expect("nobody closes it").forget();
+                turn.expect("the semaphore is never closed").forget();
                 return Ok(());
             }
             let all_hang = heard.iter().all(Option::is_some) && heard == self.ask();
@@ -298,7 +298,7 @@ impl Source {
         }
     }
 
-    /// Reads which version counts. The file's time would not tell: a Pi without a network has no clock.
+    /// Reads the current version. The file's modification time is unreliable, because a Pi without a network has no clock.
     fn look(&self) -> io::Result<()> {
         let version = fs::read_to_string(self.folder.join("current"))?;
         let version = version.trim();
@@ -322,7 +322,7 @@ impl Source {
         Ok(())
     }
 
-    /// Asks each interpreter that lives whether it can take a call, and tells how much has been heard from it.
+    /// Asks each running interpreter whether it can take a call, and returns how much has been received from it.
     fn ask(&self) -> Vec<Option<u32>> {
         let mut interpreters = self.interpreters.borrow_mut();
         interpreters.retain(|interpreter| interpreter.ended().is_none());
