@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_does_not_have_is_refused_by_name() {
+    fn unsupported_syntax_is_refused_by_name() {
         for (line, part) in [
             ("cat > /etc/passwd", ">"),
             ("echo $(date)", "$(…)"),
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn quotes_that_the_watchdog_tore_apart_are_put_together_again() {
+    fn quoted_arguments_that_the_watchdog_split_are_rejoined() {
         let torn = ["'cat", "|", "rev'"].map(str::to_owned).to_vec();
         assert_eq!(command_line(torn), "cat | rev");
         assert_eq!(

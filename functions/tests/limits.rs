@@ -13,7 +13,7 @@ use image::{DynamicImage, ImageFormat, Rgb, RgbImage};
 use programs::Programs;
 
 #[test]
-fn a_body_that_is_too_large_is_refused_in_words() {
+fn an_oversized_body_is_refused_with_a_message() {
     let programs = Programs::find();
     let answer = programs.start_named("figlet").post("", &[b'x'; 2000]);
     assert_eq!(answer.status, 413);
@@ -24,7 +24,7 @@ fn a_body_that_is_too_large_is_refused_in_words() {
 }
 
 #[test]
-fn a_mistake_is_the_callers_and_told_in_words() {
+fn invalid_input_is_a_client_error_with_a_message() {
     let programs = Programs::find();
     let resize = programs.start_named("resize");
     let answer = resize.post("", b"GIF89a");
@@ -111,7 +111,7 @@ fn work_for_the_load_page_may_be_fetched_from_every_origin() {
 }
 
 #[test]
-fn who_sends_far_too_much_reads_why_it_was_refused() {
+fn a_client_that_sends_far_too_much_receives_the_reason_for_the_refusal() {
     let programs = Programs::find();
     for function in ["figlet", "resize"] {
         let answer = programs.start_named(function).post("", &vec![b'x'; 40 << 20]);

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_the_less_busy_gets_the_call() {
+    fn the_less_busy_of_two_replicas_gets_the_call() {
         let targets = [there(1), there(2)];
         let _call = busy(&targets[0].load);
         for _ in 0..50 {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn equally_busy_this_node_gets_the_call() {
+    fn the_local_replica_wins_a_tie() {
         let targets = [there(1), here(2)];
         for _ in 0..50 {
             assert_eq!(chosen(&targets, None, 0), Some(2));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_stopped_gets_a_call_only_while_the_other_is_busy() {
+    fn a_stopped_replica_gets_a_call_only_while_the_other_is_busy() {
         let stopped = Target {
             place: ReplicaLocation::Here(None),
             ..there(1)
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_takes_no_more_gets_a_call_only_if_all_others_are_full_too() {
+    fn a_full_replica_gets_a_call_only_if_all_others_are_full_too() {
         let targets = [there(1), there(2)];
         targets[0].load.limit_to(1);
         targets[1].load.limit_to(3);
@@ -154,13 +154,13 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_tried_is_not_tried_again() {
+    fn a_replica_is_not_tried_twice() {
         assert_eq!(chosen(&[there(1)], Some(1), 0), None);
         assert_eq!(chosen(&[there(1), there(2)], Some(1), 0), Some(2));
     }
 
     #[test]
-    fn one_that_took_no_connection_is_avoided_for_a_while_where_there_is_another() {
+    fn a_replica_that_refused_a_connection_is_avoided_for_a_while_if_there_is_another() {
         let targets = [there(1), there(2)];
         targets[0].load.avoid(1_000);
         for _ in 0..50 {

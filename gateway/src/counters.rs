@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_that_waits_wakes_anybody() {
+    fn only_the_first_waiting_call_triggers_a_wake_up() {
         let counts = Arc::new(FunctionCounts::default());
         let (mut first, mut second) = (Call::begin(counts.clone()), Call::begin(counts.clone()));
         assert!(first.wait());

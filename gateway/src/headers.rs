@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_client_says_of_itself_is_kept() {
+    fn the_clients_own_headers_are_kept() {
         let mut headers = map(&[
             ("user-agent", "mine"),
             ("x-call-id", "my own"),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_forwards_counts_only_if_it_is_a_trusted_proxy() {
+    fn forwarded_headers_are_accepted_only_from_a_trusted_proxy() {
         let said = [
             ("host", "a"),
             ("x-forwarded-host", "b"),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_counts_only_if_the_connection_says_so() {
+    fn an_upgrade_requires_the_connection_header() {
         let wants = |headers| upgrade_of(&Headers::from(&map(headers))).is_some();
         assert!(wants(&[
             ("connection", "keep-alive, Upgrade"),

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn calls_wait_while_a_replica_is_held_and_go_on_afterwards() {
+    async fn calls_wait_while_a_replica_is_held_and_resume_afterwards() {
         let (load, wakes) = (Arc::<ReplicaLoad>::default(), Arc::default());
         load.gate.close();
         let hold = Hold {

@@ -352,7 +352,7 @@ mod tests {
 
     #[test]
     #[expect(unreachable_code, reason = "only the types are looked at")]
-    fn what_an_invocation_keeps_while_it_waits_stays_small() {
+    fn the_state_of_a_waiting_invocation_stays_small() {
         fn gateway() -> &'static Gateway {
             unreachable!("only its type is looked at")
         }

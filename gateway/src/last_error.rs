@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_of_the_code_is_told_until_a_call_succeeds() {
+    async fn a_code_error_is_reported_until_a_call_succeeds() {
         let counts = Arc::<FunctionCounts>::default();
         let sentence = "handler.py, line 3: there is nothing called `nmae`.";
         let failed = answer(

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_have_their_turns_in_order_and_one_that_leaves_holds_up_nobody() {
+    async fn calls_run_in_order_and_a_cancelled_one_blocks_no_other() {
         let line = Arc::<Line>::default();
         line.resize(1);
         let mut calls: Vec<_> = (0..4).map(|_| call(&line)).collect();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_that_shrinks_lets_those_finish_who_have_their_turn() {
+    async fn a_shrinking_line_lets_running_calls_finish() {
         let line = Arc::<Line>::default();
         line.resize(3);
         let mut calls: Vec<_> = (0..5).map(|_| call(&line)).collect();

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_the_name_is_neither_decoded_nor_cleaned() {
+    fn the_path_after_the_name_is_neither_decoded_nor_normalised() {
         assert_eq!(
             parts("/function/env/a%2Fb//../%25%zz?q=%2f"),
             Some(("env", "/a%2Fb//../%25%zz?q=%2f".into()))
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_with_characters_that_none_has_is_no_function() {
+    fn a_name_with_invalid_characters_is_not_a_function() {
         for path in [
             "/function/",
             "/function",

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_took_no_connection_is_left_alone_for_a_while() {
+    fn a_node_that_refused_a_connection_is_avoided_for_a_while() {
         let (mut demand, start) = (Demand::default(), Instant::now());
         opened(&mut demand, start, 0);
         demand.tried(false, start);

@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_on_a_node_that_nobody_knows_is_left_out() {
+    fn a_replica_on_an_unknown_node_is_left_out() {
         let mut maker = Maker::default();
         maker.set_routes(routes(1, &[(1, NodeId::from_number(3))]));
         assert_eq!(replicas(&maker.table(HERE)), [0u64; 0]);

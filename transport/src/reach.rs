@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_of_one_link_is_tried_on_each_interface_and_others_are_taken_as_they_are() {
+    fn a_link_local_address_is_tried_on_each_interface_and_others_are_used_unchanged() {
         assert!(is_without_interface(&v6("[fe80::1]:7443")));
         for whole in ["[fe80::1%3]:7443", "[2001:db8::1]:7443", "[::1]:7443"] {
             assert!(!is_without_interface(&v6(whole)), "{whole}");

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn all_arrives_in_its_order_and_the_buffer_is_gone_when_little_comes() {
+    async fn data_arrives_in_order_and_the_buffer_is_freed_when_traffic_is_low() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut socket = ReadAhead::from(listener.accept().await.unwrap().0);

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_that_was_moved_has_lost_nothing_and_needs_its_old_runtime_no_more() {
+    fn a_moved_connection_loses_nothing_and_no_longer_needs_its_old_runtime() {
         let [old, new] = [(); 2].map(|()| Builder::new_current_thread().enable_io().build().unwrap());
         let mut stream = old.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

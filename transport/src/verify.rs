@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_says_whose_key_it_holds() {
+    fn a_certificate_identifies_the_owner_of_its_key() {
         let identity = Identity::issued_by(&Authority::create().unwrap()).unwrap();
         assert_eq!(node_of(identity.certificate()).unwrap(), identity.id());
     }

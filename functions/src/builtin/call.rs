@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_an_editor_marked_it() {
+    fn editor_byte_order_marks_do_not_change_the_text() {
         let notepad: Vec<u8> = "\u{feff}Äpfel\r\n"
             .encode_utf16()
             .flat_map(u16::to_le_bytes)

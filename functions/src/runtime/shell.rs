@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_names_the_line_of_what_it_cannot_do() {
+    fn every_shell_reports_the_line_of_an_error() {
         for (said, line, sentence) in [
             ("handler.sh: 3: shout: not found", "3", "shout: not found"),
             (

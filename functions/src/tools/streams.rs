@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_turned_around_twice_is_the_line_again() {
+    fn reversing_a_line_twice_restores_it() {
         for line in [
             &b"abc"[..],
             "h\u{e9}llo \u{1f353}".as_bytes(),
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_and_not_their_bytes_are_turned_around() {
+    fn characters_are_reversed_rather_than_bytes() {
         assert_eq!(reversed("h\u{e9}llo".as_bytes()), "oll\u{e9}h".as_bytes());
     }
 }

@@ -26,7 +26,7 @@ fn the_table_is_as_agreed() {
 }
 
 #[test]
-fn the_list_for_people_names_every_function_and_tool() {
+fn the_readable_list_names_every_function_and_tool() {
     let output = run(functions().arg("list"), b"");
 
     let text = String::from_utf8(output.stdout).unwrap();
@@ -93,7 +93,7 @@ fn sleep_waits_and_says_how_long() {
 }
 
 #[test]
-fn sleep_refuses_what_is_no_duration() {
+fn sleep_refuses_an_invalid_duration() {
     let output = run(
         functions().args(["run", "sleep"]).env("Http_X_Sleep", "soon"),
         b"",
@@ -108,7 +108,7 @@ fn sleep_refuses_what_is_no_duration() {
 }
 
 #[test]
-fn sleep_tells_the_caller_of_a_watchdog_what_is_no_duration() {
+fn sleep_reports_an_invalid_duration_to_the_caller_of_a_watchdog() {
     let output = run(
         functions()
             .args(["run", "sleep"])

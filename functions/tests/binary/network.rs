@@ -50,7 +50,7 @@ fn curl_sends_credentials_after_a_redirect_only_to_the_same_server() {
 }
 
 #[test]
-fn curl_trusts_nobody_unknown_unless_told() {
+fn curl_rejects_untrusted_certificates_by_default() {
     let curl = Programs::find().start_named("curl");
     let address = format!("https://localhost:{}/healthz", servers::https());
     let answer = curl.post("", address.as_bytes());
@@ -66,7 +66,7 @@ fn curl_trusts_nobody_unknown_unless_told() {
 }
 
 #[test]
-fn curl_tells_what_went_wrong() {
+fn curl_reports_errors() {
     let curl = Programs::find().start_named("curl");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let big = curl.post("", format!("{server}/big").as_bytes());
@@ -77,7 +77,7 @@ fn curl_tells_what_went_wrong() {
 }
 
 #[test]
-fn certinfo_tells_of_a_certificate_that_nobody_signed() {
+fn certinfo_reports_an_untrusted_certificate() {
     let certinfo = Programs::find().start_named("certinfo");
     let answer = certinfo.post("", format!("https://localhost:{}/", servers::https()).as_bytes());
     let text = answer.text();

@@ -158,7 +158,7 @@ fn every_tool_answers_as_the_table_says() {
 }
 
 #[test]
-fn a_text_has_the_same_answer_with_the_mark_that_an_editor_put_before_it() {
+fn a_byte_order_mark_does_not_change_the_output() {
     for line in [
         "tr a-z A-Z",
         "rev",
@@ -202,7 +202,7 @@ fn the_table_leaves_no_tool_out() {
 }
 
 #[test]
-fn tools_fail_with_the_status_and_a_word() {
+fn tools_fail_with_a_status_and_a_message() {
     for (line, status, part) in [
         ("false", 1, ""),
         ("grep nothing", 1, ""),
@@ -273,7 +273,7 @@ fn a_pipeline_finds_other_programs_in_the_path() {
 }
 
 #[test]
-fn a_quoted_pipe_is_an_argument_and_no_pipe() {
+fn a_quoted_pipe_is_an_ordinary_argument() {
     let output = run(functions().args(["sh", "-c", "echo 'a | b' | tr a c"]), b"");
 
     assert_eq!(output.stdout, b"c | b\n");

@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_that_does_not_count_is_told() {
+    fn an_ignored_duration_is_reported() {
         let doubts = |text| {
             config(&[("fprocess", "cat"), ("exec_timeout", text)])
                 .unwrap()
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_with_the_variable_named() {
+    fn invalid_settings_are_refused_with_the_variable_name() {
         for (variables, part) in [
             (&[("port", "8080")][..], "fprocess"),
             (

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_limit_counts_until_the_call_is_over() {
+    fn the_earliest_deadline_applies_until_the_call_ends() {
         let (deadline, now) = (Deadline::default(), Instant::now());
         let after = |seconds| now + Duration::from_secs(seconds);
         deadline.add(Limit::new(now, Duration::from_secs(9), Reason::Answer));

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_without_room_are_counted_where_they_would_stand() {
+    fn dropped_lines_are_counted_at_their_position() {
         let mut queue = Queue::new();
         for number in 0..1000 {
             queue.add(line(number));
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn who_can_wait_does_so_from_half_full_until_nobody_seems_to_read() {
+    fn a_writer_that_can_wait_does_so_from_half_full_until_the_log_seems_unread() {
         let mut queue = Queue::new();
         while !queue.is_tight() {
             queue.add(line(1));

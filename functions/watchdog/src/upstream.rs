@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_machine_is_no_upstream() {
+    fn an_upstream_without_a_host_is_invalid() {
         for url in [
             "",
             "db:3000",

@@ -171,7 +171,7 @@ async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (Sta
 }
 
 #[tokio::test]
-async fn a_function_whose_replica_breaks_off_is_502_with_words_and_is_not_called_twice() {
+async fn a_replica_that_breaks_off_gives_502_with_a_message_and_is_not_called_twice() {
     let mut bramble = Bramble::of(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
@@ -201,7 +201,7 @@ async fn a_function_whose_replica_breaks_off_is_502_with_words_and_is_not_called
 }
 
 #[tokio::test]
-async fn a_connection_that_the_replica_closed_meanwhile_costs_nobody_an_error() {
+async fn a_connection_that_the_replica_has_closed_causes_no_error() {
     let mut bramble = Bramble::of(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 0, listener.local_addr().unwrap());
@@ -263,7 +263,7 @@ async fn connections_to_a_replica_are_used_again() {
 }
 
 #[tokio::test]
-async fn a_function_that_does_not_answer_in_time_is_504_with_words() {
+async fn a_function_that_times_out_is_504_with_a_message() {
     let mut bramble = Bramble::with(2, quick()).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -319,7 +319,7 @@ async fn held(bramble: &Bramble, request: Request<Bytes>) -> JoinHandle<Answer> 
 }
 
 #[tokio::test]
-async fn a_call_waits_for_a_replica_wakes_the_agent_and_goes_on_when_there_is_one() {
+async fn a_call_waits_for_a_replica_wakes_the_agent_and_resumes_when_there_is_one() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.deploy("env");
@@ -359,7 +359,7 @@ async fn a_replica_of_this_node_is_waited_for_until_the_agent_says_where_it_is()
 }
 
 #[tokio::test]
-async fn a_call_that_waited_long_enough_is_503_in_plain_words() {
+async fn a_call_that_waits_too_long_is_503_with_a_message() {
     let mut bramble = Bramble::with(1, quick()).await;
     bramble.deploy("env");
     let answer = bramble.get(0, "/function/env").await;
@@ -395,7 +395,7 @@ async fn a_call_that_the_only_replica_refused_goes_to_the_one_that_takes_its_pla
 }
 
 #[tokio::test]
-async fn a_call_that_the_only_replica_refused_goes_there_once_it_is_back_though_nobody_missed_it() {
+async fn a_call_that_the_only_replica_refused_goes_there_after_an_unnoticed_restart() {
     let mut bramble = Bramble::of(2).await;
     let address = nowhere().await;
     bramble.place("env", 1, 1, address);
@@ -459,7 +459,7 @@ async fn calls_spread_over_the_replicas_by_how_busy_these_are() {
 }
 
 #[tokio::test]
-async fn a_function_that_answers_without_reading_is_heard_by_a_client_that_sends_first() {
+async fn a_response_without_reading_the_body_reaches_a_client_that_sends_first() {
     let mut bramble = Bramble::of(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
@@ -510,7 +510,7 @@ async fn a_function_whose_route_is_on_its_way_is_waited_for_a_moment() {
 }
 
 #[tokio::test]
-async fn where_no_route_is_on_its_way_an_unknown_function_is_unknown_at_once() {
+async fn an_unknown_function_is_reported_immediately_if_no_route_is_pending() {
     let mut bramble = Bramble::of(2).await;
     bramble.elect();
     let mut shortest = Duration::MAX;
@@ -584,7 +584,7 @@ async fn breaks_off_once() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn only_a_request_that_changes_nothing_is_made_again_after_a_connection_broke() {
+async fn only_a_safe_request_is_retried_after_a_connection_broke() {
     for (method, expected) in [("GET", StatusCode::OK), ("POST", StatusCode::BAD_GATEWAY)] {
         let mut bramble = Bramble::of(1).await;
         let address = breaks_off_once().await;

@@ -132,7 +132,7 @@ async fn the_function_gets_the_headers_of_the_contract() {
 }
 
 #[tokio::test]
-async fn every_answer_says_which_call_it_was_and_who_answered() {
+async fn every_response_identifies_its_call_and_its_responder() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         let answer = bramble.get(node, "/function/env").await;
@@ -152,7 +152,7 @@ async fn every_answer_says_which_call_it_was_and_who_answered() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_told_nothing_yet_does_not_say_that_there_is_no_such_function() {
+async fn a_node_without_routes_does_not_report_a_function_as_unknown() {
     let bramble = Bramble::before_any_leader(1, GatewayConfig::default()).await;
     let answer = bramble.get(0, "/function/env").await;
     assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -172,7 +172,7 @@ async fn a_call_to_a_node_that_has_just_started_waits_for_its_first_routes() {
 }
 
 #[tokio::test]
-async fn an_unknown_function_is_404_with_words_and_a_call_id() {
+async fn an_unknown_function_is_404_with_a_message_and_a_call_id() {
     let (bramble, _replica) = world().await;
     for path in [
         "/function/nobody",
@@ -201,7 +201,7 @@ async fn an_unknown_function_is_404_with_words_and_a_call_id() {
 }
 
 #[tokio::test]
-async fn what_the_function_answers_is_passed_on() {
+async fn the_functions_response_is_forwarded() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         for status in [201, 204, 400, 404, 418, 429, 500, 502, 503, 504] {
@@ -283,7 +283,7 @@ async fn each_piece_of_an_answer_is_passed_on_when_it_comes() {
 }
 
 #[tokio::test]
-async fn a_client_that_expects_100_is_told_to_go_on() {
+async fn a_client_that_expects_100_continue_gets_it() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         let mut socket = tokio::net::TcpStream::connect(bramble.nodes[node].public)

@@ -64,7 +64,7 @@ async fn a_replica_gets_as_many_calls_at_once_as_it_takes_and_the_others_follow_
 }
 
 #[tokio::test]
-async fn for_a_client_that_leaves_before_its_turn_nothing_runs() {
+async fn nothing_runs_for_a_client_that_leaves_before_its_turn() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);

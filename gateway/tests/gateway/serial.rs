@@ -135,7 +135,7 @@ async fn as_many_headers_as_a_replica_may_send_pass_a_serial_connection_with_tho
 }
 
 #[tokio::test]
-async fn a_path_that_is_too_long_for_the_hop_is_refused_in_words() {
+async fn a_path_that_is_too_long_for_the_hop_is_refused_with_a_message() {
     let (bramble, _replica) = bramble().await;
     let answer = bramble
         .ask(0, post(&format!("/{}", "a".repeat(65_515)), ""))

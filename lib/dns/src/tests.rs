@@ -195,7 +195,7 @@ fn a_server_is_asked_for_both_kinds_of_address() {
 }
 
 #[test]
-fn what_is_in_the_hosts_file_is_asked_of_nobody() {
+fn a_name_in_the_hosts_file_needs_no_query() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Failure);
     let (_folder, names) = names(server.port, "10.1.1.1 db", HERE);
 
@@ -204,7 +204,7 @@ fn what_is_in_the_hosts_file_is_asked_of_nobody() {
 }
 
 #[test]
-fn without_its_files_a_system_asks_itself() {
+fn without_its_files_a_system_queries_localhost() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
         Says::Addresses(vec![ip("10.0.0.7")])
     });
@@ -216,7 +216,7 @@ fn without_its_files_a_system_asks_itself() {
 }
 
 #[test]
-fn the_search_list_is_gone_through_until_a_name_is_known() {
+fn the_search_list_is_tried_until_a_name_resolves() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |name, _| match name {
         "db.school.example" => Says::Addresses(vec![ip("10.0.0.7")]),
         _ => Says::NoSuchName,
@@ -252,7 +252,7 @@ fn an_answer_that_does_not_fit_is_fetched_over_tcp() {
 }
 
 #[test]
-fn only_an_answer_to_the_question_is_believed() {
+fn only_a_response_that_matches_the_question_is_accepted() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::AfterForgery(ip("10.0.0.7")));
     let (_folder, names) = names(server.port, "", HERE);
 
@@ -260,7 +260,7 @@ fn only_an_answer_to_the_question_is_believed() {
 }
 
 #[test]
-fn a_name_that_stands_for_another_has_that_ones_addresses() {
+fn an_alias_has_the_addresses_of_its_target() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Alias(ip("10.0.0.7")));
     let (_folder, names) = names(server.port, "", HERE);
 
@@ -283,7 +283,7 @@ fn a_server_that_fails_or_is_silent_is_replaced_by_the_next() {
 }
 
 #[test]
-fn where_nobody_answers_the_last_servers_trouble_is_told() {
+fn the_last_servers_error_is_reported_if_none_responds() {
     let failing = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Failure);
     let (_folder, names) = names(failing.port, "", HERE);
     let why = look_up(&names, "db").unwrap_err().to_string();

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_passphrase_makes_the_same_key_for_ever() {
+    fn a_passphrase_always_derives_the_same_key() {
         let salt = std::array::from_fn(|at| u8::try_from(at).unwrap());
         let digits: String = key("otter paper violet engine", &salt)
             .unwrap()
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_anybody_would_guess_is_not_taken_and_no_file_is() {
+    fn passwords_that_are_too_short_or_too_long_are_rejected() {
         assert_eq!(check("1234567"), Err(Refusal::Short));
         assert_eq!(check("schlüssel"), Ok(()));
         assert_eq!(check(&"x".repeat(1025)), Err(Refusal::Long));

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_may_be_written_as_people_do_and_programs_in_go_are_told_theirs() {
+    fn durations_are_parsed_from_everyday_forms_and_formatted_for_go_programs() {
         for (text, go) in [
             ("1 s", "1s"),
             ("1s ", "1s"),

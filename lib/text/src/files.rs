@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_two_bytes_a_letter_is_read_with_and_without_its_mark() {
+    fn utf_16_is_read_with_and_without_a_byte_order_mark() {
         let text = "bramble = \"gärten\"\n";
         for mark in ["", "\u{feff}"] {
             for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_marked_and_nothing_but_text_counts_as_marked_text() {
+    fn marked_text_needs_a_byte_order_mark_and_only_text() {
         let notepad = utf16("\u{feff}s3cret-käy €\r\n", u16::to_le_bytes);
         assert_eq!(marked(&notepad).as_deref(), Some("s3cret-käy €\r\n"));
         assert_eq!(marked("\u{feff}s3cret".as_bytes()).as_deref(), Some("s3cret"));
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_two_bytes_a_letter_without_a_mark_is_told_from_numbers_and_keys() {
+    fn utf_16_without_a_byte_order_mark_is_distinguished_from_numbers_and_keys() {
         for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
             assert!(is_unmarked_utf16(&utf16("s3cret-käy €\r\n", bytes)));
         }
@@ -237,32 +237,32 @@ mod tests {
     }
 
     #[test]
-    fn letters_of_old_windows_programs_are_guessed_and_that_is_said() {
+    fn a_legacy_windows_encoding_is_guessed_and_reported() {
         let (text, wrong) = decode(b"ssid = \"K\xe4se \x80\"");
         assert_eq!(text, "ssid = \"Käse €\"");
         assert!(wrong.unwrap().contains("save it as UTF-8"));
     }
 
     #[test]
-    fn half_a_letter_at_the_end_does_not_spoil_the_others() {
+    fn a_truncated_last_character_does_not_affect_the_others() {
         let (text, wrong) = decode("ssid = \"Käse\"\n# ä".as_bytes().split_last().unwrap().1);
         assert!(text.starts_with("ssid = \"Käse\"\n"), "{text}");
         assert!(wrong.unwrap().contains("save the file again"));
     }
 
     #[test]
-    fn a_file_of_nothing_but_zeros_is_told() {
+    fn a_file_of_only_zeros_is_reported() {
         assert!(decode(&[0; 300]).1.unwrap().contains("save the file again"));
         assert_eq!(decode(&[]), (String::new(), None));
     }
 
     #[test]
-    fn every_kind_of_line_end_is_one() {
+    fn every_kind_of_line_ending_is_recognised() {
         assert_eq!(decode(b"a = 1\rb = 2\r\nc = 3\n").0, "a = 1\nb = 2\nc = 3\n");
     }
 
     #[test]
-    fn no_break_spaces_of_a_web_page_are_plain_but_in_values() {
+    fn no_break_spaces_become_plain_except_in_values() {
         let copied =
             "a:\n\u{a0}\u{a0}b:\u{a0}x\u{a0}y\u{a0}\n\u{a0} -\u{a0}z\nkey\u{a0}=\u{a0}\"a:\u{a0}b\"\n";
         assert_eq!(
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn curly_quotes_in_a_name_stay_for_telephones_make_such_networks() {
+    fn curly_quotes_in_a_name_are_kept_because_phones_use_them_in_network_names() {
         for written in [
             "ssid = \"Anna’s iPhone\"\n",
             "ssid = \"the “best”\" # so “she” says\n",

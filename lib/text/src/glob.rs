@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_fit_what_they_look_like() {
+    fn patterns_match_as_expected() {
         let rows = [
             ("", "", true),
             ("*", "", true),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_of_many_stars_ends_soon() {
+    fn a_pattern_with_many_stars_finishes_quickly() {
         assert!(!matches(&parse(&"*a".repeat(50)), &"b".repeat(5000)));
     }
 }

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_stand_for_the_bytes_that_they_were_made_of() {
+    fn hex_digits_decode_to_the_original_bytes() {
         assert_eq!(hex(&[0, 10, 255]), "000aff");
         assert_eq!(unhex("000aFF"), Some(vec![0, 10, 255]));
         assert_eq!(unhex(""), Some(Vec::new()));

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_of_many_stars_end_soon() {
+    fn rules_with_many_stars_finish_quickly() {
         let ignored = Ignored::read(&"**/a/".repeat(40));
         assert!(!ignored.has(&format!("{}b", "a/".repeat(39))));
     }

@@ -343,7 +343,7 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
 }
 
 #[test]
-fn a_value_is_nowhere_in_the_clear_but_with_its_function() {
+fn a_value_is_in_plain_text_only_for_its_function() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     create(&client, "api-key", VALUE);
@@ -396,7 +396,7 @@ fn a_value_is_nowhere_in_the_clear_but_with_its_function() {
 }
 
 #[test]
-fn a_node_is_told_only_what_its_functions_need() {
+fn a_node_receives_only_what_its_functions_need() {
     let demo = Demo::builder().nodes(2).start();
     create(&demo.client(), "api-key", VALUE);
     demo.deploy(reader("reads", &["api-key"]));

@@ -53,7 +53,7 @@ fn wait_for_function(nodes: &mut Nodes, node: usize, service: &str) {
 }
 
 #[test]
-fn a_survivor_goes_on_and_controllers_that_return_late_follow_it() {
+fn a_survivor_continues_and_controllers_that_return_late_follow_it() {
     let mut nodes = settled(4, (3, 3));
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {

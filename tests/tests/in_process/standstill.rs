@@ -165,7 +165,7 @@ fn a_change_of_leader_raises_no_alarm() {
 }
 
 #[test]
-fn who_signs_in_while_nobody_can_lead_reads_until_that_is_over() {
+fn a_user_who_signs_in_without_a_leader_has_read_access_until_there_is_one() {
     let mut nodes = four_at_work();
     let (leader, others, _) = roles(&mut nodes);
     let before = nodes.signed_in(others[1], "admin", PASSWORD);

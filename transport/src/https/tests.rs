@@ -97,7 +97,7 @@ fn the_key_of_the_authority_is_of_no_use_for_sites_on_the_internet() {
 }
 
 #[test]
-fn a_certificate_for_browsers_is_no_members() {
+fn a_certificate_for_browsers_is_not_valid_for_a_member() {
     let members = Authority::create().unwrap();
     let node = Identity::issued_by(&members).unwrap().id();
     let name = format!("{node}.bramble");
@@ -118,7 +118,7 @@ fn site(name: &str, year: i32) -> NewCertificate {
 }
 
 #[test]
-fn of_one_file_with_certificate_and_key_only_the_certificate_is_kept_in_the_clear() {
+fn only_the_certificate_of_a_combined_file_is_stored_unencrypted() {
     let NewCertificate { chain, key } = site("pi.example.org", 2030);
     let both = format!("Bag Attributes\n{key}{chain}").replace('\n', "\r\n");
     let given = NewCertificate {

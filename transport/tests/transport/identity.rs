@@ -39,7 +39,7 @@ fn an_identity_reads_back_from_its_directory_and_only_its_owner_may() {
 }
 
 #[test]
-fn an_identity_that_does_not_fit_together_says_what_is_wrong() {
+fn an_inconsistent_identity_reports_the_problem() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path();
     let said = || Identity::load(home).unwrap_err().to_string();
@@ -67,7 +67,7 @@ fn an_identity_that_does_not_fit_together_says_what_is_wrong() {
 }
 
 #[test]
-fn an_authority_reads_back_and_goes_on_certifying() {
+fn a_reloaded_authority_still_issues_certificates() {
     let first = Authority::create().unwrap();
     let again = Authority::from_pem(first.certificate_pem(), &first.key_pem()).unwrap();
     let key = NodeKey::generate().unwrap();

@@ -33,7 +33,7 @@ async fn calls_use_http_2() {
 }
 
 #[tokio::test]
-async fn nothing_was_begun_where_nobody_listens() {
+async fn a_request_is_not_started_if_nothing_listens() {
     let authority = Authority::create().unwrap();
     let gone = TcpListener::bind("127.0.0.1:0")
         .await
@@ -91,7 +91,7 @@ async fn a_peer_on_two_networks_is_reached_where_it_is_seen_whatever_others_say(
 }
 
 #[tokio::test]
-async fn who_claims_to_be_seen_as_another_node_does_not_keep_it_from_being_reached() {
+async fn impersonating_a_node_does_not_make_it_unreachable() {
     let authority = Authority::create().unwrap();
     let client = Client::new(node(&authority));
     let listener = listen(node(&authority)).await;
@@ -104,7 +104,7 @@ async fn who_claims_to_be_seen_as_another_node_does_not_keep_it_from_being_reach
 }
 
 #[tokio::test]
-async fn a_peer_that_is_nowhere_is_an_error_however_slowly_that_is_said() {
+async fn an_unreachable_peer_is_an_error_however_slowly_that_is_reported() {
     let slow = |after| async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -59,7 +59,7 @@ fn stranger(authority: &Authority) -> Stranger {
 }
 
 #[tokio::test]
-async fn who_has_no_certificate_is_refused() {
+async fn a_client_without_a_certificate_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let config = stranger(&authority).with_no_client_auth();

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_told_in_the_address_or_in_a_form() {
+    fn options_come_from_the_query_or_a_form() {
         let read = |call: Call| Asked::read(&call.with_form());
         let usual = Asked {
             pin: 17,
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pin_that_fails_ends_it() {
+    async fn a_failing_pin_stops_the_blinking() {
         let asked = Asked {
             pin: 17,
             times: 20,
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernels_reasons_become_sentences_with_a_cure() {
+    fn kernel_errors_become_messages_with_a_fix() {
         let said = |errno| {
             let error = gpiocdev::Error::from(std::io::Error::from_raw_os_error(errno));
             Trouble::from(error).told(17).sentence

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused_by_name() {
+    fn an_invalid_duration_is_refused_by_name() {
         for text in ["soon", "5x", "s", "-1s", "1.2.3s"] {
             let message = wanted_with(&[("Http_X_Sleep", text)]).unwrap_err().to_string();
             assert!(message.contains("X-Sleep") && message.contains(text), "{message}");

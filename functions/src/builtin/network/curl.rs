@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirection_may_be_a_whole_address_or_the_end_of_one() {
+    fn a_redirect_may_be_absolute_or_relative() {
         let (target, uri) = Target::of("https://a:444/b/c/d?e=f").unwrap();
         for (location, expected) in [
             ("http://other/x", "http://other/x"),

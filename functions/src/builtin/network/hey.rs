@@ -317,14 +317,14 @@ mod tests {
     }
 
     #[test]
-    fn everything_may_be_left_out() {
+    fn every_option_is_optional() {
         let plan = plan("").unwrap();
         assert_eq!((plan.requests, plan.workers, plan.method), (200, 10, Method::GET));
         assert_eq!(plan.target.host, "gateway");
     }
 
     #[test]
-    fn limits_are_told() {
+    fn limits_are_reported() {
         assert!(
             plan("-n 1000000")
                 .unwrap_err()
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_counts_what_came_back() {
+    fn a_report_counts_the_responses() {
         let outcome = |millis, status: Result<u16, String>| Outcome {
             took: Duration::from_millis(millis),
             status,

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_turned_around() {
+    fn addresses_are_reversed() {
         assert_eq!(reverse([192, 0, 2, 7].into()), "7.2.0.192.in-addr.arpa");
         assert!(reverse("2001:db8::1".parse().unwrap()).starts_with("1.0.0.0.0."));
         assert!(reverse("2001:db8::1".parse().unwrap()).ends_with("8.b.d.0.1.0.0.2.ip6.arpa"));

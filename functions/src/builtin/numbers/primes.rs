@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_take_too_long_is_refused() {
+    fn input_that_would_take_too_long_is_refused() {
         assert!(answer(&Call::of(b"10000001", "")).is_err());
         assert!(answer(&Call::of(b"many", "")).is_err());
     }

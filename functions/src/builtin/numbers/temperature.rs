@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn impossible_temperatures_are_refused() {
         assert!(told("-300 C").unwrap_err().contains("cold"));
         assert!(told("warm").unwrap_err().contains("not a valid temperature"));
         assert!(told("20 X").unwrap_err().contains("not a valid temperature"));

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wave_crosses_zero_twice_per_turn() {
+    fn a_wave_crosses_zero_twice_per_cycle() {
         for wave in [Wave::Sine, Wave::Square, Wave::Triangle, Wave::Sawtooth] {
             let samples: Vec<_> = samples((100.0, 1.0), wave).collect();
             let crossings = samples

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_too_long_is_refused() {
+    fn missing_or_overlong_fields_are_refused() {
         assert!(
             signed("name=Ada")
                 .unwrap_err()

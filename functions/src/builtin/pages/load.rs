@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_leads_out_of_the_functions_is_not_called() {
+    async fn a_target_outside_the_functions_is_not_called() {
         for name in ["", "..", "../system/functions", "a/../../system"] {
             let refused = answer(Call::of(b"", &format!("call={name}"))).await.unwrap();
             assert_eq!(refused.status, 400, "{name}");

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_name_gets_the_same_picture_and_another_another() {
+    fn the_picture_depends_only_on_the_name_and_differs_between_names() {
         let picture = |name: &str| answer(&Call::of(name.as_bytes(), "")).unwrap().body;
         assert_eq!(picture("Ada"), picture("Ada"));
         assert_ne!(picture("Ada"), picture("Grace"));

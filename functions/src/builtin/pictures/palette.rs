@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_colour_is_refused() {
+    fn an_invalid_colour_is_refused() {
         for text in ["pink", "#fff", "+12345", "#gggggg"] {
             assert!(read(text).is_err(), "{text}");
         }

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_stays_of_its_kind() {
+    fn a_picture_keeps_its_format() {
         for (format, kind) in [(ImageFormat::Png, "image/png"), (ImageFormat::Jpeg, "image/jpeg")] {
             let answer = resize(&Call::of(&file(64, 32, format), "width=16")).unwrap();
             assert_eq!((answer.content_type.as_str(), size_of(&answer)), (kind, (16, 8)));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_that_a_camera_stored_lying_is_stood_up() {
+    fn a_picture_stored_sideways_is_rotated_upright() {
         // An Exif block that says: rotate right by a quarter.
         let exif = b"\xff\xe1\x00\x22Exif\0\0II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
         let jpeg = file(64, 32, ImageFormat::Jpeg);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_refused_before_it_is_unpacked() {
+    fn an_oversized_picture_is_refused_before_decoding() {
         // A head that announces far more data than there is.
         let mut png = file(1, 1, ImageFormat::Png);
         png[16..24].copy_from_slice(&[0, 0, 0x80, 0, 0, 0, 0x80, 0]);

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_encoded_decodes_to_the_same() {
+    fn encoding_and_decoding_round_trip() {
         let encoded = answer(&Call::of(b"\x00\xffbramble", "")).unwrap().body;
         assert_eq!(encoded, b"AP9icmFtYmxl\n");
         let decoded = answer(&Call::of(&encoded, "mode=decode")).unwrap();

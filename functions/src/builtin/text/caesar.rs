@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moving_back_gives_the_text_again() {
+    fn shifting_back_restores_the_text() {
         let text = "Veni, vidi, vici! äöü xyz";
         assert_eq!(moved("xyz", 3), "abc");
         assert_eq!(moved(&moved(text, 7), -7), text);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_animal_is_refused_with_those_there_are() {
+    fn an_unknown_animal_is_refused_with_the_list_of_animals() {
         let refusal = answer(&Call::of(b"hi", "animal=yak")).unwrap_err();
         assert!(refusal.sentence.contains("cow, cat, penguin"), "{refusal}");
     }

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_two_bytes_a_letter_is_no_guess_whatever_is_in_it() {
+    fn utf_16_is_never_a_guess_whatever_it_contains() {
         let table = "\u{feff}Name\tn\r\n🍓\t1\r\n".encode_utf16();
         let table: Vec<u8> = table.flat_map(u16::to_le_bytes).collect();
         let answer = answer(&Call::of(&table, "")).unwrap();
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn letters_that_cannot_be_told_are_refused() {
+    fn characters_that_cannot_be_identified_are_refused() {
         let refusal = answer(&Call::of(b"Name\nJ\x81rgen\n", "")).unwrap_err();
         assert!(refusal.sentence.contains("save the table as UTF-8"), "{refusal}");
     }
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_may_mean_two_is_asked_about() {
+    fn an_ambiguous_number_needs_clarification() {
         let table = "name;price\na;1.234\nb;20\n";
         assert_eq!(
             refused(table, ""),
@@ -315,13 +315,13 @@ mod tests {
     }
 
     #[test]
-    fn a_title_above_the_table_is_told() {
+    fn a_title_above_the_table_is_reported() {
         assert!(refused("Pis,,\nname,ram,os\na,1,b\n", "").contains("Several columns have no name"));
         assert!(refused("Pis\nname,ram,os\na,1,b\n", "").contains("Line 2 has 3 values"));
     }
 
     #[test]
-    fn what_nobody_filled_in_is_no_line_and_no_column() {
+    fn empty_rows_and_columns_are_dropped() {
         assert_eq!(
             converted("a,b,\n1,2,\n  \n,,\n3,4,\n"),
             converted("a,b\n1,2\n3,4\n")

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_understood_is_told() {
+    fn invalid_input_is_reported() {
         assert!(filtered("{", ".").unwrap_err().contains("not valid JSON"));
         assert!(filtered("{}", ".[").unwrap_err().contains("is not valid; try"));
         assert!(

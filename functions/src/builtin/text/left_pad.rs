@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_end_below_each_other() {
+    fn line_ends_are_aligned() {
         let padded = answer(&Call::of("1\n22\nüüüüü".as_bytes(), "width=4&with=0")).unwrap();
         assert_eq!(String::from_utf8(padded.body).unwrap(), "0001\n0022\nüüüüü");
         assert!(answer(&Call::of(b"1", "with=ab")).is_err());

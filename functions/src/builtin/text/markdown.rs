@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn html_is_shown_and_not_obeyed() {
+    fn html_is_escaped() {
         let html = html_of("<script>alert(1)</script>\n\nand <b onclick=x>inline</b>");
         assert!(!html.contains("<script") && !html.contains("<b "), "{html}");
         assert!(html.contains("&lt;script&gt;"), "{html}");

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_sign_comes_back() {
+    fn every_character_round_trips() {
         let all: String = signs().map(|(letter, _)| letter).collect();
         assert_eq!(decoded(&encoded(&all).unwrap()).unwrap(), all);
         assert!(encoded("ü").is_err());

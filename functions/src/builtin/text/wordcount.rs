@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_counted_whatever_stands_around_them() {
+    fn words_are_counted_whatever_surrounds_them() {
         let report = answer(&Call::of("Don't -- don't, \"Äh\" äh äh!\n".as_bytes(), "top=2")).unwrap();
         let text = String::from_utf8(report.body).unwrap();
         assert!(text.contains("words       5\ndifferent   2\n"), "{text}");

@@ -122,7 +122,7 @@ fn javascript_takes_every_form_of_a_handler() {
 }
 
 #[test]
-fn javascript_has_what_small_functions_need_of_the_web() {
+fn javascript_has_the_web_apis_that_small_functions_need() {
     let function = Written::javascript(
         r#"
 module.exports = async () => {
@@ -216,7 +216,7 @@ fn a_function_may_have_several_files() {
 }
 
 #[test]
-fn functions_remember_in_both_languages() {
+fn functions_store_values_in_both_languages() {
     let python = Written::python(
         r#"
 from bramble import kv

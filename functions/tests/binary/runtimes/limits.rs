@@ -23,7 +23,7 @@ fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
 }
 
 #[test]
-fn shell_scripts_that_are_too_many_at_a_time_take_turns_and_one_that_never_stops_printing_is_ended() {
+fn excess_shell_scripts_take_turns_and_one_that_never_stops_printing_is_killed() {
     let function = Written::start("shell", "60s", &[("handler.sh", "sleep 0.01\necho fine\n")]);
     thread::scope(|scope| {
         let calls = [(); 40].map(|()| scope.spawn(|| function.running.get("").text()));
@@ -38,7 +38,7 @@ fn shell_scripts_that_are_too_many_at_a_time_take_turns_and_one_that_never_stops
 }
 
 #[test]
-fn an_endless_loop_is_stopped_with_its_line_and_holds_nobody_up() {
+fn an_endless_loop_is_stopped_with_its_line_and_blocks_no_other_call() {
     let python = "from bramble import kv\n\ndef handle(event, context):\n    if event.path == '/loop':\n        kv.set('loops', 1)\n        while True:\n            pass\n    return 'fine'\n";
     let javascript = "module.exports = async (event) => {\n  if (event.path === '/loop') {\n    await kv.set('loops', 1);\n    let n = 0;\n    while (true) {\n      n += 1;\n    }\n  }\n  return 'fine';\n};\n";
     for (runtime, file, text, place) in [
@@ -114,7 +114,7 @@ fn a_loop_outside_of_the_handler_is_explained_as_well() {
 }
 
 #[test]
-fn an_answer_that_is_too_long_or_never_comes_is_told_in_words() {
+fn an_oversized_or_missing_response_is_reported() {
     let function = Written::python(
         r#"
 import os, time

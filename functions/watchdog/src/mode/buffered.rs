@@ -148,7 +148,7 @@ mod tests {
     const MIB: u64 = 1024 * 1024;
 
     #[test]
-    fn what_was_held_is_sent_as_it_was() {
+    fn a_buffered_response_is_sent_unchanged() {
         let room = BufferBudget::new(10 * MIB);
         let whole: Vec<u8> = (0..1_300_000_u32)
             .map(|at| at.to_le_bytes()[at as usize % 3])
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn all_answers_together_have_the_room_there_is() {
+    fn all_responses_share_one_memory_limit() {
         let room = BufferBudget::new(10);
         let (mut one, mut other) = (
             BufferedAnswer::new(&room).unwrap(),

@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_one_connection_are_not_passed_on() {
+    fn hop_by_hop_headers_are_not_forwarded() {
         let mut headers = headers(&[
             ("connection", "close, X-Secret"),
             ("x-secret", "1"),
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_to_switch_protocols_is_passed_on_when_asked() {
+    fn the_headers_of_an_upgrade_request_can_be_kept() {
         let mut headers = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         assert!(asks_for_upgrade(&headers));
 
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_header_alone_is_no_wish_to_switch() {
+    fn an_upgrade_header_alone_is_not_an_upgrade_request() {
         assert!(!asks_for_upgrade(&headers(&[("upgrade", "h2c")])));
     }
 

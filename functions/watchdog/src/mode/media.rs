@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_name_tells_the_type_in_any_spelling() {
+    fn the_extension_determines_the_type_case_insensitively() {
         for (name, expected) in [
             ("index.html", "text/html; charset=utf-8"),
             ("PHOTO.JPG", "image/jpeg"),

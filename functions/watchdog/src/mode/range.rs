@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_is_what_was_asked_for_as_far_as_there_is_any() {
+    fn a_range_is_limited_to_the_size_of_the_file() {
         let part = |first, last| Range::Part { first, last };
         for (text, expected) in [
             ("bytes=0-0", part(0, 0)),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn of_nothing_there_is_only_the_whole() {
+    fn an_empty_file_is_only_served_whole() {
         assert_eq!(Range::parse("bytes=0-", 0), Range::Whole);
     }
 }

@@ -70,7 +70,7 @@ fn files_are_answered_with_their_type_and_length() {
 }
 
 #[test]
-fn what_is_not_there_or_not_inside_is_404() {
+fn a_missing_file_or_one_outside_the_root_is_404() {
     let (watchdog, _folder) = site();
 
     for path in [
@@ -125,7 +125,7 @@ fn every_method_is_answered_because_functions_are_invoked_by_post() {
 }
 
 #[test]
-fn a_part_can_be_asked_for() {
+fn a_range_can_be_requested() {
     let (watchdog, _folder) = site();
 
     for (range, status, text, of) in [
@@ -150,7 +150,7 @@ fn a_part_can_be_asked_for() {
 }
 
 #[test]
-fn a_part_is_only_of_use_to_who_has_the_rest_of_the_same_file() {
+fn a_range_is_served_only_if_the_file_is_unchanged() {
     let (watchdog, _folder) = site();
 
     for (date, status) in [
@@ -165,7 +165,7 @@ fn a_part_is_only_of_use_to_who_has_the_rest_of_the_same_file() {
 }
 
 #[test]
-fn who_knows_the_file_is_told_that_there_is_no_news() {
+fn a_client_with_a_current_copy_gets_304() {
     let (watchdog, _folder) = site();
     assert_eq!(watchdog.get("/digits.txt").header("last-modified"), Some(WRITTEN));
 

@@ -113,7 +113,7 @@ fn connections_are_kept_for_the_next_request() {
 }
 
 #[test]
-fn headers_of_one_connection_are_not_passed_on() {
+fn hop_by_hop_headers_are_not_forwarded() {
     let upstream = Upstream::start(|request, stream| {
         let names: Vec<_> = request
             .head
@@ -195,7 +195,7 @@ fn a_caller_can_shorten_the_limit_but_not_lengthen_it() {
 }
 
 #[test]
-fn a_body_that_breaks_off_is_told_in_the_same_words_with_and_without_buffering() {
+fn a_truncated_body_gives_the_same_message_with_and_without_buffering() {
     for buffered in ["false", "true"] {
         let watchdog = watchdog(&Upstream::start(mirror), &[("http_buffer_req_body", buffered)]);
         let mut stream = watchdog.connect();
@@ -228,7 +228,7 @@ fn a_status_without_a_name_is_logged_as_its_number() {
 }
 
 #[test]
-fn an_answer_that_goes_on_beyond_the_limit_is_cut() {
+fn a_response_that_exceeds_the_time_limit_is_cut() {
     let upstream = Upstream::start(|_, stream| {
         _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nbegun");
         hung_up_on(stream);
@@ -362,7 +362,7 @@ fn a_refused_upgrade_and_options_for_the_whole_server_are_passed_on() {
 }
 
 #[test]
-fn ready_path_is_asked_of_the_function() {
+fn ready_path_is_requested_from_the_function() {
     let upstream = Upstream::start(|request, stream| match request.target() {
         "GET /am-i" => respond(stream, "418 Teapot", "", b"not yet"),
         _ => respond(stream, "200 OK", "", b""),
@@ -375,7 +375,7 @@ fn ready_path_is_asked_of_the_function() {
 }
 
 #[test]
-fn the_watchdog_ends_badly_when_its_function_ends() {
+fn the_watchdog_fails_when_its_function_exits() {
     let own = [
         ("mode", "http"),
         ("fprocess", "sleep 0.3"),

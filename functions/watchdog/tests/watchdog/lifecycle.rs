@@ -76,7 +76,7 @@ fn the_health_check_of_the_binary_looks_for_the_lock_file() {
 }
 
 #[test]
-fn it_tells_its_version() {
+fn it_prints_its_version() {
     let output = run(&["-version"], &[]);
 
     assert!(output.status.success());
@@ -87,7 +87,7 @@ fn it_tells_its_version() {
 }
 
 #[test]
-fn settings_that_cannot_work_are_refused_in_words() {
+fn invalid_settings_are_refused_with_a_message() {
     for (variables, part) in [
         (&[][..], "fprocess"),
         (
@@ -125,7 +125,7 @@ fn settings_that_cannot_work_are_refused_in_words() {
 }
 
 #[test]
-fn sigterm_removes_the_lock_serves_on_for_the_quiet_time_and_drains() {
+fn sigterm_removes_the_lock_keeps_serving_for_the_quiet_time_and_drains() {
     let mut watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "1s")]);
 
     watchdog.signal(Signal::TERM);
@@ -138,7 +138,7 @@ fn sigterm_removes_the_lock_serves_on_for_the_quiet_time_and_drains() {
 }
 
 #[test]
-fn what_is_under_way_is_finished_before_the_end() {
+fn requests_in_progress_finish_before_exit() {
     let own = [("fprocess", "sleep 1"), ("healthcheck_interval", "0")];
     let mut watchdog = Watchdog::start(&own);
     let mut stream = watchdog.connect();
@@ -166,7 +166,7 @@ fn call(port: u16, body: &[u8]) -> Option<Response> {
 /// Callers at full speed while the watchdog is asked to end: until the quiet time is over every request is answered,
 /// and after that every answer that begins is complete.
 #[test]
-fn under_load_everyone_who_is_let_in_is_answered_and_the_end_comes_in_time() {
+fn under_load_every_accepted_request_is_answered_and_shutdown_is_on_time() {
     let body = vec![b'x'; 10_000];
     for mode in ["streaming", "serializing", "static"] {
         let folder = TempDir::new().unwrap();
@@ -286,7 +286,7 @@ fn the_drain_ends_after_write_timeout() {
 }
 
 #[test]
-fn the_end_of_standard_input_is_the_end_if_asked_for() {
+fn closing_standard_input_stops_the_watchdog_if_enabled() {
     let mut bound = Watchdog::start(&[("fprocess", "sleep 1000"), ("bramble_exit_with_stdin", "true")]);
     let mut free = Watchdog::start(&[("fprocess", "sleep 1000")]);
     let mut stream = bound.connect();
@@ -305,7 +305,7 @@ fn the_end_of_standard_input_is_the_end_if_asked_for() {
 }
 
 #[test]
-fn it_listens_only_where_it_is_told_to() {
+fn it_listens_only_on_the_configured_address() {
     let own = [("fprocess", "cat"), ("bramble_listen_address", "127.0.0.2")];
     let watchdog = Watchdog::start(&own);
 
@@ -314,7 +314,7 @@ fn it_listens_only_where_it_is_told_to() {
 }
 
 #[test]
-fn what_is_ours_is_not_shown_to_the_function() {
+fn the_watchdogs_own_settings_are_hidden_from_the_function() {
     let watchdog = Watchdog::start(&[("fprocess", "env"), ("bramble_exit_with_stdin", "true")]);
 
     assert!(!watchdog.get("/").text().contains("bramble_exit_with_stdin"));

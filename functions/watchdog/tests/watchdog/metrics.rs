@@ -50,7 +50,7 @@ fn requests_are_counted_by_code_and_method() {
 }
 
 #[test]
-fn what_is_under_way_and_what_was_turned_away_is_counted_too() {
+fn active_and_rejected_requests_are_counted_too() {
     let own = [
         ("fprocess", "sleep 1000"),
         ("max_inflight", "1"),
@@ -105,7 +105,7 @@ fn nothing_but_metrics_is_served_there_and_no_metrics_where_the_function_is() {
 }
 
 #[test]
-fn a_taken_port_is_said_and_is_no_reason_not_to_run() {
+fn a_port_in_use_is_reported_and_is_not_fatal() {
     let taken = TcpListener::bind("[::]:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let text = port.to_string();

@@ -250,7 +250,7 @@ fn a_connection_serves_many_requests() {
 }
 
 #[test]
-fn more_than_max_inflight_are_told_to_come_back() {
+fn requests_above_max_inflight_are_rejected() {
     let watchdog = script(
         "while [ ! -e $TMPDIR/go ]; do sleep 0.1; done",
         &[("max_inflight", "1")],
@@ -335,7 +335,7 @@ fn probes_are_not_logged() {
 }
 
 #[test]
-fn without_prefixes_what_the_function_says_is_passed_on_as_it_is() {
+fn without_prefixes_the_functions_output_is_logged_unchanged() {
     let watchdog = script("printf 'as it is' >&2", &[("prefix_logs", "false")]);
 
     watchdog.post(b"x");
@@ -380,7 +380,7 @@ fn the_memory_of_large_answers_is_given_back() {
 }
 
 #[test]
-fn more_than_there_is_memory_for_is_refused_in_words() {
+fn a_response_above_the_memory_limit_is_refused_with_a_message() {
     // Half of this is for answers.
     let own = [
         ("mode", "serializing"),

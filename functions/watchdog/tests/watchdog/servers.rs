@@ -141,7 +141,7 @@ fn a_caller_who_leaves_ends_the_function() {
 }
 
 #[test]
-fn at_the_end_idle_connections_are_closed_and_begun_requests_are_answered_as_the_last() {
+fn at_shutdown_idle_connections_close_and_started_requests_get_a_final_response() {
     for connect in BOTH {
         let mut watchdog = Watchdog::start(&[
             ("mode", "serializing"),

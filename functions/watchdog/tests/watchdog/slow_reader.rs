@@ -39,7 +39,7 @@ fn rest(mut stream: TcpStream) -> Vec<u8> {
 }
 
 #[test]
-fn a_process_is_ended_at_its_limit_although_nobody_reads() {
+fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
     let endless = format!("head -c {LONG} /dev/zero");
     let (watchdog, port) = measured(&[("fprocess", &endless), ("exec_timeout", "500ms")]);
     let mut stream = watchdog.connect();
@@ -97,7 +97,7 @@ fn a_process_is_ended_at_its_limit_although_its_output_never_pauses() {
 }
 
 #[test]
-fn a_process_that_says_no_more_ends_with_an_answer_that_is_seen_to_be_incomplete() {
+fn a_process_that_goes_silent_ends_with_a_visibly_incomplete_response() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "echo begun; sleep 1000");
     let watchdog = Watchdog::start_in(folder, &[("fprocess", &fprocess), ("exec_timeout", "300ms")]);
@@ -110,7 +110,7 @@ fn a_process_that_says_no_more_ends_with_an_answer_that_is_seen_to_be_incomplete
 }
 
 #[test]
-fn a_server_is_not_listened_to_beyond_the_limit_although_nobody_reads() {
+fn a_servers_response_is_cut_at_the_limit_even_if_the_caller_does_not_read() {
     // Created before the time runs.
     let long = vec![b'x'; LONG];
     let upstream = Upstream::start(move |_, stream| support::respond(stream, "200 OK", "", &long));
@@ -149,7 +149,7 @@ fn a_server_is_not_listened_to_beyond_the_limit_although_nobody_reads() {
 }
 
 #[test]
-fn an_answer_cut_at_write_timeout_is_told_as_such() {
+fn a_response_cut_at_write_timeout_is_reported_as_such() {
     let endless = format!("head -c {LONG} /dev/zero");
     let own = [
         ("fprocess", endless.as_str()),

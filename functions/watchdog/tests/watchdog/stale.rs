@@ -53,7 +53,7 @@ fn tired(last_words: &'static [u8]) -> (Watchdog, Arc<Asked>) {
 }
 
 #[test]
-fn what_changes_nothing_is_asked_once_more_where_a_kept_connection_was_just_closed() {
+fn a_safe_request_is_retried_if_a_kept_connection_was_just_closed() {
     for method in ["GET", "HEAD", "OPTIONS", "TRACE"] {
         let (watchdog, asked) = tired(b"");
         let mut sent = 0;
@@ -76,7 +76,7 @@ fn what_changes_nothing_is_asked_once_more_where_a_kept_connection_was_just_clos
 }
 
 #[test]
-fn nothing_else_is_ever_asked_twice() {
+fn no_other_request_is_retried() {
     for (method, body, last_words) in [
         ("POST", &b""[..], &b""[..]),
         ("POST", b"x", b""),
@@ -102,7 +102,7 @@ fn nothing_else_is_ever_asked_twice() {
 }
 
 #[test]
-fn a_function_that_never_answers_is_asked_twice_at_most() {
+fn a_function_that_never_responds_is_tried_at_most_twice() {
     let (watchdog, asked) = tired(b"");
     while asked.figures().1 == 0 {
         assert_eq!(watchdog.get("/").status, 200);

@@ -27,7 +27,7 @@ fn without_a_mode_it_is_streaming() {
 }
 
 #[test]
-fn what_is_printed_goes_out_while_the_function_still_runs() {
+fn output_is_sent_while_the_function_still_runs() {
     let watchdog = Watchdog::for_script("echo one; sleep 1000", &[("content_type", "text/plain")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -43,7 +43,7 @@ fn what_is_printed_goes_out_while_the_function_still_runs() {
 }
 
 #[test]
-fn the_head_goes_out_before_the_function_has_said_anything() {
+fn the_head_is_sent_before_the_function_prints_anything() {
     let watchdog = Watchdog::for_script("sleep 1000", &[]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -228,7 +228,7 @@ fn waits_for_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
 }
 
 #[test]
-fn a_caller_who_waits_to_send_the_body_is_told_to_before_the_answer_begins() {
+fn a_caller_gets_100_continue_before_the_response_begins() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let mut reader = waits_for_continue(&watchdog);
 
@@ -240,7 +240,7 @@ fn a_caller_who_waits_to_send_the_body_is_told_to_before_the_answer_begins() {
 }
 
 #[test]
-fn a_function_that_answers_without_the_body_is_heard_by_a_caller_who_waits_to_send_it() {
+fn a_response_without_reading_the_body_reaches_a_caller_that_waits_to_send_it() {
     let watchdog = Watchdog::for_script("echo no; exec sleep 1000", &[]);
     let mut reader = waits_for_continue(&watchdog);
 
@@ -275,7 +275,7 @@ fn a_caller_who_never_sends_the_body_does_not_keep_the_function_beyond_its_limit
 }
 
 #[test]
-fn an_answer_that_goes_on_beyond_write_timeout_is_cut() {
+fn a_response_that_exceeds_write_timeout_is_cut() {
     let watchdog = Watchdog::for_script(
         "while echo more; do sleep 0.1; done",
         &[("exec_timeout", "0"), ("write_timeout", "500ms")],
@@ -300,7 +300,7 @@ fn head_runs_the_function_to_its_end_and_sends_nothing() {
 }
 
 #[test]
-fn a_caller_who_reads_slowly_holds_the_function_back_and_not_the_memory() {
+fn a_slow_reader_causes_backpressure_rather_than_buffering() {
     let watchdog = Watchdog::start(&[("fprocess", "head -c 300000000 /dev/zero")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -321,7 +321,7 @@ fn a_caller_who_reads_slowly_holds_the_function_back_and_not_the_memory() {
 }
 
 #[test]
-fn more_than_max_inflight_are_told_to_come_back_while_an_answer_streams() {
+fn requests_above_max_inflight_are_rejected_while_a_response_streams() {
     let watchdog = Watchdog::for_script("echo begun; sleep 1000", &[("max_inflight", "1")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");

@@ -99,7 +99,7 @@ fn number(line: &str) -> Option<usize> {
 }
 
 #[test]
-fn a_log_that_nobody_reads_stops_nobody_and_tells_later_what_it_lacks() {
+fn an_unread_log_blocks_nothing_and_later_reports_the_dropped_lines() {
     let mut watchdog = Unread::of_files();
     watchdog.log_lines(0..800);
     assert_eq!(watchdog.get("/_/health"), 200);
@@ -127,7 +127,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_tells_later_what_it_lacks() {
 }
 
 #[test]
-fn what_waits_to_be_logged_is_written_before_the_end() {
+fn queued_log_lines_are_written_before_exit() {
     let mut watchdog = Unread::of_files();
     watchdog.log_lines(0..200);
     watchdog.signal(Signal::INT);
@@ -140,7 +140,7 @@ fn what_waits_to_be_logged_is_written_before_the_end() {
 }
 
 #[test]
-fn the_end_does_not_wait_for_a_reader_who_is_not_there() {
+fn shutdown_does_not_wait_for_an_absent_reader() {
     let mut watchdog = Unread::of_files();
     watchdog.log_lines(0..400);
     watchdog.signal(Signal::INT);
@@ -149,7 +149,7 @@ fn the_end_does_not_wait_for_a_reader_who_is_not_there() {
 }
 
 #[test]
-fn a_late_reader_gets_all_that_a_function_says() {
+fn a_late_reader_gets_all_of_a_functions_output() {
     let folder = TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "seq 100000 >&2");
     let mut watchdog = Unread::start(folder, &[("fprocess", &fprocess), ("prefix_logs", "true")]);

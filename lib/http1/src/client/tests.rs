@@ -155,7 +155,7 @@ fn a_post_without_a_body_says_so_and_a_get_does_not() {
 }
 
 #[tokio::test]
-async fn a_connection_on_which_more_came_than_was_asked_for_is_not_used_again() {
+async fn a_connection_with_surplus_bytes_is_not_reused() {
     let (near, mut far) = duplex(1 << 10);
     let mut connection = Connection::new(near, LIMIT);
     far.write_all(EMPTY).await.unwrap();

@@ -15,7 +15,7 @@ fn written(headers: &Headers, except: &[Name]) -> String {
 }
 
 #[test]
-fn headers_go_on_in_their_order_with_names_in_lower_case_and_values_as_they_were() {
+fn headers_are_forwarded_in_order_with_lower_case_names_and_unchanged_values() {
     let headers = parse("B: Ä 1|Host: h|X-A_LONG^NAME-OF-21ST: A|B: 2|");
     assert_eq!(
         written(&headers, &[HOST]),
@@ -38,7 +38,7 @@ fn lines_are_written_in_one_form_however_they_came() {
 }
 
 #[test]
-fn headers_of_the_connection_stay_on_it() {
+fn hop_by_hop_headers_are_not_forwarded() {
     let mut headers = parse(
         "Connection: keep-alive, X-Mine|x-mine: 1|keep-alive: timeout=5|proxy-connection: keep-alive|proxy-authorization: x|\
          te: trailers|trailer: x-sum|transfer-encoding: chunked|upgrade: websocket|content-length: 5|",
@@ -48,7 +48,7 @@ fn headers_of_the_connection_stay_on_it() {
 }
 
 #[test]
-fn whatever_is_done_to_headers_a_header_map_ends_with_the_same_also_where_names_share_a_bit() {
+fn headers_match_a_header_map_after_any_operations_even_if_names_share_a_bit() {
     let names = ["abcde", "xbcde", "aycde", "host", "x-a"].map(Name::new);
     assert_eq!(names[0].bit, names[1].bit);
     let mut random = fastrand::Rng::with_seed(21);

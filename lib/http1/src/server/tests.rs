@@ -187,7 +187,7 @@ async fn a_long_body_arrives_whole_with_a_length_and_in_chunks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_is_not_ordinary_goes_to_hyper_unread_and_what_came_before_is_answered_first() {
+async fn an_unusual_request_goes_to_hyper_unread_after_earlier_ones_are_answered() {
     let post = |length: usize| format!("POST / HTTP/1.1|content-length: {length}||{}", "a".repeat(length));
     let with_headers = |count| format!("GET / HTTP/1.1|{}|", "a: b|".repeat(count));
     for ordinary in [post(LONGEST - 42), with_headers(MOST_HEADERS)] {

@@ -211,7 +211,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
 }
 
 #[test]
-fn a_removed_node_that_comes_with_its_certificate_or_the_key_is_turned_away_everywhere_and_told_of() {
+fn a_removed_node_with_its_certificate_or_the_key_is_rejected_everywhere_and_reported() {
     let mut table = two_pis();
     let admin = table.pis[0].admin();
     let runtime = runtime();

@@ -89,7 +89,7 @@ fn memory(pid: i32, key: &str) -> u64 {
 }
 
 #[test]
-fn greedy_clients_take_nothing_from_others_and_only_so_much_memory() {
+fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     // For this program, and for those that it starts.
     let files = getrlimit(Resource::Nofile);
     let all = Rlimit {

@@ -78,11 +78,7 @@ fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
         table.pis.iter().all(|pi| pi.nodes().len() == 2).then_some(())
     });
     for pi in &table.pis {
-        assert_eq!(
-            pi.sign(),
-            "",
-            "its screen has no message to show"
-        );
+        assert_eq!(pi.sign(), "", "its screen has no message to show");
         let log = pi.log();
         assert!(!log.contains("with the code") && !log.contains("argon2"), "{log}");
     }

@@ -24,7 +24,7 @@ fn keys(object: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn the_link_shows_the_scene_and_nothing_else_to_so_many_until_it_is_withdrawn() {
+fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revoked() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let (admin, guest) = (demo.client(), Client::new(&demo.portal));
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"WORD": "hidden"}}));

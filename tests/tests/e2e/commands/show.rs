@@ -63,7 +63,10 @@ fn all_details_of_a_board_are_shown() {
         let told = show();
         told.contains("full speed; throttled ").then_some(told)
     });
-    assert!(told.contains(" s ago"), "includes the time of the last occurrence: {told}");
+    assert!(
+        told.contains(" s ago"),
+        "includes the time of the last occurrence: {told}"
+    );
 
     let whole: Value =
         serde_json::from_str(&operator.succeeds(&format!("nodes show {name} --json"))).unwrap();

@@ -57,7 +57,7 @@ fn ask(lan: &Lan, query: &str) -> Option<Vec<Value>> {
 }
 
 #[test]
-fn prometheus_finds_all_nodes_by_itself_and_tells_how_often_a_function_is_called() {
+fn prometheus_discovers_all_nodes_and_reports_how_often_a_function_is_called() {
     let Some(lan) = bramble(2) else { return };
     let deployment = json!({"service": "env", "image": "bramble/env:latest"});
     let answer = lan.hosts[0].client().post_json("/system/functions", &deployment);

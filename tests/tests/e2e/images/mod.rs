@@ -142,7 +142,10 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
     assert_eq!(world.says("large"), "large");
     let log = world.nodes[other].log();
     let goes_on = log.lines().find(|line| line.contains("resumed copying an image"));
-    assert!(goes_on.is_some(), "it was not interrupted, or started from the beginning:\n{log}");
+    assert!(
+        goes_on.is_some(),
+        "it was not interrupted, or started from the beginning:\n{log}"
+    );
     println!("{}", goes_on.unwrap());
 }
 

@@ -32,7 +32,7 @@ fn page_elsewhere(html: String) -> String {
 }
 
 #[test]
-fn words_of_others_are_never_run() {
+fn untrusted_text_is_never_executed() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     visit.demo.deploy(json!({

@@ -45,7 +45,11 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     browser.wait("what changes things to be off", &off("#more"));
     browser.requests();
     browser.fill("#wanted", "3\u{e007}");
-    assert_eq!(browser.value(&off("#send")), json!(false), "functions keep running");
+    assert_eq!(
+        browser.value(&off("#send")),
+        json!(false),
+        "functions keep running"
+    );
     visit.invoke();
     assert_eq!(browser.typed("#body"), "typed before");
     let sent = browser.requests();

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn what_python_says_when_it_crashes_is_read_to_the_end() {
+    async fn pythons_crash_output_is_read_to_the_end() {
         let text = "Fatal Python error: Aborted\n\nThread 1 (most recent call first):\n";
         let crash = Frame::read(&mut text.as_bytes()).await.unwrap();
         assert!(crash.is_crash() && !crash.is_answer());
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn an_interpreter_that_crashes_without_having_read_everything_is_heard() {
+    async fn a_crash_is_reported_even_if_the_interpreter_left_input_unread() {
         let (mut ours, mut theirs) = tokio::net::UnixStream::pair().unwrap();
         ours.write_all(b"never read").await.unwrap();
         let text = "Fatal Python error: Aborted";

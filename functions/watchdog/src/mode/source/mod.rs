@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_told_with_its_line() {
+    fn an_invalid_response_is_reported_with_its_line() {
         for (head, line) in [
             ("fine", "`fine`"),
             ("100", "`100`"),

@@ -63,7 +63,7 @@ fn a_function_responds_throughout_an_update() {
 }
 
 #[test]
-fn only_who_signed_in_manages_and_anybody_invokes() {
+fn managing_requires_signing_in_and_invoking_does_not() {
     let demo = bramble();
     let anonymous = Client::new(&demo.portal);
     for path in [
