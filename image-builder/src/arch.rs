@@ -90,7 +90,7 @@ impl Arch {
     /// Raspberry Pi Imager's names for the boards, and for this processor.
     pub fn imager(self) -> (&'static [&'static str], &'static str) {
         match self {
-            Self::Arm64 => (&["pi4-64bit", "pi3-64bit", "pi2-64bit"], "armv8"),
+            Self::Arm64 => (&["pi5-64bit", "pi4-64bit", "pi3-64bit", "pi2-64bit"], "armv8"),
             Self::Armhf => (&["pi2-32bit"], "armhf"),
         }
     }

@@ -111,6 +111,7 @@ pub fn manifest(facts: &Facts) -> Value {
     let (tags, architecture) = facts.arch.imager();
     let device = |tag: &&str| {
         let board = match tag.as_bytes()[2] {
+            b'5' => "Raspberry Pi 5",
             b'4' => "Raspberry Pi 4 and 400",
             b'3' => "Raspberry Pi 3 and Zero 2 W",
             _ if facts.arch == Arch::Arm64 => "Raspberry Pi 2 B v1.2",
@@ -171,6 +172,15 @@ mod tests {
             }
             assert_eq!(manifest["os_list"][0]["release_date"], "2025-12-01");
         }
+    }
+
+    #[test]
+    fn the_arm64_image_is_offered_for_the_pi_5() {
+        let manifest = manifest(&facts(Arch::Arm64));
+        let device = &manifest["imager"]["devices"][0];
+        assert_eq!(device["name"], "Raspberry Pi 5");
+        assert_eq!(device["tags"], json!(["pi5-64bit"]));
+        assert_eq!(manifest["os_list"][0]["devices"][0], "pi5-64bit");
     }
 
     #[test]
