@@ -10,5 +10,6 @@ mod environment;
 mod image;
 mod in_place;
 mod pi_gen;
+mod release;
 mod starts;
 mod whole;

@@ -1,0 +1,54 @@
+//! `make release` and the signing key. The checks are in `scripts/release-try`, which replaces the compilers with stand-ins.
+
+use std::{
+    fs,
+    io::{self, Write},
+    os::unix::fs::MetadataExt,
+    path::Path,
+    process::Command,
+};
+
+use crate::bench::bench;
+
+/// Returns the command that runs one class of the script's tests.
+fn release_try(class: &str) -> Command {
+    let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
+    let mut command = Command::new(if is_root { "env" } else { "fakeroot" });
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/release-try");
+    command.arg(script).arg(class);
+    command
+}
+
+fn assert_passes(command: &mut Command) {
+    let done = command
+        .output()
+        .expect("run the tests as root, or install fakeroot");
+    // The script reports here what it could not run.
+    io::stdout().write_all(&done.stdout).unwrap();
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+}
+
+#[test]
+fn a_release_requires_a_signing_key_and_an_image_creates_one() {
+    assert_passes(&mut release_try("Keys"));
+}
+
+#[test]
+fn a_release_contains_every_download_and_no_stale_files() {
+    assert_passes(&mut release_try("Contents"));
+}
+
+#[test]
+fn a_release_with_a_secret_or_the_wrong_public_key_is_rejected() {
+    assert_passes(&mut release_try("Secrets"));
+}
+
+#[test]
+fn a_release_can_be_built_with_the_real_image_builder() {
+    let bench = bench();
+    assert_passes(
+        release_try("RealImage")
+            .env("BRAMBLE_IMAGE", env!("CARGO_BIN_EXE_bramble-image"))
+            .env("BASE", bench.path().join("system.tar")),
+    );
+}
