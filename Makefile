@@ -3,10 +3,10 @@
 CARGO ?= cargo
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DENY = scripts/tool cargo-deny --locked
-CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-appliance check-docs
+CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-workflows check-appliance check-docs
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench dist image boot-test screenshot plot clean
+.PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench signing-key dist image release boot-test screenshot plot clean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -46,7 +46,7 @@ soak: ## Simulate whole nodes with random faults (HISTORIES=100, SEED=…, NODES
 fuzz: ## Fuzz our parsers for five minutes each (TARGET=…, TIME=… in seconds; INPUT=… replays one file)
 	FUZZ_SECONDS="$(TIME)" FUZZ_INPUT="$(INPUT)" scripts/fuzz $(TARGET)
 
-check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts and documentation
+check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts, workflows and documentation
 
 check-format:
 	$(CARGO) fmt --all --check
@@ -70,6 +70,9 @@ check-scripts:
 	scripts/check-scripts
 	scripts/read-light --check
 
+check-workflows:
+	scripts/tool actionlint -shellcheck "scripts/tool shellcheck" .github/workflows/*.yml
+
 check-appliance:
 	scripts/check-pi-gen
 	scripts/check-units
@@ -82,12 +85,18 @@ check-docs:
 bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit
 	scripts/bench
 
+signing-key: ## Print the path of the key that signs updates, and create one if there is none
+	@scripts/signing-key create
+
 dist: ## Build release programs and packages for x86_64, arm64 and armv7 in target/dist (ARCH=arm64 builds one)
-	scripts/dist $(ARCH)
-	scripts/dist-package $(or $(ARCH),x86_64 arm64 armv7)
+	BRAMBLE_SIGNING_KEY=$$(scripts/signing-key optional) && export BRAMBLE_SIGNING_KEY && \
+		scripts/dist $(ARCH) && scripts/dist-package $(or $(ARCH),x86_64 arm64 armv7)
 
 image: ## Build SD card images in target/images, as root (IMAGE=arm64 or armhf builds one; OPTIONS=… for bramble-image)
 	OPTIONS="$(OPTIONS)" scripts/image $(IMAGE)
+
+release: ## Build, sign and verify all downloads in target/releases, as root (needs a signing key; see scripts/release)
+	scripts/release
 
 boot-test: ## Boot the images in emulators, which takes about 45 minutes (IMAGE=… boots one; see scripts/boot-test)
 	$(CARGO) build --locked --release -p image-builder
