@@ -8,9 +8,7 @@ install -m 755 files/programs/bramble-firstboot "${ROOTFS_DIR}/usr/bin/bramble-f
 install -m 755 files/programs/builtin/fwatchdog "${ROOTFS_DIR}/usr/lib/bramble/builtin/fwatchdog"
 install -m 755 files/programs/builtin/functions "${ROOTFS_DIR}/usr/lib/bramble/builtin/functions"
 ln -sfn ../lib/bramble/bramble "${ROOTFS_DIR}/usr/bin/bramble"
-if [ -e files/programs/update.pub ]; then
-  install -m 644 files/programs/update.pub "${ROOTFS_DIR}/usr/lib/bramble/update.pub"
-fi
+install -m 644 files/programs/update.pub "${ROOTFS_DIR}/usr/lib/bramble/update.pub"
 install -m 644 files/bramble.toml "${ROOTFS_DIR}/boot/firmware/bramble.toml"
 
 # pi-gen installs updates after the last stage, and finds no server by the link that systemd-resolved made, for nothing runs yet:
@@ -32,12 +30,22 @@ install -d "${ROOTFS_DIR}/etc/cloud"
 install -d "${ROOTFS_DIR}/etc/rpi/swap.conf.d"
 printf '[Main]\nMechanism=zram\n[Zram]\nRamMultiplier=0.5\n' >"${ROOTFS_DIR}/etc/rpi/swap.conf.d/50-bramble.conf"
 
+# The first partition is read-only, so that a power cut cannot damage it. It is writable while apt installs a kernel or firmware,
+# except in pi-gen's chroot, which manages the mount itself.
+sed -i -E 's|^(\S+\s+/boot/firmware\s+vfat\s+)\S+|\1ro,noatime,umask=0077,nofail|' "${ROOTFS_DIR}/etc/fstab"
+grep -qE '/boot/firmware\s+vfat\s+ro,' "${ROOTFS_DIR}/etc/fstab" || { echo "/etc/fstab has no line for /boot/firmware" >&2; exit 1; }
+install -D -m 644 /dev/stdin "${ROOTFS_DIR}/etc/apt/apt.conf.d/50bramble-firmware" <<'TEXT'
+DPkg::Pre-Invoke { "if [ -d /run/systemd/system ] && ! ischroot && mountpoint -q /boot/firmware; then mount -o remount,rw /boot/firmware; fi"; };
+DPkg::Post-Invoke { "if [ -d /run/systemd/system ] && ! ischroot && mountpoint -q /boot/firmware; then mount -o remount,ro /boot/firmware || true; fi"; };
+TEXT
+
 # One line. The memory cgroup is off in Raspberry Pi's kernels, systemd opens ways for ssh by itself, and a Pi that does not find its
 # root would wait for somebody at a keyboard.
 cmdline="${ROOTFS_DIR}/boot/firmware/cmdline.txt"
 grep -q cgroup_enable=memory "${cmdline}" || sed -i '1s/$/ cgroup_enable=memory systemd.ssh_auto=no panic=10/' "${cmdline}"
 config="${ROOTFS_DIR}/boot/firmware/config.txt"
-grep -q '^gpu_mem=' "${config}" || printf '\n[all]\ngpu_mem=16\n' >>"${config}"
+# With less than 32 MB, libcamera finds no ribbon cable camera on the Pi 4 and older.
+grep -qx 'gpu_mem=32' "${config}" || printf '\n[all]\ngpu_mem=32\n' >>"${config}"
 grep -q '^kernel=kernel8.img' "${config}" || cat >>"${config}" <<'TEXT'
 
 # Pages of 4 KiB, which most function images expect. By itself the firmware would load the initramfs of the other kernel.

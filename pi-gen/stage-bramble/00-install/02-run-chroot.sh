@@ -14,6 +14,16 @@ for unit in apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub
 	ln -sfn /dev/null "/etc/systemd/system/${unit}"
 done
 
+# This service would write bootloader updates to the first partition, which is read-only.
+ln -sfn /dev/null /etc/systemd/system/rpi-eeprom-update.service
+
+# As an access point, the standard Wi-Fi firmware accepts about 8 devices and the minimal one about 19.
+if minimal=$(update-alternatives --list cyfmac43455-sdio.bin | grep -e -minimal.bin); then
+	update-alternatives --set cyfmac43455-sdio.bin "${minimal}"
+else
+	echo "Warning: the minimal Wi-Fi firmware is not installed, so an access point will accept only about 8 devices." >&2
+fi
+
 # Raspberry Pi OS has one partition for everything; its own first start lets it grow.
 systemctl enable bramble-firstboot.service bramble-hostname.path bramble-status.service bramble.service docker.service ssh.service \
 	systemd-networkd.service systemd-resolved.service systemd-timesyncd.service
