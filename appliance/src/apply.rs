@@ -2,8 +2,10 @@
 //!
 //! - [`read`]: the combined content of all files; also for programs that show it.
 //! - [`apply`]: the resulting configuration.
+//! - `copies`: finds a `bramble.toml` that was renamed.
 //! - `wifi`: the configuration of `wpa_supplicant`.
 
+mod copies;
 #[cfg(test)]
 mod tests;
 mod wifi;
@@ -102,9 +104,14 @@ pub struct Applied {
     pub containers: [u8; 2],
 }
 
+/// Returns whether a file with this lower-case name may hold the text of `bramble.toml`.
+pub fn is_settings_file(name: &str) -> bool {
+    [settings::FILE_NAME, UNFINISHED].contains(&name) || copies::is_copy(name)
+}
+
 /// Whether a file of this lower-case name may be a part of [`Found::files`].
 pub fn reads(name: &str) -> bool {
-    [settings::FILE_NAME, UNFINISHED, MISNAMED].contains(&name) || imager::NAMES.contains(&name)
+    is_settings_file(name) || imager::NAMES.contains(&name)
 }
 
 /// Reads the card's files: `bramble.toml`, and Imager's files for settings that it lacks. Any of them may be missing,
@@ -241,17 +248,11 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     let there = |name| found.files.contains_key(name) || found.unreadable.contains_key(name);
     // An empty one was cut off before anything was written.
     let is_unfinished = found.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
-    let name = match there(settings::FILE_NAME) {
-        true => settings::FILE_NAME,
-        false if is_unfinished => UNFINISHED,
-        false => MISNAMED,
+    let own = match is_unfinished && !there(settings::FILE_NAME) {
+        true => UNFINISHED,
+        false => settings::FILE_NAME,
     };
-    if name != MISNAMED && there(MISNAMED) {
-        read.oddities.push(format!(
-            "{MISNAMED} is ignored because bramble.toml is used instead: move your settings there and \
-             remove the other file"
-        ));
-    }
+    let name = copies::choose(found, own, &mut read);
     let Some(text) = text_of(found, name, &mut read.doubts) else {
         return read;
     };

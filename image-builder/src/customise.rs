@@ -157,9 +157,13 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
     let image = Image::open(path, false)?;
     let fat = image.fat()?;
     let mut found = Found::default();
-    for name in [api::settings::FILE_NAME, apply::UNFINISHED, apply::MISNAMED] {
-        match fat.read(name) {
-            Ok(bytes) => _ = found.files.insert(name.to_owned(), bytes),
+    let names = fat
+        .files()
+        .with_context(|| format!("cannot list the files on {}", path.display()))?;
+    let names = names.into_iter().map(|(name, _)| name.to_ascii_lowercase());
+    for name in names.filter(|name| apply::is_settings_file(name)) {
+        match fat.read(&name) {
+            Ok(bytes) => _ = found.files.insert(name, bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
                 return Err(error).with_context(|| format!("{name} on {} cannot be read", path.display()));

@@ -1,0 +1,149 @@
+//! Finds the settings when a browser, editor or file manager has changed the name of `bramble.toml`. Pure.
+//!
+//! A second download is called `bramble (1).toml`, for example, and does not replace the template on a new card.
+
+use api::{settings::FILE_NAME, text};
+
+use super::{Found, MOST_BYTES, SettingsFile};
+
+/// Returns whether this lower-case name may belong to a renamed `bramble.toml`.
+pub(super) fn is_copy(name: &str) -> bool {
+    let is_toml = name.ends_with(".toml") || name.contains(".toml") && name.ends_with(".txt");
+    let is_ours = name == FILE_NAME || name.starts_with("bramble-example");
+    name.starts_with("bramble") && is_toml && !is_ours || name == "bramble.txt"
+}
+
+/// Returns the name of the file to read, and reports the others in `report`. A copy is used only if the file called `own` has no
+/// settings and no other copy contradicts it.
+pub(super) fn choose<'a>(found: &'a Found, own: &'a str, report: &mut SettingsFile) -> &'a str {
+    let names = || {
+        found
+            .files
+            .keys()
+            .chain(found.unreadable.keys())
+            .map(String::as_str)
+    };
+    let copies: Vec<&str> = names().filter(|name| is_copy(name)).collect();
+    let has_settings = |name: &str| {
+        found.unreadable.contains_key(name) || found.files.get(name).is_some_and(|bytes| !is_blank(bytes))
+    };
+    let is_same = |one: &str, other: &str| found.files.get(one) == found.files.get(other);
+    let filled: Vec<&str> = copies.iter().copied().filter(|name| has_settings(name)).collect();
+    let chosen = match filled.first() {
+        _ if has_settings(own) => own,
+        Some(first) if filled.iter().all(|name| is_same(name, first)) => first,
+        Some(_) => {
+            report.doubts.push(format!(
+                "the card has several different settings files ({}), so none is used: rename the right \
+                 one to bramble.toml and remove the others",
+                filled.join(", ")
+            ));
+            return own;
+        }
+        None if names().any(|name| name == own) => own,
+        None => copies.first().copied().unwrap_or(own),
+    };
+    let used = if chosen == own { FILE_NAME } else { chosen };
+    for name in copies {
+        if chosen == own || !is_same(name, chosen) {
+            report.oddities.push(format!(
+                "{name} is ignored because {used} is used instead: move your settings there and remove \
+                 the other file"
+            ));
+        }
+    }
+    chosen
+}
+
+/// Returns whether a file sets nothing, like the template on a new card.
+fn is_blank(bytes: &[u8]) -> bool {
+    let is_unused = |line: &str| line.is_empty() || line.starts_with('#') || line == "[card]";
+    bytes.len() <= MOST_BYTES && text::decode(bytes).0.lines().map(str::trim).all(is_unused)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::apply::{Found, Said, read, reads};
+
+    const TEMPLATE: &str = concat!(
+        include_str!("../../../docs/reference/bramble.toml"),
+        include_str!("../../../docs/reference/card.toml")
+    );
+    const GARDEN: &str = "\u{feff}bramble = \"garden\"\r\n\r\n[card]\r\ncountry = \"GB\"\r\n";
+
+    fn card(files: &[(&str, &str)]) -> Said {
+        let files = files.iter().filter(|(name, _)| reads(name));
+        read(&Found {
+            files: files
+                .map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec()))
+                .collect(),
+            ..Found::default()
+        })
+    }
+
+    #[test]
+    fn a_renamed_file_is_used_instead_of_the_template() {
+        for name in [
+            "bramble (1).toml",
+            "bramble(2).toml",
+            "bramble-2.toml",
+            "bramble 2.toml",
+            "bramble - kopie.toml",
+            "bramble.toml.txt",
+            "bramble.toml (1).txt",
+            "bramble.toml.toml",
+            "bramble.txt",
+        ] {
+            for said in [
+                card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]),
+                card(&[(name, GARDEN)]),
+            ] {
+                assert_eq!(said.node.bramble.as_deref(), Some("garden"), "{name}");
+                assert_eq!(said.card.country.as_deref(), Some("GB"), "{name}");
+                let notice = format!("{name}: the file should be called bramble.toml; it is used anyway");
+                assert_eq!(said.complaints, [notice]);
+            }
+        }
+    }
+
+    #[test]
+    fn other_files_on_the_card_are_not_mistaken_for_settings() {
+        for name in [
+            "._bramble.toml",
+            "._bramble (1).toml",
+            "bramble-example.toml",
+            "bramble-status.txt",
+            "bramble.toml.bak",
+            "bramble.toml.crdownload",
+        ] {
+            let said = card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]);
+            assert_eq!((said.node.bramble, said.complaints), (None, vec![]), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_copy_never_overrides_settings_in_bramble_toml() {
+        let said = card(&[
+            ("bramble.toml", "bramble = \"attic\""),
+            ("bramble (1).toml", GARDEN),
+        ]);
+        assert_eq!(said.node.bramble.as_deref(), Some("attic"));
+        assert_eq!(said.complaints.len(), 1);
+        assert!(said.complaints[0].starts_with("bramble (1).toml is ignored because bramble.toml is used"));
+    }
+
+    #[test]
+    fn several_copies_are_used_only_if_they_agree() {
+        let with = |second| {
+            card(&[
+                ("bramble.toml", TEMPLATE),
+                ("bramble (1).toml", GARDEN),
+                ("bramble (2).toml", second),
+            ])
+        };
+        assert_eq!(with(GARDEN).node.bramble.as_deref(), Some("garden"));
+        let said = with("bramble = \"attic\"");
+        assert_eq!((said.node.bramble, said.complaints.len()), (None, 1));
+        assert!(said.complaints[0].contains("(bramble (1).toml, bramble (2).toml), so none is used"));
+    }
+}
