@@ -28,8 +28,8 @@ pub use kv::{KeptKey, KeptValue};
 pub use lessons::{Copied, CopyFunction, Join, Joined, Lesson, NewLesson, PauseLesson, Pupil};
 pub use namespaces::{ChangeNamespace, Namespace, Quota, Share};
 pub use nodes::{
-    AllowDevices, Controllers, Dissolve, Fact, Identify, Leader, Meeting, NewControllerPreference, NewLights,
-    NewName, Node, NodeInWords, NodePhase, Power, Recover, WaitingNode,
+    AdmitListed, AdmittedNodes, AllowDevices, Controllers, Dissolve, Fact, Identify, Leader, Meeting,
+    NewControllerPreference, NewLights, NewName, Node, NodeInWords, NodePhase, Power, Recover, WaitingNode,
 };
 pub use queue::{CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, Trigger};
 pub use source::{

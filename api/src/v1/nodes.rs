@@ -194,6 +194,23 @@ pub struct WaitingNode {
     pub replaces: Option<String>,
 }
 
+/// Body of POST `/api/v1/waiting/admit-listed`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AdmitListed {
+    /// The ids of the nodes to admit, from GET `/api/v1/waiting`. No other node is admitted.
+    pub nodes: Vec<NodeId>,
+}
+
+/// Response to POST `/api/v1/waiting/admit-listed`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AdmittedNodes {
+    /// The listed nodes that are now members, including any that were admitted earlier.
+    pub admitted: Vec<NodeId>,
+    /// The listed nodes that are not waiting, or that were previously removed and must be admitted individually.
+    pub skipped: Vec<NodeId>,
+}
+
 /// One bramble in GET `/api/v1/meetings`. It has the same join key as this one, but users have modified both, so they
 /// stay separate until a user dissolves one of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

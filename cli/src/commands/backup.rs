@@ -268,7 +268,7 @@ pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure>
 }
 
 /// Asks for confirmation at the terminal.
-fn confirm(out: &Out) -> Result<(), Failure> {
+pub(super) fn confirm(out: &Out) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::failed(
             "nothing was changed: run the command again with --yes to continue",

@@ -1,5 +1,7 @@
 //! `bramble nodes …`: admits, shows and removes nodes.
 
+mod admit_all;
+
 use api::{
     Devices,
     v1::{AllowDevices, Fact, Node, NodeInWords, WaitingNode},
@@ -97,10 +99,23 @@ pub(crate) struct OneArgs {
 #[command(after_help = "Examples:
   bramble nodes waiting                  compare the fingerprint with each node's screen
   bramble nodes admit pi-4b-7f2a
-  bramble nodes admit pi-4b-7f2a --replace      after reflashing its card; keeps its name and settings")]
+  bramble nodes admit pi-4b-7f2a --replace      after reflashing its card; keeps its name and settings
+  bramble nodes admit --all              blink the waiting nodes, then confirm")]
 pub(crate) struct AdmitArgs {
+    /// Name or ID of a waiting node
+    #[arg(required_unless_present = "all")]
+    node: Option<String>,
+
     #[command(flatten)]
-    one: OneArgs,
+    target: Target,
+
+    /// List and blink all new waiting nodes, and admit them after confirmation
+    #[arg(long, conflicts_with_all = ["node", "replace"])]
+    all: bool,
+
+    /// With --all, do not blink or ask for confirmation
+    #[arg(long, conflicts_with = "node")]
+    yes: bool,
 
     /// Replace the offline node that ran on the same board
     #[arg(long)]
@@ -278,7 +293,11 @@ fn note(node: &WaitingNode) -> String {
 }
 
 async fn admit(args: AdmitArgs, out: &Out) -> Result<(), Failure> {
-    let (api, node) = args.one.waiting().await?;
+    let api = args.target.connect(None).await?;
+    let Some(name) = &args.node else {
+        return admit_all::run(&api, args.yes, out).await;
+    };
+    let node = pick(api.get("/api/v1/waiting").await?, name)?;
     let how = if args.replace { "replace" } else { "admit" };
     post(&api, &format!("/api/v1/waiting/{}/{how}", node.id)).await?;
     out.line(match node.replaces.filter(|_| args.replace) {

@@ -1,8 +1,11 @@
 //! Lets users admit or refuse the nodes that are waiting to join.
 
+use std::collections::BTreeSet;
+
 use api::{Message, NodeId, v1};
 use axum::{
     Extension, Json,
+    body::Bytes,
     extract::{Path, State},
 };
 use cluster::{
@@ -13,7 +16,7 @@ use http::StatusCode;
 
 use super::{Nodes, WaitingNodes, joining::admit_action, manage::replace_node, waiting_nodes::not_waiting};
 use crate::{
-    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, read_json},
     leader::Bramble,
 };
 
@@ -22,6 +25,9 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
         get("/api/v1/waiting", ViewNodes, list)
             .doc(Tag::Nodes, "List the nodes that are waiting to be admitted"),
         post("/api/v1/waiting/admit", ChangeNodes, admit_all).doc(Tag::Nodes, "Admit all waiting nodes"),
+        post("/api/v1/waiting/admit-listed", ChangeNodes, admit_listed)
+            .doc(Tag::Nodes, "Admit only the listed waiting nodes")
+            .describe(|op| op.json_body::<v1::AdmitListed>()),
         post("/api/v1/waiting/{id}/admit", ChangeNodes, admit).doc(Tag::Nodes, "Admit a node"),
         post("/api/v1/waiting/{id}/replace", ChangeNodes, admit_in_place).doc(
             Tag::Nodes,
@@ -80,6 +86,23 @@ async fn admit_all(
     let waiting = waiting_nodes.list(&bramble.state());
     admit_each(waiting, |id| admit_node(&bramble, &waiting_nodes, &user, id)).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Admits the nodes that a user has seen and confirmed. This has its own route because older leaders ignore the body of
+/// [`admit_all`], and would admit nodes that are not listed.
+async fn admit_listed(
+    State(bramble): State<Bramble>,
+    State(waiting_nodes): State<WaitingNodes>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<Json<v1::AdmittedNodes>, V1Error> {
+    let listed: BTreeSet<NodeId> = read_json::<v1::AdmitListed>(&body)?.nodes.into_iter().collect();
+    let mut waiting = waiting_nodes.list(&bramble.state());
+    waiting.retain(|node| listed.contains(&node.id));
+    admit_each(waiting, |id| admit_node(&bramble, &waiting_nodes, &user, id)).await?;
+    let state = bramble.state();
+    let (admitted, skipped) = listed.into_iter().partition(|id| state.node(*id).is_some());
+    Ok(Json(v1::AdmittedNodes { admitted, skipped }))
 }
 
 async fn admit_each<F: Future<Output = Result<(), ApiError>>>(

@@ -46,6 +46,52 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
 }
 
 #[test]
+fn admitting_a_list_leaves_out_a_node_that_started_waiting_later() {
+    const PATH: &str = "/api/v1/waiting/admit-listed";
+    let mut nodes = Nodes::set(4, KEY);
+    for node in 1..4 {
+        nodes.rewrite(node, |card| card.replace(KEY, ""));
+    }
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    let waiting_ids = |nodes: &mut Nodes, count: usize| -> Vec<Value> {
+        nodes.wait("nodes to wait for admission", |nodes| {
+            let waiting = nodes.list(0, "/api/v1/waiting");
+            (waiting.len() == count).then(|| waiting.iter().map(|node| node["id"].clone()).collect())
+        })
+    };
+    nodes.power_on(1);
+    nodes.power_on(2);
+    let listed = waiting_ids(&mut nodes, 2);
+    nodes.power_on(3);
+    waiting_ids(&mut nodes, 3);
+
+    let unknown = json!(NodeId::from_number(7));
+    let body = json!({"nodes": [listed[0], listed[1], listed[0], unknown]});
+    let visitor = nodes.visitor(0);
+    assert_eq!(nodes.answer(&visitor, "POST", PATH, &body).status, 401);
+    for invalid in [Value::Null, json!({}), json!({"nodes": ["all"]})] {
+        assert_eq!(nodes.ask(0, "POST", PATH, &invalid).status, 400, "{invalid}");
+    }
+    nodes.change(0, "POST", PATH, &json!({"nodes": []}));
+    assert_eq!(nodes.list(0, "/api/v1/waiting").len(), 3);
+
+    // A repeated request has the same result.
+    for _ in 0..2 {
+        let response = nodes.ask(0, "POST", PATH, &body).text();
+        let outcome: Value = serde_json::from_str(&response).unwrap();
+        assert_eq!(outcome["skipped"], json!([unknown]), "{outcome}");
+        let admitted = outcome["admitted"].as_array().unwrap();
+        assert!(
+            admitted.len() == 2 && listed.iter().all(|id| admitted.contains(id)),
+            "{outcome}"
+        );
+    }
+    nodes.wait_for_up(0, 3);
+    assert!(!listed.contains(&waiting_ids(&mut nodes, 1)[0]));
+}
+
+#[test]
 fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.rewrite(1, |card| {

@@ -152,6 +152,37 @@ fn nodes_are_admitted_refused_and_removed() {
 }
 
 #[test]
+fn admitting_all_nodes_needs_confirmation() {
+    let mut table = Table::set(3, KEY);
+    for pi in &table.pis[1..] {
+        pi.rewrite(|card| card.replace(KEY, ""));
+    }
+    table.pis[0].power_on();
+    table.pis[0].first_visit();
+    let operator = Operator::new();
+    operator.logs_in_at(&table.pis[0].portal(), PASSWORD);
+    assert_eq!(
+        operator.does("nodes admit --all").err,
+        "No new nodes are waiting.\n"
+    );
+    fails(&operator, "nodes admit desk --all", 2, "cannot be used with");
+
+    table.pis[1].power_on();
+    table.pis[2].power_on();
+    let host = &table.pis[0];
+    let names = [1, 2].map(|pi| name(&that_shows(host, &table.pis[pi])));
+    let Done { code, out, err, .. } = operator.does("nodes admit --all");
+    assert!(code == 1 && err.contains("--yes"), "{err}");
+    assert!(names.iter().all(|name| out.contains(name)), "{out}");
+    assert!(host.waiting().iter().all(|node| node["identifies"] == false));
+    assert_eq!(host.nodes().len(), 1);
+
+    let out = operator.succeeds("nodes admit --all --yes");
+    assert_eq!(out.matches("Admitted: ").count(), 2, "{out}");
+    up(host, 3);
+}
+
+#[test]
 fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
