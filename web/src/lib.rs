@@ -32,6 +32,7 @@ use controller::Controller;
 pub fn router(controller: Controller) -> Router {
     Router::new()
         .route("/ui/", get(pages::overview))
+        .route("/ui/add-pi", get(pages::add_pi))
         .route("/ui/functions", get(pages::functions))
         .route("/ui/functions/{namespace}/{name}", get(pages::function))
         .route("/ui/functions/{namespace}/{name}/code", get(pages::code))

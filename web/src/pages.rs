@@ -227,6 +227,10 @@ page!(
     overview, OverviewPage, "overview.html", "overview"
 );
 page!(
+    /// The steps for adding a node, and the nodes that are waiting.
+    add_pi, AddPiPage, "add_pi.html", "overview"
+);
+page!(
     /// All functions.
     functions, FunctionsPage, "functions.html", "functions"
 );

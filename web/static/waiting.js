@@ -45,10 +45,16 @@ function knocker(node) {
 }
 
 const showWaiting = list($("waiting-list"), (node) => `${node.id} ${node.fingerprint}`, knocker);
-$("admit-all").addEventListener("click", () => decide("/api/v1/waiting/admit"));
+/** The Pis that "Admit all" offers. Those that were removed must be admitted individually. */
+let newcomers = [];
+$("admit-all").addEventListener("click", async () => {
+  const listed = newcomers;
+  (await import("./admit-all.js")).confirmAdmission(listed);
+});
 
 on("waiting", (data) => {
   $("waiting").hidden = data.length === 0;
-  $("waiting-all").hidden = data.length < 2;
+  newcomers = data.filter((node) => !node.removed);
+  $("waiting-all").hidden = newcomers.length === 0 || data.length < 2;
   showWaiting(data);
 });

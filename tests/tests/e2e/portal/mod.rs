@@ -24,6 +24,7 @@ mod people;
 mod run;
 mod safety;
 mod settings;
+mod setup;
 mod show;
 mod spec;
 mod standstill;
