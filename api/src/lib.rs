@@ -39,6 +39,7 @@ pub mod node;
 pub mod openfaas;
 pub mod portal;
 pub mod power;
+pub mod proxy;
 pub mod schedule;
 pub mod secrets;
 pub mod sensors;
