@@ -9,6 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId, ToMessage, light::LightSignal};
 
+/// The approximate number of devices that a Pi's Wi-Fi chip supports as an access point.
+pub const ACCESS_POINT_LIMIT: usize = 8;
+
+/// The file, relative to the root, in which a card's access point reports its number of devices.
+pub const WIFI_CLIENTS_FILE: &str = "run/bramble/wifi-clients";
+
+/// The file, relative to the root, in which a card reports a fixed address that another device is using.
+pub const ADDRESS_IN_USE_FILE: &str = "run/bramble/address-in-use";
+
 /// Sensor readings other than load and memory. Fields are omitted if the node cannot measure them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

@@ -3,8 +3,9 @@
 //! [`Readings::read`] reads once and remembers nothing; [`crate::History`] keeps past events, and [`crate::warnings()`]
 //! reports the problems. One file here for each kind of reading.
 
-use std::{fs::File, io, path::Path, time::SystemTime};
+use std::{fs::File, io, net::Ipv4Addr, path::Path, time::SystemTime};
 
+use api::sensors::{ADDRESS_IN_USE_FILE, WIFI_CLIENTS_FILE};
 use rustix::io::Errno;
 
 use crate::files;
@@ -65,6 +66,10 @@ pub struct Readings {
     pub power: Power,
     /// Network sockets and radios of the board, by name; no bridges and other virtual ones.
     pub links: Vec<Link>,
+    /// The number of connected devices, if the card makes this machine an access point.
+    pub wifi_clients: Option<usize>,
+    /// The card's fixed address, if another device is using it.
+    pub address_in_use: Option<Ipv4Addr>,
     /// Whether the time of day is known.
     pub clock: Clock,
 }
@@ -114,6 +119,8 @@ impl Readings {
             frequency: heat::frequency(root),
             power: Power::read(root),
             links: network::links(root),
+            wifi_clients: files::number(&root.join(WIFI_CLIENTS_FILE)),
+            address_in_use: files::number(&root.join(ADDRESS_IN_USE_FILE)),
             clock: Clock::read(root, wall),
         }
     }

@@ -13,6 +13,7 @@ use api::{
 
 use crate::{Board, CardSpeed, History, Readings, System};
 
+mod card_network;
 mod rules;
 
 /// A problem of a machine.
@@ -93,6 +94,12 @@ codes! {
     NetworkSlow "network-slow" Warning None;
     /// The signal is weak.
     WifiWeak "wifi-weak" Notice None;
+    /// This machine is an access point, which supports only a few devices.
+    AccessPointLimit "access-point-limit" Notice None;
+    /// The access point is full or nearly full.
+    AccessPointFull "access-point-full" Warning None;
+    /// Another device is using this machine's fixed address.
+    AddressInUse "address-in-use" Warning None;
     /// The time of day is not known.
     ClockNotSet "clock-not-set" Notice None;
     /// Memory pages that some programs cannot do with.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use api::{Message, message};
 
-use super::{Code, Known};
+use super::{Code, Known, card_network};
 use crate::sensors::{Clock, LinkKind, Readings, StorageKind, Throttled};
 
 /// A problem's code, description and fix.
-type Found = (Code, Message, Message);
+pub(super) type Found = (Code, Message, Message);
 type Rule = fn(&Readings, &Known<'_>) -> Option<Found>;
 
 pub(super) const ALL: &[Rule] = &[
@@ -28,6 +28,8 @@ pub(super) const ALL: &[Rule] = &[
     limits,
     cable,
     signal,
+    card_network::access_point,
+    card_network::address_in_use,
     clock,
     pages,
 ];

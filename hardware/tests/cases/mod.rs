@@ -208,6 +208,21 @@ pub(crate) const CASES: &[Case] = &[
         "weak (-82 dBm). Move it closer",
     ),
     (
+        Sick::Files(&[("run/bramble/wifi-clients", "6")]),
+        Code::AccessPointLimit,
+        "supports about 8 devices",
+    ),
+    (
+        Sick::Files(&[("run/bramble/wifi-clients", "7")]),
+        Code::AccessPointFull,
+        "7 devices are connected",
+    ),
+    (
+        Sick::Files(&[("run/bramble/address-in-use", "192.168.1.21")]),
+        Code::AddressInUse,
+        "192.168.1.21 is already in use",
+    ),
+    (
         Sick::Files(&[("proc/self/smaps", "KernelPageSize:       16 kB\n")]),
         Code::LargePages,
         "kernel=kernel8.img",
