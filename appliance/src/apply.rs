@@ -3,9 +3,11 @@
 //! - [`read`]: the combined content of all files; also for programs that show it.
 //! - [`apply`]: the resulting configuration.
 //! - `copies`: finds a `bramble.toml` that was renamed.
+//! - `network`: the configuration for addresses, DNS, time servers and the proxy.
 //! - `wifi`: the configuration of `wpa_supplicant`.
 
 mod copies;
+mod network;
 #[cfg(test)]
 mod tests;
 mod wifi;
@@ -17,8 +19,12 @@ use std::{
 
 use api::{settings, text};
 
+pub use self::{
+    network::{Assignment, wifi_mac},
+    wifi::CONTROL_DIRECTORY,
+};
 use crate::{
-    card::{self, Card, Wifi},
+    card::{self, Card, Certificate, Wifi},
     imager,
 };
 
@@ -57,6 +63,8 @@ pub struct Found {
     pub unreadable: BTreeMap<String, String>,
     /// The board's serial number, or the best substitute; for the host name.
     pub serial: String,
+    /// The name that the node last used; empty before its first start.
+    pub node_name: String,
     /// The time zones that the system knows; empty where they are unknown.
     pub time_zones: BTreeSet<String>,
 }
@@ -96,8 +104,14 @@ pub struct Applied {
     pub complaints: Vec<String>,
     /// The portal's name, before `.local`.
     pub portal: String,
-    /// Display names of the Wi-Fi networks to join.
-    pub wifi: Vec<String>,
+    /// The Wi-Fi networks to join.
+    pub wifi: Vec<Wifi>,
+    /// Whether the card names a country for Wi-Fi.
+    pub has_country: bool,
+    /// The fixed addresses that may apply to this Pi.
+    pub assignments: Vec<Assignment>,
+    /// Whether the card lists addresses for individual Pis.
+    pub lists_addresses: bool,
     /// The name of the Wi-Fi network to make.
     pub access_point: Option<String>,
     /// The first two numbers of the addresses of containers.
@@ -111,7 +125,7 @@ pub fn is_settings_file(name: &str) -> bool {
 
 /// Whether a file of this lower-case name may be a part of [`Found::files`].
 pub fn reads(name: &str) -> bool {
-    is_settings_file(name) || imager::NAMES.contains(&name)
+    is_settings_file(name) || imager::NAMES.contains(&name) || Certificate::is_file_name(name)
 }
 
 /// Reads the card's files: `bramble.toml`, and Imager's files for settings that it lacks. Any of them may be missing,
@@ -133,6 +147,7 @@ pub fn read(found: &Found) -> Said {
             complaints.extend(imager::fill(&mut card, name, &text));
         }
     }
+    load_certificates(&mut card, found, &mut complaints);
     if card.wifi.len() > MOST_NETWORKS {
         complaints.push(format!(
             "wifi: {} networks are listed, but only the first {MOST_NETWORKS} are used: remove some",
@@ -167,6 +182,24 @@ pub fn read(found: &Found) -> Said {
     }
 }
 
+/// Replaces the names of certificate files with their content. A Wi-Fi network whose server cannot be verified is not
+/// joined.
+fn load_certificates(card: &mut Card, found: &Found, complaints: &mut Vec<String>) {
+    let mut load = |setting: &str, certificate: &mut Certificate| {
+        let loaded = certificate.load(&found.files);
+        loaded
+            .map_err(|problem| complaints.push(format!("{setting}: {problem}")))
+            .is_ok()
+    };
+    card.network.proxy_ca.take_if(|ca| !load("proxy_ca", ca));
+    card.wifi.retain_mut(|wifi| {
+        let setting = format!("Wi-Fi {} is not joined", wifi.name());
+        wifi.enterprise
+            .as_mut()
+            .is_none_or(|enterprise| load(&setting, &mut enterprise.ca))
+    });
+}
+
 /// Reads the card's files and returns the resulting configuration. Any of them may be missing, half-written or wrong.
 pub fn apply(found: &Found) -> Applied {
     let Said {
@@ -183,6 +216,8 @@ pub fn apply(found: &Found) -> Applied {
     let hostname = node.node_name.unwrap_or_else(|| host_name(&found.serial));
 
     let containers = card.container_addresses.unwrap_or(CONTAINERS);
+    let names = [hostname.as_str(), &found.node_name, &host_name(&found.serial)];
+    let assignments = network::assignments(&card, &found.serial, &names);
 
     let mut files = BTreeMap::new();
     let mut put = |path: &str, mode: u32, content: String| _ = files.insert(path.to_owned(), (mode, content));
@@ -193,7 +228,18 @@ pub fn apply(found: &Found) -> Applied {
         hosts(&hostname, &portal, card.access_point.is_some()),
     );
     put("run/bramble/hostname", 0o644, format!("{hostname}\n"));
-    put("run/bramble/daemon.json", 0o644, docker(containers));
+    put(
+        "run/bramble/daemon.json",
+        0o600,
+        docker(containers, &network::docker_proxies(&card.network)),
+    );
+    for (path, content) in network::files(&card.network, &assignments, found)
+        .into_iter()
+        .chain(wifi::authorities(&card))
+    {
+        put(&path, 0o644, content);
+    }
+    let mut environment = network::environment(&card.network);
     if !card.ssh_keys.is_empty() {
         put(
             "run/bramble/authorized_keys",
@@ -216,11 +262,10 @@ pub fn apply(found: &Found) -> Applied {
             format!("[Resolve]\nDNSStubListenerExtra={ACCESS_POINT_ADDRESS}\n"),
         );
         // Tablets that know .local ask every machine on the network, and the leader may be on a cable.
-        put(
-            "run/bramble/environment",
-            0o644,
-            "BRAMBLE_OWN_NETWORK=wlan0\n".to_owned(),
-        );
+        environment += "BRAMBLE_OWN_NETWORK=wlan0\n";
+    }
+    if !environment.is_empty() {
+        put("run/bramble/environment", 0o600, environment);
     }
     let links = [(
         "run/bramble/localtime".to_owned(),
@@ -232,14 +277,18 @@ pub fn apply(found: &Found) -> Applied {
         links,
         complaints,
         portal,
-        wifi: card.wifi.iter().map(name_of).collect(),
-        access_point: card.access_point.as_ref().map(name_of),
+        // An access point joins no network.
+        wifi: if card.access_point.is_some() {
+            Vec::new()
+        } else {
+            card.wifi
+        },
+        has_country: card.country.is_some(),
+        assignments,
+        lists_addresses: !card.network.addresses.is_empty(),
+        access_point: card.access_point.as_ref().map(Wifi::name),
         containers,
     }
-}
-
-fn name_of(wifi: &Wifi) -> String {
-    String::from_utf8_lossy(&wifi.ssid).into_owned()
 }
 
 /// Reads `bramble.toml`, also where an editor used another encoding or another name.
@@ -341,7 +390,7 @@ fn hosts(hostname: &str, portal: &str, access_point: bool) -> String {
     text
 }
 
-fn docker(block: [u8; 2]) -> String {
+fn docker(block: [u8; 2], proxies: &str) -> String {
     let [first, second] = block;
     format!(
         r#"{{
@@ -352,7 +401,7 @@ fn docker(block: [u8; 2]) -> String {
   "log-opts": {{"max-size": "1m", "max-file": "2"}},
   "max-concurrent-downloads": 1,
   "no-new-privileges": true,
-  "userland-proxy": false
+{proxies}  "userland-proxy": false
 }}
 "#
     )

@@ -133,5 +133,5 @@ fn password(written: &Tree) -> Result<Option<String>, String> {
 }
 
 fn unknown_kind(kind: &str) -> String {
-    format!("it uses {kind}, but only WPA2 with a password (psk) and open networks are supported")
+    format!("it uses {kind}, but only open networks and those with a shared password are read from this file")
 }

@@ -4,15 +4,17 @@
 //! - `apply`, before the network: from the card's files to `/run`.
 //! - `grow`: the last partition and its file system fill the card.
 //! - `watch`: keeps this Pi's status text up to date: on the screen, and in a note.
+//! - `wifi-address INTERFACE`: gives a Wi-Fi chip a MAC address that is derived from the serial number.
 //! - `note`: brings the note onto the card, as `bramble-status.txt`.
 
+mod settings;
 mod watch;
 
 use std::{
     collections::BTreeSet,
     fs,
     io::{self, Read, Write},
-    os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, symlink},
+    os::unix::fs::{FileExt, MetadataExt},
     path::Path,
     process::{Command, ExitCode},
 };
@@ -27,6 +29,8 @@ use appliance::{
 const CARD: &str = "/boot/firmware";
 /// This Pi's status text, for the card; `bramble-note.path` has the same path.
 const NOTE: &str = "/run/bramble/status.txt";
+/// The name that the node last used.
+const NODE_NAME: &str = "/var/lib/bramble/name";
 /// Directory of the system's time zones.
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
 
@@ -35,9 +39,12 @@ fn main() -> ExitCode {
         Some("apply") => apply_card(),
         Some("grow") => fill_card(),
         Some("watch") => watch::watch(),
+        Some("wifi-address") => set_wifi_address(&std::env::args().nth(2).unwrap_or_default()),
         Some("note") => note(),
         _ => {
-            eprintln!("bramble-firstboot is run by the system; its commands are apply, grow, watch and note");
+            eprintln!(
+                "bramble-firstboot is run by the system; its commands are apply, grow, watch, wifi-address and note"
+            );
             return ExitCode::from(2);
         }
     };
@@ -53,6 +60,10 @@ fn main() -> ExitCode {
 fn found(card: &Path) -> Found {
     let mut found = Found {
         serial: serial(),
+        node_name: fs::read_to_string(NODE_NAME)
+            .unwrap_or_default()
+            .trim()
+            .to_owned(),
         time_zones: time_zones(),
         ..Found::default()
     };
@@ -119,37 +130,20 @@ fn applied() -> Applied {
     applied
 }
 
-/// One file that cannot be written does not prevent the others.
 fn apply_card() -> io::Result<()> {
     let applied = applied();
-    let mut outcome = Ok(());
-    for (path, (mode, content)) in &applied.files {
-        outcome = put(&Path::new("/").join(path), *mode, content).and(outcome);
-    }
-    for (path, target) in &applied.links {
-        outcome = link(&Path::new("/").join(path), target).and(outcome);
-    }
     for complaint in &applied.complaints {
         eprintln!("{complaint}");
     }
-    outcome
+    settings::write(Path::new("/"), &applied)
 }
 
-fn put(path: &Path, mode: u32, content: &str) -> io::Result<()> {
-    make_parent(path)?;
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(path)?;
-    file.write_all(content.as_bytes())
-}
-
-fn link(path: &Path, target: &str) -> io::Result<()> {
-    make_parent(path)?;
-    _ = fs::remove_file(path);
-    symlink(target, path)
+fn set_wifi_address(interface: &str) -> io::Result<()> {
+    let address = apply::wifi_mac(&serial());
+    run(
+        "/usr/bin/ip",
+        &["link", "set", "dev", interface, "address", &address],
+    )
 }
 
 fn make_parent(path: &Path) -> io::Result<()> {

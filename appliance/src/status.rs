@@ -1,7 +1,14 @@
 //! Writes a Pi's status text for its screen and its card. Pure.
+//!
+//! - [`fixed`]: reports whether a fixed address is in use.
+//! - [`join`]: explains why a Wi-Fi network was not joined.
+
+pub mod fixed;
+pub mod join;
 
 use std::{fmt::Write as _, net::IpAddr};
 
+use api::sensors::ACCESS_POINT_LIMIT;
 use qrcode::{QrCode, render::unicode};
 
 /// Address ranges for containers, of which one is free in any network.
@@ -31,6 +38,11 @@ pub struct Wifi {
     pub makes: Option<String>,
     /// Whether this Pi has Wi-Fi that works.
     pub works: bool,
+    /// The reasons why no network was joined, from [`join::explain`].
+    pub problems: Vec<String>,
+    /// The number of devices on the network that this Pi creates. It is shown only on the screen, so that the card is not
+    /// written to whenever it changes.
+    pub clients: Option<usize>,
 }
 
 /// An address by which others reach this Pi.
@@ -57,6 +69,8 @@ pub struct Status {
     pub addresses: Vec<Address>,
     /// Wi-Fi.
     pub wifi: Wifi,
+    /// The problem with this Pi's fixed address, if any.
+    pub fixed: Option<fixed::Problem>,
     /// The first two numbers of the addresses of containers.
     pub containers: [u8; 2],
     /// The portal's state.
@@ -92,16 +106,10 @@ impl Status {
         for address in &self.addresses {
             _ = writeln!(text, "  {}", url(address.ip));
         }
-        // Also with a cable, which may be connected only this once.
-        if !self.wifi.joins.is_empty() && !self.addresses.iter().any(|address| address.is_wifi) {
-            text += &self.why_no_wifi();
-        }
-        if let (Some(name), false) = (&self.wifi.makes, self.wifi.works) {
-            _ = writeln!(
-                text,
-                "\nThis Pi should create the Wi-Fi network {name}, but has no working Wi-Fi.\n\
-                 Put the card in another Pi."
-            );
+        // Also shown with a cable, which may be connected only temporarily.
+        let problems = self.wifi_notes().into_iter();
+        for note in problems.chain(self.fixed.as_ref().map(ToString::to_string)) {
+            _ = writeln!(text, "\n{}", wrap(&note));
         }
         if let Some(address) = self
             .addresses
@@ -128,21 +136,34 @@ impl Status {
         plain(&text)
     }
 
-    fn why_no_wifi(&self) -> String {
-        match self.wifi.works {
-            true => format!(
-                "\nThe Wi-Fi network {} is out of range or rejected this Pi.\n\
-                 Check its name and password in bramble.toml on the card. The Pi 3 B and\n\
-                 Zero 2 W support 2.4 GHz only.\n",
-                self.wifi.joins.join(" or ")
+    fn wifi_notes(&self) -> Vec<String> {
+        let note = match (&self.wifi.makes, self.wifi.works) {
+            (Some(name), true) => format!(
+                "This Pi's Wi-Fi network {name} supports about {ACCESS_POINT_LIMIT} devices, including other Pis. \
+                 For a whole class, use a Wi-Fi router."
             ),
-            false => "\nThis Pi has no working Wi-Fi, so it needs a cable.\n".to_owned(),
-        }
+            (Some(name), false) => format!(
+                "This Pi should create the Wi-Fi network {name}, but has no working Wi-Fi. Put the card in another Pi."
+            ),
+            (None, false) if !self.wifi.joins.is_empty() => {
+                "This Pi has no working Wi-Fi, so it needs a cable.".to_owned()
+            }
+            (None, _) => return self.wifi.problems.clone(),
+        };
+        vec![note]
     }
 
     /// For the screen, above the (closed) login: the same, with a QR code.
     pub fn screen(&self) -> String {
         let mut text = self.text();
+        if let Some(clients) = self.wifi.clients {
+            let warning = if clients + 1 >= ACCESS_POINT_LIMIT {
+                " (more may be unable to join)"
+            } else {
+                ""
+            };
+            _ = writeln!(text, "Connected devices: {clients}{warning}");
+        }
         if !self.sign.is_empty() {
             _ = writeln!(text, "\n{}", plain(&self.sign));
         }
@@ -169,6 +190,18 @@ impl Address {
         let mask = u32::MAX.checked_shl(32 - of_both).unwrap_or(0);
         (u32::from(ip) ^ u32::from_be_bytes([first, second, 0, 0])) & mask == 0
     }
+}
+
+/// Breaks `text` into lines that fit on a screen.
+fn wrap(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < 80 => _ = write!(line, " {word}"),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines.join("\n")
 }
 
 /// `text` without control characters for a screen: parts of it come from users.
@@ -202,6 +235,7 @@ mod tests {
             portal: "class-4b".to_owned(),
             addresses: vec![cable([192, 168, 1, 20], 24)],
             wifi: Wifi::default(),
+            fixed: None,
             containers: [10, 203],
             answers: Portal::Answers,
             sign: "First visit: choose the admin password with the code k7q2-m9fd.".to_owned(),
@@ -239,12 +273,6 @@ mod tests {
                 .text()
                 .contains("This Pi has no working Wi-Fi, so it needs a cable.")
         );
-        alone.wifi.works = true;
-        assert!(
-            alone
-                .text()
-                .contains("The Wi-Fi network School is out of range or rejected this Pi")
-        );
         let mut teacher = status();
         teacher.wifi.makes = Some("Class 4b".to_owned());
         assert!(
@@ -257,19 +285,36 @@ mod tests {
     }
 
     #[test]
-    fn wifi_that_is_not_joined_is_told_while_a_cable_is_in() {
+    fn a_failed_join_is_reported_while_a_cable_is_connected() {
         let mut both = status();
         both.wifi.joins = vec!["School".to_owned()];
         both.wifi.works = true;
+        both.wifi.problems = vec!["Wi-Fi School: wrong password. ".repeat(9)];
         for answers in [Portal::Starting, Portal::Answers, Portal::Silent] {
             both.answers = answers;
-            assert!(both.text().contains("The Wi-Fi network School is out of range"));
+            assert!(both.text().contains("Wi-Fi School: wrong password."));
+            assert!(both.text().lines().all(|line| line.len() <= 80));
         }
-        both.addresses.push(Address {
-            is_wifi: true,
-            ..cable([192, 168, 1, 21], 24)
-        });
+        both.wifi.problems.clear();
         assert!(!both.text().contains("School"));
+    }
+
+    #[test]
+    fn the_access_point_states_its_limit_and_counts_devices_only_on_the_screen() {
+        let with = |clients| {
+            let mut status = status();
+            (status.wifi.makes, status.wifi.works) = (Some("Class 4b".to_owned()), true);
+            status.wifi.clients = Some(clients);
+            status
+        };
+        assert!(with(0).text().contains("supports about 8 devices"));
+        assert_eq!(with(0).text(), with(7).text());
+        assert!(with(6).screen().contains("Connected devices: 6\n"));
+        assert!(
+            with(7)
+                .screen()
+                .contains("Connected devices: 7 (more may be unable to join)")
+        );
     }
 
     #[test]

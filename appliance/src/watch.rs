@@ -1,15 +1,17 @@
 //! The `watch` command of `bramble-firstboot`: keeps the status text up to date on the screen and in a note.
 
+mod network;
+mod supplicant;
+
 use std::{
     fs,
     io::{self, Read, Write},
     net::{IpAddr, SocketAddr, TcpStream},
     path::Path,
-    thread,
     time::{Duration, Instant},
 };
 
-use appliance::status::{Address, Portal, Status, Wifi};
+use appliance::status::{Address, Portal, Status};
 use if_addrs::IfAddr;
 
 use crate::{NOTE, applied, make_parent, run, write_whole};
@@ -28,7 +30,10 @@ pub(crate) fn watch() -> io::Result<()> {
     let mut since = Instant::now();
     let mut noted = None;
     let mut answered = false;
+    let mut network = network::Observer::new();
     loop {
+        let addresses = addresses();
+        let (wifi, fixed) = network.check(&applied, &addresses);
         let answers = answers();
         answered |= answers;
         let status = Status {
@@ -39,12 +44,9 @@ pub(crate) fn watch() -> io::Result<()> {
                 .trim()
                 .to_owned(),
             portal: applied.portal.clone(),
-            addresses: addresses(),
-            wifi: Wifi {
-                joins: applied.wifi.clone(),
-                makes: applied.access_point.clone(),
-                works: Path::new("/sys/class/net/wlan0").exists(),
-            },
+            addresses,
+            wifi,
+            fixed,
             containers: applied.containers,
             answers: match (answers, answered) {
                 (true, _) => Portal::Answers,
@@ -54,19 +56,21 @@ pub(crate) fn watch() -> io::Result<()> {
             sign: fs::read_to_string(SIGN).unwrap_or_default().trim().to_owned(),
             complaints: applied.complaints.clone(),
         };
-        if shown.as_ref() != Some(&status) {
-            show_on_screen(&status);
-            shown = Some(status.clone());
+        let text = status.text();
+        if shown.as_ref().map(Status::text).as_ref() != Some(&text) {
             since = Instant::now();
         }
-        let text = status.text();
+        if shown.as_ref() != Some(&status) {
+            show_on_screen(&status);
+            shown = Some(status);
+        }
         if noted.as_ref() != Some(&text) && (noted.is_none() || since.elapsed() >= LASTING) {
             if let Err(error) = write_whole(Path::new(NOTE), &text) {
                 eprintln!("cannot write {NOTE}: {error}");
             }
             noted = Some(text);
         }
-        thread::sleep(LOOK);
+        network.wait(LOOK);
     }
 }
 

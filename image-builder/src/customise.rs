@@ -2,6 +2,7 @@
 //!
 //! - [`Settings`]: the content of `bramble.toml`, read from an image and written again.
 //! - [`Changes`]: the requested changes, and their checks.
+//! - [`NetworkChanges`]: the changes for managed networks.
 //! - `cutout`: the card to cut out, as SVG.
 //! - `place`: writes all of it: in place, or as a copy that is complete or absent.
 //! - `stale`: removes files beside an image that no longer fit it.
@@ -11,6 +12,7 @@
 
 mod changes;
 mod cutout;
+mod network;
 mod place;
 mod secret;
 mod settings;
@@ -25,6 +27,7 @@ use anyhow::{Context, Result, bail};
 use appliance::apply::{self, Found};
 
 pub use changes::{AdminSignIn, Changes, hash_of_password};
+pub use network::NetworkChanges;
 pub use settings::Settings;
 
 use crate::{
@@ -118,10 +121,19 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
     let mut notes = Vec::new();
     let there = match &wanted.like {
         Some(like) => {
-            let there = read(like, false)?.0;
+            let mut there = read(like, false)?.0;
             if there.node.join_key.is_none() {
                 bail!("{} has no join key to copy: customise it first", like.display());
             }
+            if let Some(address) = there.card.network.address
+                && changes.network.address.is_empty()
+            {
+                bail!(
+                    "{} has the fixed address {address}, which only one Pi can use: add --address with another address, or --address none",
+                    like.display()
+                );
+            }
+            embed_certificates(&mut there, like)?;
             there
         }
         None if wanted.anew => Settings::default(),
@@ -185,6 +197,24 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
             wrong.join("\n")
         )
     })
+}
+
+/// Replaces the names of certificate files on the image at `path` with their content, so that the settings are complete
+/// on another image.
+fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
+    let image = Image::open(path, false)?;
+    let files = crate::inspect::settings(&image.fat()?).files;
+    let card = &mut settings.card;
+    let of_wifi = card
+        .wifi
+        .iter_mut()
+        .filter_map(|wifi| Some(&mut wifi.enterprise.as_mut()?.ca));
+    for certificate in of_wifi.chain(&mut card.network.proxy_ca) {
+        certificate
+            .load(&files)
+            .map_err(|problem| anyhow::anyhow!("{}: {problem}", path.display()))?;
+    }
+    Ok(())
 }
 
 /// Writes the settings into the image or card at `path`, instead of those that were valid there.

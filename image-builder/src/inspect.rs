@@ -93,6 +93,35 @@ pub fn inspect(path: &Path) -> Result<String> {
         text += &shown("access point", Some(&String::from_utf8_lossy(&made.ssid)));
     }
     text += &shown("country", card.country.as_deref());
+    let network = &card.network;
+    let listed = network
+        .addresses
+        .iter()
+        .map(|(pi, address)| format!("{pi}={address}"));
+    for (name, values) in [
+        ("time servers", network.time_servers.clone()),
+        (
+            "address",
+            listed.chain(network.address.map(|it| it.to_string())).collect(),
+        ),
+        (
+            "gateway",
+            network.gateway.iter().map(ToString::to_string).collect(),
+        ),
+        (
+            "DNS servers",
+            network.dns_servers.iter().map(ToString::to_string).collect(),
+        ),
+        ("proxy", network.proxy.iter().map(ToString::to_string).collect()),
+        (
+            "proxy CA",
+            network.proxy_ca.iter().map(|_| "set".to_owned()).collect(),
+        ),
+    ] {
+        if !values.is_empty() {
+            text += &shown(name, Some(&values.join(", ")));
+        }
+    }
     text += &shown("time zone", card.time_zone.as_deref());
     text += &shown(
         "ssh",
@@ -119,7 +148,7 @@ fn stamp(fat: &Fat<'_>) -> Option<Stamp> {
 }
 
 /// The settings files in the root folder, as a Pi finds them.
-fn settings(fat: &Fat<'_>) -> Found {
+pub(crate) fn settings(fat: &Fat<'_>) -> Found {
     let mut found = Found::default();
     for (name, _) in fat.files().unwrap_or_default() {
         let name = name.to_ascii_lowercase();

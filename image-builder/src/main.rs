@@ -13,7 +13,7 @@ use clap::{Parser, Subcommand};
 use image_builder::{
     arch::Arch,
     build::{self, Wanted},
-    customise::{self, AdminSignIn, Changes},
+    customise::{self, AdminSignIn, Changes, NetworkChanges},
     inspect,
 };
 
@@ -138,6 +138,8 @@ struct Customise {
     /// File with public keys for SSH access
     #[arg(long, value_name = "FILE")]
     ssh_keys: Option<PathBuf>,
+    #[command(flatten)]
+    network: NetworkChanges,
 }
 
 fn main() -> ExitCode {
@@ -248,6 +250,7 @@ fn customise(wanted: Customise) -> Result<()> {
         country: wanted.country,
         time_zone: wanted.time_zone,
         ssh_keys: wanted.ssh_keys.as_ref().map(read).transpose()?,
+        network: wanted.network,
     };
     let wanted = customise::Wanted {
         image: wanted.image,

@@ -72,7 +72,7 @@ fn hundreds_of_networks_do_not_hold_up_the_start() {
         ["wifi: 800 networks are listed, but only the first 16 are used: remove some"]
     );
     let wifi = content(&applied, "run/bramble/wpa_supplicant.conf");
-    assert_eq!(wifi.matches("network={").count(), 16);
+    assert_eq!(wifi.matches("key_mgmt=WPA-PSK\n").count(), 16);
 }
 
 #[test]

@@ -1,46 +1,120 @@
 //! Writes the configuration of `wpa_supplicant`.
 //!
-//! One block that it cannot read makes it read none. So no user's text is copied as it was written: names are in
-//! hexadecimal digits, and a password is replaced by the key derived from it.
+//! It rejects the whole file if one block is invalid, so names and passwords are written in hexadecimal and never as
+//! the user typed them.
 
 use std::fmt::Write as _;
 
 use api::text::hex;
 
-use crate::card::{Card, Wifi};
+use super::network::SYSTEM_AUTHORITIES;
+use crate::card::{Card, Certificate, Enterprise, Method, Wifi};
 
-/// The settings for the networks of `card`.
+/// The directory of the control socket, through which the status is read.
+pub const CONTROL_DIRECTORY: &str = "/run/bramble/wifi";
+
+/// Returns the configuration for the networks of `card`.
 pub(super) fn settings(card: &Card) -> String {
-    let mut text = String::new();
+    let mut text = format!("ctrl_interface={CONTROL_DIRECTORY}\n");
     if let Some(country) = &card.country {
         _ = writeln!(text, "country={country}");
     }
-    match &card.access_point {
-        Some(made) => {
-            // Channel 6: allowed everywhere, and supported by every board and tablet.
-            let mode = "  mode=2\n  frequency=2437\n  proto=RSN\n  pairwise=CCMP\n";
-            let hidden = ["", "  ignore_broadcast_ssid=1\n"][usize::from(made.hidden)];
-            text += &network(made, &format!("{mode}{hidden}"));
-        }
-        None => {
-            for wifi in &card.wifi {
-                // A hidden network answers only requests for its name.
-                text += &network(wifi, ["", "  scan_ssid=1\n"][usize::from(wifi.hidden)]);
-            }
+    if let Some(created) = &card.access_point {
+        // Channel 6 is allowed everywhere, and supported by every board and tablet.
+        let mode = "  mode=2\n  frequency=2437\n  proto=RSN\n  pairwise=CCMP\n";
+        let hidden = ["", "  ignore_broadcast_ssid=1\n"][usize::from(created.hidden)];
+        let key = psk(created);
+        return text
+            + &block(
+                created,
+                &format!("  key_mgmt=WPA-PSK\n  psk={key}\n{mode}{hidden}"),
+            );
+    }
+    // `pmf=1` makes ieee80211w=1 the default, but only for chips that can protect management frames. `sae_pwe=2`
+    // allows both ways of deriving the WPA3 key.
+    text += "pmf=1\nsae_pwe=2\n";
+    for (number, wifi) in card.wifi.iter().enumerate() {
+        // A hidden network responds only to requests for its name.
+        let hidden = ["", "  scan_ssid=1\n"][usize::from(wifi.hidden)];
+        for security in security(wifi, number) {
+            text += &block(wifi, &format!("{security}{hidden}"));
         }
     }
     text
 }
 
-fn network(wifi: &Wifi, more: &str) -> String {
-    let ssid = hex(&wifi.ssid);
-    let key = match &wifi.password {
-        None => "key_mgmt=NONE".to_owned(),
-        // A derived key; a password has 63 characters at most.
-        Some(key) if key.len() == 64 => format!("key_mgmt=WPA-PSK\n  psk={key}"),
-        Some(password) => format!("key_mgmt=WPA-PSK\n  psk={}", hex(&derived(password, &wifi.ssid))),
+/// Returns the certificate files that the configuration refers to, by path.
+pub(super) fn authorities(card: &Card) -> impl Iterator<Item = (String, String)> {
+    card.wifi
+        .iter()
+        .enumerate()
+        .filter_map(|(number, wifi)| match &wifi.enterprise.as_ref()?.ca {
+            Certificate::Pem(text) => Some((authority_path(number), text.clone())),
+            _ => None,
+        })
+}
+
+fn authority_path(number: usize) -> String {
+    format!("run/bramble/wifi-ca-{number}.crt")
+}
+
+fn block(wifi: &Wifi, lines: &str) -> String {
+    format!("network={{\n  ssid={}\n{lines}}}\n", hex(&wifi.ssid))
+}
+
+/// Returns the ways to join a network, in order of preference.
+fn security(wifi: &Wifi, number: usize) -> Vec<String> {
+    let Some(password) = &wifi.password else {
+        return vec!["  key_mgmt=NONE\n".to_owned()];
     };
-    format!("network={{\n  ssid={ssid}\n  {key}\n{more}}}\n")
+    let password = hex(password.as_bytes());
+    if let Some(enterprise) = &wifi.enterprise {
+        return vec![eap(enterprise, &password, number)];
+    }
+    let key = psk(wifi);
+    let protected = match wifi.is_hashed() {
+        true => "WPA-PSK-SHA256".to_owned(),
+        false => format!("WPA-PSK-SHA256 SAE\n  sae_password={password}"),
+    };
+    // WPA2 is preferred where a network offers both, because some of the Pis' firmware announces WPA3 but fails with it.
+    vec![
+        format!("  key_mgmt=WPA-PSK\n  psk={key}\n"),
+        format!("  key_mgmt={protected}\n  psk={key}\n  ieee80211w=2\n"),
+    ]
+}
+
+fn eap(enterprise: &Enterprise, password: &str, number: usize) -> String {
+    let (outer, inner) = match enterprise.method {
+        None => ("PEAP TTLS", "MSCHAPV2"),
+        Some(Method::Peap) => ("PEAP", "MSCHAPV2"),
+        Some(Method::Ttls) => ("TTLS", "MSCHAPV2"),
+        Some(Method::TtlsPap) => ("TTLS", "PAP"),
+    };
+    let ca = match enterprise.ca {
+        Certificate::System => SYSTEM_AUTHORITIES.to_owned(),
+        _ => format!("/{}", authority_path(number)),
+    };
+    // The certificate's dates are not checked, because the Pi cannot set its clock until it has joined.
+    let mut text = format!(
+        "  key_mgmt=WPA-EAP WPA-EAP-SHA256\n  eap={outer}\n  phase1=\"tls_disable_time_checks=1\"\n  \
+         phase2=\"auth={inner}\"\n  identity={}\n  password={password}\n  ca_cert=\"{ca}\"\n  \
+         domain_suffix_match=\"{}\"\n",
+        hex(enterprise.identity.as_bytes()),
+        enterprise.server_name
+    );
+    if let Some(identity) = &enterprise.anonymous_identity {
+        _ = writeln!(text, "  anonymous_identity={}", hex(identity.as_bytes()));
+    }
+    text
+}
+
+/// Returns the WPA2 key in hexadecimal.
+fn psk(wifi: &Wifi) -> String {
+    let password = wifi.password.as_deref().unwrap_or_default();
+    match wifi.is_hashed() {
+        true => password.to_owned(),
+        false => hex(&derived(password, &wifi.ssid)),
+    }
 }
 
 /// The key of a network with WPA2 (IEEE 802.11, annex J.4).
@@ -78,12 +152,81 @@ mod tests {
             wifi: vec![wifi],
             ..Card::default()
         };
+        let key = hex(&derived("ab\"cd ef#gh", b"a\"}\nb"));
         assert_eq!(
             settings(&card),
             format!(
-                "network={{\n  ssid=61227d0a62\n  key_mgmt=WPA-PSK\n  psk={}\n  scan_ssid=1\n}}\n",
-                hex(&derived("ab\"cd ef#gh", b"a\"}\nb"))
+                "ctrl_interface=/run/bramble/wifi\npmf=1\nsae_pwe=2\n\
+                 network={{\n  ssid=61227d0a62\n  key_mgmt=WPA-PSK\n  psk={key}\n  scan_ssid=1\n}}\n\
+                 network={{\n  ssid=61227d0a62\n  key_mgmt=WPA-PSK-SHA256 SAE\n  \
+                 sae_password=6162226364206566236768\n  psk={key}\n  ieee80211w=2\n  scan_ssid=1\n}}\n"
             )
         );
+    }
+
+    /// Returns the configuration, if there is one, and the complaints for a network with these fields.
+    fn configured(fields: &str) -> (Option<String>, String) {
+        let settings = format!("[card]\nwifi = {{ ssid = \"A\", {fields} }}\n");
+        let files = [
+            ("bramble.toml", settings.as_str()),
+            ("ca.pem", crate::card::A_CERTIFICATE),
+        ];
+        let mut applied = crate::apply::apply(&crate::apply::Found {
+            files: files.map(|(name, text)| (name.to_owned(), text.into())).into(),
+            ..Default::default()
+        });
+        let file = applied.files.remove("run/bramble/wpa_supplicant.conf");
+        (file.map(|(_, text)| text), applied.complaints.concat())
+    }
+
+    #[test]
+    fn a_hashed_password_is_not_offered_for_wpa3() {
+        let text = configured(&format!("password = \"{}\"", "ab".repeat(32)))
+            .0
+            .unwrap();
+        assert!(
+            text.contains("WPA-PSK-SHA256\n") && !text.contains("SAE"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn an_enterprise_network_is_joined_only_with_a_verified_server() {
+        let account = r#"identity = "pi", password = "ü\"""#;
+        for (ca, path) in [
+            ("ca.pem", "/run/bramble/wifi-ca-0.crt"),
+            ("system", SYSTEM_AUTHORITIES),
+        ] {
+            let (text, complaints) =
+                configured(&format!(r#"{account}, ca = "{ca}", server_name = "a.example""#));
+            let lines = format!(
+                "identity=7069\n  password=c3bc22\n  ca_cert=\"{path}\"\n  domain_suffix_match=\"a.example\"\n"
+            );
+            assert!(
+                text.unwrap().contains(&lines) && complaints.is_empty(),
+                "{complaints}"
+            );
+        }
+        for (fields, fix) in [
+            (r#"ca = "ca.pem""#, "needs ca and server_name"),
+            (r#"server_name = "a.example""#, "needs ca and server_name"),
+            (r#"ca = "", server_name = "a.example""#, "ca: use the name"),
+            (r#"ca = "ca.pem", server_name = """#, "server_name must be"),
+            (r#"ca = "ca.pem", server_name = "a\"\nb""#, "server_name must be"),
+            (
+                r#"ca = "other.pem", server_name = "a.example""#,
+                "other.pem is missing",
+            ),
+            (
+                r#"ca = "ca.pem", server_name = "a.example", method = "md5""#,
+                "peap, ttls or ttls-pap",
+            ),
+        ] {
+            let (text, complaints) = configured(&format!("{account}, {fields}"));
+            assert!(
+                text.is_none() && complaints.contains(fix),
+                "{fields}: {complaints}"
+            );
+        }
     }
 }

@@ -2,17 +2,34 @@
 //! affect the others.
 
 /// The keys below `[card]`.
-pub(super) const KEYS: [&str; 6] = [
+pub(super) const KEYS: [&str; 14] = [
     "wifi",
     "access_point",
     "country",
     "time_zone",
     "ssh_keys",
     "container_addresses",
+    "time_servers",
+    "address",
+    "addresses",
+    "gateway",
+    "dns_servers",
+    "proxy",
+    "proxy_exceptions",
+    "proxy_ca",
 ];
 
 /// The keys of a network.
-pub(super) const OF_A_NETWORK: [&str; 3] = ["ssid", "password", "hidden"];
+pub(super) const OF_A_NETWORK: [&str; 8] = [
+    "ssid",
+    "password",
+    "hidden",
+    "identity",
+    "anonymous_identity",
+    "ca",
+    "server_name",
+    "method",
+];
 
 /// The beginning of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,10 +9,19 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{
-    Card, Wifi,
+    Card,
     parts::{self, Begins},
-    values,
+    values, wifi,
 };
+
+/// The keys whose values are lists.
+const LISTS: [&str; 5] = [
+    "wifi",
+    "ssh_keys",
+    "time_servers",
+    "dns_servers",
+    "proxy_exceptions",
+];
 
 /// Reads the valid settings in the card's part, and reports the others.
 pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
@@ -36,6 +45,11 @@ pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
         piece.push('\n');
     }
     reader.piece(&piece, first, at_home);
+    let conflicts = reader.card.network.conflicts(|key| reader.seen.contains_key(key));
+    for (key, problem) in conflicts {
+        let line = reader.seen.get(key).copied().unwrap_or_default();
+        reader.complain(line, format!("{key}: {problem}"));
+    }
     reader.complaints.sort_by_key(|complaint| complaint.line);
     (reader.card, reader.complaints)
 }
@@ -49,7 +63,7 @@ fn is_dotted(line: &str) -> bool {
 struct Reader {
     card: Card,
     complaints: Vec<SettingsProblem>,
-    /// The line of each key that may appear only once.
+    /// The line on which each key first appears.
     seen: BTreeMap<String, usize>,
 }
 
@@ -137,8 +151,12 @@ impl Reader {
     fn entry(&mut self, piece: &Piece<'_>, key: &Spanned<Cow<'_, str>>, value: &Spanned<DeValue<'_>>) {
         let line = piece.line(key.span().start);
         let key = key.get_ref().as_ref();
+        let is_list = LISTS.contains(&key);
+        if is_list || key == "addresses" {
+            self.seen.entry(key.to_owned()).or_insert(line);
+        }
         let good = match (key, value.get_ref()) {
-            ("wifi" | "ssh_keys", DeValue::Array(items)) => {
+            (_, DeValue::Array(items)) if is_list => {
                 for item in items {
                     if piece.is_whole(item)
                         && let Err(words) = self.one_of_many(key, item.get_ref())
@@ -149,7 +167,14 @@ impl Reader {
                 Ok(())
             }
             _ if !piece.is_whole(value) => Ok(()),
-            ("wifi" | "ssh_keys", value) => self.one_of_many(key, value),
+            (_, value) if is_list => self.one_of_many(key, value),
+            ("addresses", DeValue::Table(entries)) => {
+                self.addresses(piece, entries);
+                Ok(())
+            }
+            ("addresses", _) => {
+                Err("addresses must have the form addresses = { pi-7f2a = \"192.168.1.21/24\" }".to_owned())
+            }
             (_, value) => match self.seen.get(key) {
                 Some(first) => Err(format!(
                     "`{key}` is set twice; the value on line {first} is used: remove one of them"
@@ -165,11 +190,32 @@ impl Reader {
         }
     }
 
+    /// Reads the entries in the order of the file, so that the first Pi keeps an address that is listed twice.
+    fn addresses(&mut self, piece: &Piece<'_>, entries: &DeTable<'_>) {
+        let mut entries: Vec<_> = entries.iter().collect();
+        entries.sort_by_key(|(pi, _)| pi.span().start);
+        for (pi, address) in entries {
+            let assigned = read_string(pi.get_ref(), address.get_ref())
+                .and_then(|address| self.card.network.assign(pi.get_ref(), &address));
+            if let Err(problem) = assigned {
+                self.complain(piece.line(pi.span().start), format!("addresses: {problem}"));
+            }
+        }
+    }
+
+    fn network_setting(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
+        let set = self.card.network.set(key, &read_string(key, value)?);
+        set.map_err(|problem| format!("{key}: {problem}"))
+    }
+
     /// Takes an item of a list, which may stand without its brackets.
     fn one_of_many(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         if key == "wifi" {
-            self.card.wifi.push(wifi(key, value)?);
+            self.card.wifi.push(wifi::read(key, value)?);
             return Ok(());
+        }
+        if key != "ssh_keys" {
+            return self.network_setting(key, value);
         }
         let (good, wrong) = values::ssh_keys(&read_string(key, value)?);
         self.card.ssh_keys.extend(good);
@@ -182,7 +228,7 @@ impl Reader {
     fn take(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         match key {
             "access_point" => {
-                let made = wifi(key, value)?;
+                let made = wifi::read(key, value)?;
                 if made.password.is_none() {
                     return Err("access_point needs a password of at least 8 characters".to_owned());
                 }
@@ -196,6 +242,7 @@ impl Reader {
                     format!("container_addresses = \"{text}\" must be a private block such as 10.203.0.0/16")
                 })?);
             }
+            "address" | "gateway" | "proxy" | "proxy_ca" => self.network_setting(key, value)?,
             of_a_network if parts::OF_A_NETWORK.contains(&of_a_network) => {
                 return Err(format!(
                     "`{of_a_network}` must be part of a network: write wifi = [{{ ssid = \"…\", password = \
@@ -220,30 +267,4 @@ fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
         DeValue::String(_) => Err(format!("{key} is empty: set a value or remove the line")),
         _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
     }
-}
-
-fn wifi(key: &str, value: &DeValue<'_>) -> Result<Wifi, String> {
-    let DeValue::Table(entries) = value else {
-        return Err(format!(
-            "{key} must have the form {key} = {{ ssid = \"…\", password = \"…\" }}"
-        ));
-    };
-    let (mut ssid, mut password, mut hidden) = (None, None, false);
-    for (name, value) in entries {
-        match (name.get_ref().as_ref(), value.get_ref()) {
-            // Spaces count in names and passwords.
-            ("ssid", DeValue::String(text)) => ssid = Some(text.as_bytes().to_vec()),
-            ("password", DeValue::String(text)) => password = Some(text.clone().into_owned()),
-            ("hidden", DeValue::Boolean(value)) => hidden = *value,
-            ("hidden", _) => return Err(format!("{key}: hidden must be true or false, without quotes")),
-            (known @ ("ssid" | "password"), _) => return Err(format!("{key}: {known} must be in quotes")),
-            (other, _) => {
-                return Err(format!(
-                    "{key}: `{other}` is not a network setting; the valid settings are {}",
-                    parts::OF_A_NETWORK.join(", ")
-                ));
-            }
-        }
-    }
-    Wifi::new(ssid.unwrap_or_default(), password, hidden).map_err(|words| format!("{key}: {words}"))
 }

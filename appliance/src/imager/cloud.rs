@@ -65,8 +65,8 @@ fn key(point: &Tree) -> Result<Option<String>, String> {
     match (auth, auth.get("key-management").text()) {
         (Tree::Nothing, _) => Ok(given),
         (_, Some("none")) => Ok(None),
-        (_, None | Some("psk")) if given.is_some() => Ok(given),
-        (_, None | Some("psk")) => Err(MISSING.to_owned()),
+        (_, None | Some("psk" | "psk-sha256" | "sae")) if given.is_some() => Ok(given),
+        (_, None | Some("psk" | "psk-sha256" | "sae")) => Err(MISSING.to_owned()),
         (_, Some(kind)) => Err(super::unknown_kind(kind)),
     }
 }

@@ -112,7 +112,11 @@ fn supplicant(found: &mut Found, lines: &[&str]) {
     let given = match (value("key_mgmt"), value("psk")) {
         (Some("NONE"), _) | (_, Some("")) => Ok(None),
         (None, Some(key)) => Ok(Some(bare(key).unwrap_or_else(|| key.to_owned()))),
-        (Some(kinds), Some(key)) if kinds.split(' ').any(|kind| kind == "WPA-PSK") => {
+        (Some(kinds), Some(key))
+            if kinds
+                .split(' ')
+                .any(|kind| matches!(kind, "WPA-PSK" | "WPA-PSK-SHA256" | "SAE")) =>
+        {
             Ok(Some(bare(key).unwrap_or_else(|| key.to_owned())))
         }
         (Some(kind), _) => Err(super::unknown_kind(kind)),

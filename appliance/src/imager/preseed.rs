@@ -65,7 +65,7 @@ fn key(wlan: &Tree) -> Result<Option<String>, String> {
         None if !is_there("password") && !is_there("hidden") => Err("its password is missing".to_owned()),
         None => password(wlan.get("password")),
         Some("none") => Ok(None),
-        Some("wpa-psk") => match password(wlan.get("password"))? {
+        Some("wpa-psk" | "sae") => match password(wlan.get("password"))? {
             None => Err("its password is missing".to_owned()),
             given => Ok(given),
         },

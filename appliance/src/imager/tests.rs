@@ -204,11 +204,13 @@ fn a_way_in_that_is_not_understood_never_makes_an_open_network() {
     let (card, complaints) = read(&[("network-config", &psk)]);
     assert_eq!(complaints, [""; 0]);
     assert_eq!(card.wifi[0].password.as_deref(), Some("long enough"));
+    let sae = network("key-management: sae\npassword: \"long enough\"");
+    assert_eq!(read(&[("network-config", &sae)]).0.wifi, card.wifi);
     let open = network("key-management: none");
     assert_eq!(read(&[("network-config", &open)]).0.wifi[0].password, None);
     for auth in [
         "key-management: eap\npassword: \"secret words\"",
-        "key-management: sae\npassword: \"secret words\"",
+        "key-management: sae",
         "key-management: psk",
         "method: ttls",
         "- secret words",
@@ -222,7 +224,13 @@ fn a_way_in_that_is_not_understood_never_makes_an_open_network() {
         assert!(complaints[0].contains("Wi-Fi Home: ") && !complaints[0].contains("secret"));
     }
     let preseed = "[wlan]\nssid = \"Home\"\nkey_mgmt = \"sae\"\npassword = \"secret words\"\n";
-    assert_eq!(read(&[("rpi-preseed.toml", preseed)]).0.wifi, []);
+    assert_eq!(read(&[("rpi-preseed.toml", preseed)]).0.wifi.len(), 1);
+    assert_eq!(
+        read(&[("rpi-preseed.toml", &preseed.replace("sae", "wpa-eap"))])
+            .0
+            .wifi,
+        []
+    );
 }
 
 #[test]

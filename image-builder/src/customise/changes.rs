@@ -7,9 +7,9 @@ use api::{
     settings::{DEFAULT_NAME, Written},
     text,
 };
-use appliance::card::{Wifi, ssh_keys};
+use appliance::card::{EnterpriseFields, Wifi, ssh_keys};
 
-use super::{Settings, secret::secret};
+use super::{NetworkChanges, Settings, secret::secret};
 
 /// How the first user signs in to the portal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +51,8 @@ pub struct Changes {
     pub time_zone: Option<String>,
     /// A file with public keys, as bytes.
     pub ssh_keys: Option<Vec<u8>>,
+    /// The changes for managed networks.
+    pub network: NetworkChanges,
 }
 
 impl Changes {
@@ -86,11 +88,24 @@ impl Changes {
             node.lights = self.lights.iter().map(written).collect();
         }
         let known: Vec<Wifi> = card.access_point.iter().chain(&card.wifi).cloned().collect();
-        let joined = network("wifi", self.wifi.as_ref(), self.wifi_password.as_ref(), &known)?;
+        let same = known.iter().find(|wifi| {
+            self.wifi
+                .as_ref()
+                .is_some_and(|name| wifi.ssid == name.as_bytes())
+        });
+        let enterprise = self.network.enterprise(same)?;
+        let joined = network(
+            "wifi",
+            self.wifi.as_ref(),
+            self.wifi_password.as_ref(),
+            enterprise,
+            &known,
+        )?;
         let made = network(
             "access-point",
             self.access_point.as_ref(),
             self.access_point_password.as_ref(),
+            EnterpriseFields::default(),
             &known,
         )?;
         if made.as_ref().is_some_and(|made| made.password.is_none()) {
@@ -100,6 +115,7 @@ impl Changes {
         if joined.is_some() || made.is_some() || self.no_wifi {
             (card.wifi, card.access_point) = (joined.into_iter().collect(), made);
         }
+        self.network.apply(&mut card.network)?;
         card.country = or(&self.country, card.country);
         card.time_zone = or(&self.time_zone, card.time_zone);
         if let Some(file) = &self.ssh_keys {
@@ -141,6 +157,14 @@ impl Changes {
                  (BRAMBLE_WIFI_PASSWORD is not set)"
             ));
         }
+        if let Some(address) = settings.card.network.address {
+            notes.push(format!(
+                "This image has the fixed address {address}, so use it on one card only."
+            ));
+        }
+        if let Some(proxy) = &settings.card.network.proxy {
+            notes.push(format!("proxy: {proxy}"));
+        }
         notes
     }
 
@@ -178,6 +202,7 @@ fn network(
     option: &str,
     name: Option<&String>,
     password: Option<&String>,
+    enterprise: EnterpriseFields,
     known: &[Wifi],
 ) -> Result<Option<Wifi>> {
     let Some(name) = name else {
@@ -191,7 +216,7 @@ fn network(
         .cloned()
         .or_else(|| there.and_then(|wifi| wifi.password.clone()));
     let hidden = there.is_some_and(|wifi| wifi.hidden);
-    Wifi::new(name.clone().into_bytes(), password, hidden)
+    Wifi::with_enterprise(name.clone().into_bytes(), password, hidden, enterprise)
         .map(Some)
         .map_err(|words| anyhow::anyhow!("--{option}: {words}"))
 }

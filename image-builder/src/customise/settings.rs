@@ -7,7 +7,7 @@ use api::{
 };
 use appliance::{
     apply::{self, Found, SettingsFile},
-    card::{self, Card, Wifi},
+    card::{self, Card, EnterpriseFields, Wifi},
 };
 use hardware::light::LightConfig;
 
@@ -71,6 +71,9 @@ impl Settings {
                 wrong.push(format!("light: {error}"));
             }
         }
+        if text.len() > apply::MOST_BYTES {
+            wrong.push("the settings are larger than 64 KiB: use fewer certificates or keys".to_owned());
+        }
         if !wrong.is_empty() {
             bail!("{}", wrong.join("\n"));
         }
@@ -111,6 +114,7 @@ impl Settings {
         text += &line("country", card.country.as_deref());
         text += &line("time_zone", card.time_zone.as_deref());
         text += &line("container_addresses", block.as_deref());
+        text += &super::network::written(&card.network);
         text + &list("ssh_keys", &card.ssh_keys)
     }
 
@@ -161,14 +165,29 @@ fn network(wifi: &Wifi) -> String {
             .map(|password| format!("password = {}", quoted(password))),
     );
     parts.extend(wifi.hidden.then(|| "hidden = true".to_owned()));
+    let fields = wifi
+        .enterprise
+        .as_ref()
+        .map(EnterpriseFields::from)
+        .unwrap_or_default();
+    for (key, value) in [
+        ("identity", fields.identity),
+        ("anonymous_identity", fields.anonymous_identity),
+        ("method", fields.method),
+        ("server_name", fields.server_name),
+        ("ca", fields.ca),
+    ] {
+        parts.extend(value.map(|value| format!("{key} = {}", quoted(&value))));
+    }
     format!("{{ {} }}", parts.join(", "))
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for letter in text.chars() {
         match letter {
             '"' | '\\' => quoted.extend(['\\', letter]),
+            '\n' => quoted += "\\n",
             letter if letter.is_control() => quoted += &format!("\\u{:04x}", u32::from(letter)),
             letter => quoted.push(letter),
         }
@@ -177,12 +196,12 @@ fn quoted(text: &str) -> String {
 }
 
 /// The line of a value; empty where there is none.
-fn line(key: &str, value: Option<&str>) -> String {
+pub(super) fn line(key: &str, value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!("{key} = {}\n", quoted(value)))
 }
 
 /// The line of a list; empty where the list is.
-fn list(key: &str, texts: &[String]) -> String {
+pub(super) fn list(key: &str, texts: &[String]) -> String {
     let quoted: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
     match texts.is_empty() {
         true => String::new(),

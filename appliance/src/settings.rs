@@ -1,0 +1,67 @@
+//! Writes the card's configuration below `/run`, for the `apply` command of `bramble-firstboot`.
+
+use std::{
+    fs,
+    io::{self, Write},
+    os::unix::fs::symlink,
+    path::Path,
+};
+
+use api::text::replace;
+use appliance::apply::Applied;
+
+use crate::make_parent;
+
+/// The list of the files that were written last time.
+const WRITTEN: &str = "run/bramble/applied";
+
+/// Writes the files below `root`, and removes those of settings that no longer exist. A file that cannot be written
+/// does not prevent the others.
+pub(crate) fn write(root: &Path, applied: &Applied) -> io::Result<()> {
+    let before = fs::read_to_string(root.join(WRITTEN)).unwrap_or_default();
+    for path in before.lines().filter(|path| !applied.files.contains_key(*path)) {
+        _ = fs::remove_file(root.join(path));
+    }
+    let paths: Vec<&str> = applied.files.keys().map(String::as_str).collect();
+    let mut outcome = put(&root.join(WRITTEN), 0o644, &paths.join("\n"));
+    for (path, (mode, content)) in &applied.files {
+        outcome = put(&root.join(path), *mode, content).and(outcome);
+    }
+    for (path, target) in &applied.links {
+        outcome = link(&root.join(path), target).and(outcome);
+    }
+    outcome
+}
+
+fn put(path: &Path, mode: u32, content: &str) -> io::Result<()> {
+    make_parent(path)?;
+    replace(path, mode, |file| file.write_all(content.as_bytes()))
+}
+
+fn link(path: &Path, target: &str) -> io::Result<()> {
+    make_parent(path)?;
+    _ = fs::remove_file(path);
+    symlink(target, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use appliance::apply::{Found, apply};
+
+    use super::*;
+
+    #[test]
+    fn a_removed_setting_leaves_no_file_behind() {
+        let root = tempfile::tempdir().unwrap();
+        let settings = b"[card]\ntime_servers = \"ntp.example.org\"\n".to_vec();
+        let found = Found {
+            files: [("bramble.toml".to_owned(), settings)].into(),
+            ..Found::default()
+        };
+        let file = root.path().join("run/systemd/timesyncd.conf.d/60-card.conf");
+        write(root.path(), &apply(&found)).unwrap();
+        assert!(file.exists());
+        write(root.path(), &apply(&Found::default())).unwrap();
+        assert!(!file.exists() && root.path().join("run/bramble/daemon.json").exists());
+    }
+}

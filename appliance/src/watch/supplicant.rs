@@ -1,0 +1,187 @@
+//! Reads the state and events of `wpa_supplicant` from its control socket.
+
+use std::{
+    fs, io,
+    os::unix::net::UnixDatagram,
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant},
+};
+
+use appliance::status::join::{History, Radio, Seen, unescape};
+
+/// The time limit for a reply.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The most access points or clients that are listed.
+const MOST: usize = 500;
+
+/// A connection that is opened again whenever `wpa_supplicant` restarts.
+pub(super) struct Supplicant {
+    /// The path of the control socket.
+    path: PathBuf,
+    socket: Option<UnixDatagram>,
+    pub(super) history: History,
+}
+
+impl Supplicant {
+    pub(super) fn new(path: PathBuf) -> Self {
+        Self {
+            path,
+            socket: None,
+            history: History::default(),
+        }
+    }
+
+    /// Records events for `duration`. `wpa_supplicant` stops sending them to a client that does not read them.
+    pub(super) fn listen(&mut self, duration: Duration) {
+        let end = Instant::now() + duration;
+        // Replies that arrive after their time limit are discarded here.
+        while self.receive(end).is_ok() {}
+        thread::sleep(end.saturating_duration_since(Instant::now()));
+    }
+
+    /// Returns the state of a radio that joins networks.
+    pub(super) fn radio(&mut self) -> io::Result<Radio> {
+        let status = self.request("STATUS")?;
+        if field(&status, "wpa_state") == Some("COMPLETED") {
+            return Ok(Radio::Joined(unescape(
+                field(&status, "ssid").unwrap_or_default(),
+            )));
+        }
+        // SCAN_RESULTS is cut off after 4 KiB, which is too little in a school. The mask selects ID, flags and name.
+        let mut seen = Vec::new();
+        let mut reply = self.request("BSS FIRST MASK=0x1801")?;
+        while let Some(id) = field(&reply, "id").filter(|_| seen.len() < MOST) {
+            seen.push(Seen {
+                ssid: unescape(field(&reply, "ssid").unwrap_or_default()),
+                flags: field(&reply, "flags").unwrap_or_default().to_owned(),
+            });
+            reply = self.request(&format!("BSS NEXT-{id} MASK=0x1801"))?;
+        }
+        let supports_wpa3 = self.request("GET_CAPABILITY auth_alg")?.contains("SAE");
+        Ok(Radio::Searching { seen, supports_wpa3 })
+    }
+
+    /// Returns the number of devices that are connected to the access point.
+    pub(super) fn clients(&mut self) -> io::Result<usize> {
+        let mut count = 0;
+        let mut reply = self.request("STA-FIRST")?;
+        for _ in 0..MOST {
+            let (Some(mac), Some(flags)) = (reply.lines().next(), field(&reply, "flags")) else {
+                break;
+            };
+            count += usize::from(flags.contains("[ASSOC]"));
+            reply = self.request(&format!("STA-NEXT {mac}"))?;
+        }
+        Ok(count)
+    }
+
+    fn request(&mut self, command: &str) -> io::Result<String> {
+        if self.socket.is_none() {
+            self.connect()?;
+        }
+        let socket = self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        if let Err(error) = socket.send(command.as_bytes()) {
+            self.socket = None;
+            return Err(error);
+        }
+        let end = Instant::now() + PATIENCE;
+        loop {
+            if let Some(reply) = self.receive(end)? {
+                return Ok(reply);
+            }
+        }
+    }
+
+    fn connect(&mut self) -> io::Result<()> {
+        // Not in the socket's directory, which `wpa_supplicant` creates and removes.
+        let own = self.path.parent().unwrap_or(&self.path).with_extension("client");
+        _ = fs::remove_file(&own);
+        let socket = UnixDatagram::bind(own)?;
+        socket.set_write_timeout(Some(PATIENCE))?;
+        socket.connect(&self.path)?;
+        (self.socket, self.history) = (Some(socket), History::default());
+        self.request("ATTACH").map(drop)
+    }
+
+    /// Waits until `end` for a message. Returns a reply, or records an event and returns `None`.
+    fn receive(&mut self, end: Instant) -> io::Result<Option<String>> {
+        let socket = self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        // A timeout of zero is an error, which ends the wait.
+        socket.set_read_timeout(Some(end.saturating_duration_since(Instant::now())))?;
+        let mut bytes = [0; 4096];
+        let length = socket.recv(&mut bytes)?;
+        let message = String::from_utf8_lossy(&bytes[..length]);
+        match message.strip_prefix('<').and_then(|rest| rest.split_once('>')) {
+            Some((_, event)) => {
+                self.history.record(event);
+                Ok(None)
+            }
+            None => Ok(Some(message.into_owned())),
+        }
+    }
+}
+
+/// Returns the value of a `key=value` line.
+fn field<'a>(reply: &'a str, key: &str) -> Option<&'a str> {
+    reply
+        .lines()
+        .find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+}
+
+#[cfg(test)]
+mod tests {
+    use appliance::{card::Wifi, status::join::explain};
+
+    use super::*;
+
+    #[test]
+    fn events_between_replies_are_recorded_and_lists_are_read_to_their_end() {
+        let run = tempfile::tempdir().unwrap();
+        fs::create_dir(run.path().join("wifi")).unwrap();
+        let path = run.path().join("wifi/wlan0");
+        let mut supplicant = Supplicant::new(path.clone());
+        assert!(supplicant.radio().is_err());
+        let server = UnixDatagram::bind(path).unwrap();
+        let script: [(&str, &[&str]); 9] = [
+            ("ATTACH", &["OK\n"]),
+            (
+                "STATUS",
+                &[
+                    "<3>Trying to associate with SSID 'B'",
+                    "<3>CTRL-EVENT-ASSOC-REJECT status_code=17",
+                    "wpa_state=SCANNING\n",
+                ],
+            ),
+            ("BSS FIRST", &["id=3\nflags=[WEP][ESS]\nssid=A\n"]),
+            ("BSS NEXT-3 ", &["id=7\nflags=[ESS]\nssid=B\n"]),
+            ("BSS NEXT-7 ", &[""]),
+            ("GET_CAPABILITY", &["OPEN SHARED LEAP SAE"]),
+            (
+                "STA-FIRST",
+                &["02:00:00:00:01:00\nflags=[AUTH][ASSOC][AUTHORIZED]\n"],
+            ),
+            (
+                "STA-NEXT 02:00:00:00:01:00",
+                &["02:00:00:00:02:00\nflags=[AUTH]\n"],
+            ),
+            ("STA-NEXT 02:00:00:00:02:00", &[""]),
+        ];
+        let serving = thread::spawn(move || {
+            for (command, messages) in script {
+                let mut bytes = [0; 64];
+                let (_, client) = server.recv_from(&mut bytes).unwrap();
+                assert!(bytes.starts_with(command.as_bytes()), "{command}");
+                for message in messages {
+                    server.send_to_addr(message.as_bytes(), &client).unwrap();
+                }
+            }
+        });
+        let radio = supplicant.radio().unwrap();
+        let networks = [Wifi::new("B".into(), None, false).unwrap()];
+        assert!(explain(&networks, true, &radio, &supplicant.history, false)[0].contains("is full"));
+        assert_eq!(supplicant.clients().unwrap(), 1);
+        serving.join().unwrap();
+    }
+}
