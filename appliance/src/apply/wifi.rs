@@ -94,10 +94,11 @@ fn eap(enterprise: &Enterprise, password: &str, number: usize) -> String {
         Certificate::System => SYSTEM_AUTHORITIES.to_owned(),
         _ => format!("/{}", authority_path(number)),
     };
-    // The certificate's dates are not checked, because the Pi cannot set its clock until it has joined.
+    // The certificate's dates are not checked, because the Pi cannot set its clock until it has joined. Without
+    // `mschapv2_retry=0`, a wrong password would lead to a prompt for another instead of a failure.
     let mut text = format!(
         "  key_mgmt=WPA-EAP WPA-EAP-SHA256\n  eap={outer}\n  phase1=\"tls_disable_time_checks=1\"\n  \
-         phase2=\"auth={inner}\"\n  identity={}\n  password={password}\n  ca_cert=\"{ca}\"\n  \
+         phase2=\"auth={inner} mschapv2_retry=0\"\n  identity={}\n  password={password}\n  ca_cert=\"{ca}\"\n  \
          domain_suffix_match=\"{}\"\n",
         hex(enterprise.identity.as_bytes()),
         enterprise.server_name
