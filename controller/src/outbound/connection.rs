@@ -48,6 +48,15 @@ pub(crate) async fn connect_at(
     trust: Option<Trust>,
 ) -> io::Result<Box<dyn Stream>> {
     let socket = in_time(TcpStream::connect(addresses)).await?;
+    secure(socket, host, trust).await
+}
+
+/// Starts TLS with `host` on `socket` if there is a `trust`.
+pub(super) async fn secure(
+    socket: TcpStream,
+    host: &str,
+    trust: Option<Trust>,
+) -> io::Result<Box<dyn Stream>> {
     let Some(trust) = trust else {
         return Ok(Box::new(socket));
     };
@@ -57,7 +66,7 @@ pub(crate) async fn connect_at(
     Ok(Box::new(stream))
 }
 
-async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub(super) async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let late = |_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,

@@ -3,10 +3,11 @@
 //! These requests are rare, so each uses a new connection.
 
 pub(crate) mod connection;
+mod proxy;
 
 use std::{net::SocketAddr, time::Duration};
 
-use api::Message;
+use api::{Message, proxy::Proxy};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
@@ -67,10 +68,11 @@ pub(crate) async fn open(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response<Incoming>, FetchError> {
-    send(host_and_port(uri), method, uri, headers, body).await
+    let proxy = proxy::for_host(host_and_port(uri).0).map_err(FetchError::Unreachable)?;
+    send(host_and_port(uri), proxy.as_ref(), method, uri, headers, body).await
 }
 
-/// Like [`open`], but connects only to these `addresses`.
+/// Like [`open`], but connects only to these `addresses`. It never uses the proxy, which would look up the host again.
 pub(crate) async fn open_at(
     addresses: &[SocketAddr],
     method: &Method,
@@ -78,7 +80,7 @@ pub(crate) async fn open_at(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response<Incoming>, FetchError> {
-    send(addresses, method, uri, headers, body).await
+    send(addresses, None, method, uri, headers, body).await
 }
 
 /// Returns the host of `uri`, without the brackets of an IPv6 address, and its port.
@@ -128,13 +130,19 @@ fn address_to(uri: &Uri, headers: &mut HeaderMap) {
 
 async fn send(
     addresses: impl ToSocketAddrs,
+    proxy: Option<&Proxy>,
     method: &Method,
     uri: &Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response<Incoming>, FetchError> {
     let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
-    let stream = connect_at(addresses, host_and_port(uri).0, trust).await;
+    // The proxy sees the request itself only if it is not encrypted.
+    let forwarder = proxy.filter(|_| trust.is_none());
+    let stream = match proxy {
+        Some(proxy) => proxy::connect(proxy, host_and_port(uri), trust).await,
+        None => connect_at(addresses, host_and_port(uri).0, trust).await,
+    };
     let stream = stream.map_err(|error| FetchError::Unreachable(describe_error(&error)))?;
     let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string().into());
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
@@ -143,15 +151,28 @@ async fn send(
     // The task ends when the request does.
     tokio::spawn(connection);
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let target = forwarder.map_or_else(String::new, |_| origin(uri)) + path;
     let mut request = Request::builder()
         .method(method)
-        .uri(path)
+        .uri(target)
         .header(header::USER_AGENT, concat!("bramble/", env!("CARGO_PKG_VERSION")))
         .body(Full::new(body))
         .map_err(|error| FetchError::Unreachable(error.to_string().into()))?;
     request.headers_mut().extend(headers);
     address_to(uri, request.headers_mut());
-    sender.send_request(request).await.map_err(unreachable)
+    if let Some(Ok(value)) = forwarder
+        .and_then(proxy::authorization)
+        .map(HeaderValue::try_from)
+    {
+        request.headers_mut().insert(header::PROXY_AUTHORIZATION, value);
+    }
+    let response = sender.send_request(request).await.map_err(unreachable)?;
+    match forwarder {
+        Some(proxy) if response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED => {
+            Err(FetchError::Unreachable(proxy::refusal(proxy, response.status())))
+        }
+        _ => Ok(response),
+    }
 }
 
 /// Returns the pause requested by a response's `Retry-After`, given in seconds or as a date. A date is compared with
