@@ -77,6 +77,9 @@ pub enum Standing {
         /// Whether a user has ever changed anything in that bramble. Never reset.
         #[serde(rename = "work")]
         modified_by_user: bool,
+        /// Whether this node founded or joined the bramble moments ago. Versions before 0.7 do not report it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        young: Option<bool>,
     },
 }
 

@@ -52,6 +52,7 @@ impl Rogue {
             key: Some(secret(key).tag()),
             role: Role::Leader(u64::MAX),
             modified_by_user: true,
+            young: None,
         };
         let announcement = announcement(identity.id(), standing);
         let me = HostSelf {

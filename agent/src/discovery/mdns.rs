@@ -44,6 +44,8 @@ const MAX_IN_SIGHT: usize = 1024;
 pub struct Mdns {
     daemon: ServiceDaemon,
     browser: Receiver<ServiceEvent>,
+    /// The receiver that replaces `browser` once that has delivered its remaining events.
+    next_browser: Option<Receiver<ServiceEvent>>,
     interfaces: Interfaces,
     hostname: String,
     port: u16,
@@ -80,6 +82,7 @@ impl Mdns {
         Ok(Self {
             daemon,
             browser,
+            next_browser: None,
             interfaces,
             hostname: format!("{name}.local."),
             port,
@@ -108,6 +111,24 @@ impl Mdns {
             self.renamed = Some(Instant::now() + GOODBYE);
         }
         self.hostname = hostname;
+    }
+
+    /// Repeats the query and the announcement now. Queries otherwise back off to one per hour, and an announcement is
+    /// sent only when it changes.
+    pub fn refresh(&mut self) {
+        if self.next_browser.is_none() {
+            self.next_browser = self.daemon.browse(SERVICE).ok();
+        }
+        self.say_again();
+    }
+
+    fn say_again(&self) {
+        if let Some(announcement) = &self.said
+            && self.renamed.is_none()
+            && let Err(error) = self.say(announcement)
+        {
+            debug!(%error, "failed to announce this node again");
+        }
     }
 
     fn say_under_new_name(&mut self) {
@@ -144,12 +165,7 @@ impl Mdns {
         }
         if *again > 0 {
             *again -= 1;
-            if let Some(announcement) = &self.said
-                && self.renamed.is_none()
-                && let Err(error) = self.say(announcement)
-            {
-                debug!(%error, "failed to announce this node again");
-            }
+            self.say_again();
         }
     }
 
@@ -228,9 +244,13 @@ impl Discovery for Mdns {
                     }
                 }
                 Ok(_) => {}
-                // Events are arriving faster than they are read, or the daemon is stopping. Browsing again replays its
-                // cache.
-                Err(_) => match self.daemon.browse(SERVICE) {
+                // The search was refreshed, events are arriving faster than they are read, or the daemon is stopping.
+                // Browsing again replays its cache.
+                Err(_) => match self
+                    .next_browser
+                    .take()
+                    .map_or_else(|| self.daemon.browse(SERVICE), Ok)
+                {
                     Ok(browser) => self.browser = browser,
                     Err(error) => {
                         debug!(%error, "multicast DNS has stopped");

@@ -106,6 +106,7 @@ mod tests {
                 key: None,
                 role,
                 modified_by_user: true,
+                young: None,
             },
             board: String::new(),
             memory: Memory::from_mib(1),

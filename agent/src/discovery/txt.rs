@@ -25,6 +25,7 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
             key,
             role,
             modified_by_user,
+            young,
         } => {
             entries.push(("bramble", bramble.to_string()));
             let role = match role {
@@ -37,6 +38,7 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
             };
             entries.push(("role", role.to_owned()));
             entries.push(("work", u8::from(modified_by_user).to_string()));
+            entries.extend(young.map(|young| ("young", u8::from(young).to_string())));
             key
         }
     };
@@ -63,6 +65,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             key,
             role,
             modified_by_user: entry("work")? == "1",
+            young: entry("young").map(|young| young == "1"),
         })
     };
     Some(Announcement {
@@ -98,18 +101,19 @@ mod tests {
 
     fn announcements() -> Vec<Announcement> {
         let key = Some(KeyTag::from_bytes([7; 8]));
-        let member = |role, key, modified_by_user| Standing::Member {
+        let member = |role, key, modified_by_user, young| Standing::Member {
             bramble: BrambleId::from_number(3),
             key,
             role,
             modified_by_user,
+            young,
         };
         [
             Standing::Candidate { key },
             Standing::Candidate { key: None },
-            member(Role::Leader(17), key, true),
-            member(Role::Controller, None, false),
-            member(Role::Node, key, false),
+            member(Role::Leader(17), key, true, Some(true)),
+            member(Role::Controller, None, false, Some(false)),
+            member(Role::Node, key, false, None),
         ]
         .into_iter()
         .map(|standing| Announcement {
@@ -141,7 +145,7 @@ mod tests {
     fn incomplete_or_malformed_records_are_rejected() {
         for announcement in announcements() {
             let whole = record(&announcement);
-            for key in whole.keys().filter(|key| **key != "key") {
+            for key in whole.keys().filter(|key| !["key", "young"].contains(*key)) {
                 let mut record = whole.clone();
                 record.remove(key);
                 assert_eq!(read_back(&record), None, "without {key}");
@@ -170,6 +174,7 @@ mod tests {
                 bramble,
                 key,
                 modified_by_user,
+                young,
                 ..
             } = announcement.standing
             {
@@ -179,6 +184,7 @@ mod tests {
                     key,
                     role: Role::Node,
                     modified_by_user,
+                    young,
                 };
                 assert_eq!(
                     read_back(&record),

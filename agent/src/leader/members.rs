@@ -332,6 +332,7 @@ mod tests {
                     key: None,
                     role,
                     modified_by_user: false,
+                    young: None,
                 },
                 board: String::new(),
                 memory: Memory::from_mib(1),

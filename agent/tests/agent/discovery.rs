@@ -46,6 +46,7 @@ fn leader(term: u64) -> Standing {
         key: None,
         role: Role::Leader(term),
         modified_by_user: false,
+        young: None,
     }
 }
 

@@ -477,6 +477,7 @@ fn what_a_node_announces_is_written_as_it_always_was() {
             key: Some(KeyTag::from_bytes([3; 8])),
             role: Role::Leader(4),
             modified_by_user: true,
+            young: None,
         },
         board: "Raspberry Pi 3 Model B Plus".to_owned(),
         memory: Memory::from_mib(924),

@@ -9,9 +9,10 @@
 //! - A join request is a vote. A founder needs the votes of all visible candidates, or of a majority after some time.
 //!   A vote must be withdrawn before it goes to another candidate. If its holder is unreachable, the voter waits in
 //!   case it has already founded a bramble.
-//! - A candidate without votes may be alone or cut off. It founds a bramble only after waiting much longer than a
-//!   switch takes to open its ports.
-//! - A longer network split produces two brambles. When they meet, the unmodified one dissolves ([`meet`]).
+//! - A candidate that knows of other nodes but lacks their votes waits for a minute.
+//! - A candidate that knows of no other node founds a bramble within seconds. It cannot tell whether it is alone or a
+//!   switch still blocks its port, so there may be several brambles. When they meet, unmodified ones dissolve
+//!   ([`meet`]).
 //!
 //! Announcements are unauthenticated hints. Unreachable or unverified candidates cause only short delays, and forged
 //! ones delay a founder by at most [`BootstrapTimings::unverified_delay_limit`].
@@ -28,6 +29,7 @@ mod timings;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
+    time::Duration,
 };
 
 use api::{
@@ -35,7 +37,7 @@ use api::{
     join::{BrambleId, KeyTag, Role, Sighting, Standing},
 };
 
-pub use meeting::{Meeting, SeenBramble, better, meet, should_switch};
+pub use meeting::{Meeting, SeenBramble, better, is_destination, meet, search_interval, should_switch};
 pub use timings::BootstrapTimings;
 
 use crate::Moment;
@@ -91,7 +93,9 @@ pub enum Answer {
     },
     /// It is a member without a controller; these nodes run one.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
-    /// It rejected the request: it is busy, or a user refused us.
+    /// It cannot decide yet, like every bramble in its first seconds.
+    Busy,
+    /// It rejected the request, for example because a user refused us.
     Refused,
     /// It was unreachable or did not respond.
     Unreachable,
@@ -114,6 +118,10 @@ pub struct Bootstrap {
     outranked: Option<Moment>,
     /// When a candidate last sent a join request here.
     last_join_request: Option<Moment>,
+    /// Whether there is any sign of another node that belongs with this one.
+    expects_others: bool,
+    /// Until when this node only collects announcements.
+    listens_until: Option<Moment>,
 }
 
 impl Bootstrap {
@@ -130,6 +138,28 @@ impl Bootstrap {
             voted: None,
             outranked: None,
             last_join_request: None,
+            expects_others: false,
+            listens_until: None,
+        }
+    }
+
+    /// Records that other nodes exist, even if none is visible, so that this one does not found a bramble in a hurry.
+    pub fn expect_others(&mut self) {
+        self.expects_others = true;
+    }
+
+    /// Records that this node has just left a bramble. Others may be dissolving too, so it listens for a moment
+    /// instead of joining the first one that it discovers.
+    pub fn left_bramble(&mut self, now: Moment) {
+        self.expect_others();
+        self.listens_until = Some(now.after(self.timings.settle));
+    }
+
+    /// Returns how long this node waits without votes before it founds a bramble.
+    fn founding_delay(&self) -> Duration {
+        match self.expects_others {
+            true => self.timings.solo_founding_delay,
+            false => self.timings.lone_founding_delay,
         }
     }
 
@@ -153,6 +183,8 @@ impl Bootstrap {
             return;
         }
         let standing = sighting.announcement.standing;
+        let (Standing::Candidate { key } | Standing::Member { key, .. }) = standing;
+        self.expects_others |= self.key.is_none() || key == self.key;
         if let Some(seen) = self.seen.get_mut(&node) {
             seen.record_announcement(standing, &sighting.addresses, now);
         } else if self.seen.len() < MAX_IN_SIGHT || self.evict_unverified() {
@@ -203,6 +235,10 @@ impl Bootstrap {
                 let standing = seen.standing;
                 self.learn(standing, controllers, now);
             }
+            Answer::Busy => {
+                seen.mark_verified();
+                seen.next_try = now.after(self.timings.join_interval_among(others));
+            }
             Answer::Refused => {
                 seen.mark_verified();
                 seen.next_try = now.after(self.timings.again_after_refusal);
@@ -233,6 +269,9 @@ impl Bootstrap {
                 until: None,
             };
         };
+        if let Some(until) = self.listens_until.filter(|until| *until > now) {
+            return sleep(until);
+        }
         if self.sees_joinable_bramble() {
             return self.next_join_request(now);
         }
@@ -261,10 +300,14 @@ impl Bootstrap {
     /// Sends join requests. A node with a key contacts the best bramble with the same key, and a node without one
     /// contacts every bramble.
     fn next_join_request(&mut self, now: Moment) -> Decision {
-        let best = self
-            .hosts()
-            .filter_map(|(_, _, _, seen)| SeenBramble::of(&seen.standing))
-            .reduce(better);
+        let best_of = |include: fn(&Standing) -> bool| {
+            let standings = self.hosts().map(|(.., seen)| &seen.standing);
+            standings
+                .filter(|standing| include(standing))
+                .filter_map(SeenBramble::of)
+                .reduce(better)
+        };
+        let best = best_of(is_destination).or_else(|| best_of(|_| true));
         let target = self
             .hosts()
             .filter(|(_, bramble, ..)| match self.key {
@@ -388,7 +431,7 @@ impl Bootstrap {
             let voted = self.last_join_request.filter(|_| votes == 0);
             outranked
                 .max(voted.unwrap_or(outranked))
-                .after(self.timings.solo_founding_delay)
+                .after(self.founding_delay())
         };
         if ready <= now {
             return Decision {
@@ -417,6 +460,7 @@ impl Bootstrap {
             bramble,
             key,
             modified_by_user,
+            young,
             ..
         } = sender
         else {
@@ -434,6 +478,7 @@ impl Bootstrap {
                     key,
                     role: Role::Controller,
                     modified_by_user,
+                    young,
                 };
                 self.seen.insert(*node, Seen::new(standing, vec![*address], now));
             }

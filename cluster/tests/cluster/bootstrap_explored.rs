@@ -22,9 +22,11 @@ const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
+/// A lone node waits as long as any other here, so that the rules for votes alone must prevent a second bramble.
 const TIMINGS: BootstrapTimings = BootstrapTimings {
     discovery: seconds(3),
     settle: seconds(2),
+    lone_founding_delay: seconds(8),
     solo_founding_delay: seconds(8),
     join_interval: seconds(1),
     candidate_timeout: seconds(2),
@@ -34,6 +36,8 @@ const TIMINGS: BootstrapTimings = BootstrapTimings {
     again_after_refusal: seconds(2),
     ignore_unverified: seconds(60),
     orphan_timeout: seconds(1_000),
+    young_orphan_timeout: seconds(1_000),
+    youth: seconds(1_000),
     unverified_delay_limit: seconds(30),
 };
 
@@ -152,6 +156,7 @@ impl World {
                 key: scene.key,
                 role: if *founder { Role::Controller } else { Role::Node },
                 modified_by_user: false,
+                young: None,
             }),
         }
     }
@@ -512,6 +517,26 @@ fn cables_that_fail_for_long_may_found_two_brambles_and_one_remains() {
     );
 }
 
+#[test]
+fn nodes_that_found_early_behind_blocked_ports_end_up_in_one_bramble() {
+    for key in [Some(KEY), None] {
+        let scene = Scene {
+            nodes: 3,
+            key,
+            steps: 4,
+            all_booted_by: 2,
+            unheard: 0,
+            cuts: 3,
+            cut_at_most: 12,
+            timings: BootstrapTimings {
+                lone_founding_delay: TIMINGS.discovery,
+                ..TIMINGS
+            },
+        };
+        assert!(explore(&scene).unwrap().founded >= 3);
+    }
+}
+
 /// Checks that the explorer finds bugs, such as a founder that does not wait for the others' votes.
 #[test]
 fn the_explorer_detects_an_impatient_founder() {
@@ -522,6 +547,7 @@ fn the_explorer_detects_an_impatient_founder() {
         cuts: 1,
         cut_at_most: 6,
         timings: BootstrapTimings {
+            lone_founding_delay: TIMINGS.discovery,
             solo_founding_delay: TIMINGS.discovery,
             ..TIMINGS
         },

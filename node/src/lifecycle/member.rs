@@ -54,6 +54,8 @@ struct Member<'a> {
     node: &'a Node,
     identity: Arc<Identity>,
     membership: &'a Membership,
+    /// Whether the node has just founded or joined the bramble.
+    is_new: bool,
     clients: Clients,
     gateway: Gateway,
     members: Members,
@@ -68,12 +70,13 @@ impl Node {
         node_port: TcpListener,
         identity: Arc<Identity>,
         membership: &Membership,
+        is_new: bool,
         config: AgentConfig,
     ) -> Result<Ended> {
         self.light.stage(Stage::Member);
         self.screen_message.say(None);
         let slot = ControllerSlot::default();
-        let member = Member::new(self, identity, membership, slot.subscribe());
+        let member = Member::new(self, identity, membership, is_new, slot.subscribe());
         let stop = &member.stop;
 
         let supervisor = member.controller_supervisor(slot);
@@ -178,6 +181,7 @@ impl<'a> Member<'a> {
         node: &'a Node,
         identity: Arc<Identity>,
         membership: &'a Membership,
+        is_new: bool,
         controller: LocalController,
     ) -> Self {
         let id = identity.id();
@@ -200,6 +204,7 @@ impl<'a> Member<'a> {
             node,
             identity,
             membership,
+            is_new,
             clients,
             gateway,
             members,

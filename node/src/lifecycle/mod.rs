@@ -171,7 +171,8 @@ impl Node {
             }
             let mut listener = bind(self.config.node_port, NODE_PORT)?;
             let config = self.agent_config();
-            if self.home.membership()?.is_none() {
+            let is_new = self.home.membership()?.is_none();
+            if is_new {
                 let joined = tokio::select! {
                     joined = self.become_member(listener, &config, formerly) => joined?,
                     () = self.asked_to_end.cancelled() => None,
@@ -184,7 +185,7 @@ impl Node {
             )?;
             formerly = Some(BrambleId::from_authority(identity.authority()));
             match self
-                .run_member(listener, Arc::new(identity), &membership, config)
+                .run_member(listener, Arc::new(identity), &membership, is_new, config)
                 .await?
             {
                 Ended::AskedTo => return Ok(None),

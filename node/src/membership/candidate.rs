@@ -145,6 +145,13 @@ impl Candidate<'_> {
         let timings = timings(self.fast_start);
         let tag = self.secret.as_ref().map(|secret| secret.tag());
         let mut candidate = Bootstrap::new(self.key.id(), tag, timings);
+        if self.formerly.is_some() {
+            candidate.left_bramble(now());
+        }
+        // Polling a list is slower than multicast, and may work in one direction only, which could prevent a merge.
+        if !self.discovery_config.peers.is_empty() {
+            candidate.expect_others();
+        }
         let facts = self.config.facts();
         let me = Announcement {
             node: self.key.id(),
@@ -194,9 +201,14 @@ impl Candidate<'_> {
             looking.announce(&me);
         }
 
+        let mut link_was_up = self.link_is_up();
         loop {
             self.heartbeat.beat();
             let link_is_up = self.link_is_up();
+            if link_is_up && !link_was_up {
+                looking.refresh();
+            }
+            link_was_up = link_is_up;
             candidate.link(link_is_up, now());
             self.search.link(link_is_up);
             let decision = candidate.decide(now());
@@ -418,7 +430,10 @@ async fn try_join(
             Ok(Answer::Elsewhere(controllers)) => bootstrap::Answer::Elsewhere(controllers),
             Ok(Answer::Refused(refusal)) => {
                 _ = tell.send(CandidateEvent::Refused(node, refusal));
-                bootstrap::Answer::Refused
+                match refusal {
+                    Refusal::Busy => bootstrap::Answer::Busy,
+                    _ => bootstrap::Answer::Refused,
+                }
             }
             // The request is repeated after an inconclusive response.
             Ok(Answer::Waiting(_)) => bootstrap::Answer::Unreachable,

@@ -60,6 +60,13 @@ impl NodeDiscovery {
         }
     }
 
+    /// Repeats the multicast query and announcement now.
+    pub(crate) fn refresh(&mut self) {
+        if let Some(mdns) = &mut self.mdns {
+            mdns.refresh();
+        }
+    }
+
     /// Publishes this name instead of the previous one.
     pub(crate) fn rename(&mut self, name: &str) {
         if let Some(mdns) = &mut self.mdns {

@@ -1,8 +1,9 @@
 //! Handles other brambles on the network: decides whether this node joins one, alone or with its whole bramble, and
 //! which ones to show to users.
 //!
-//! All discovered brambles are examined together, at regular intervals. `cluster::nodes::bootstrap::meet` makes the
-//! decision. If there is a join key, the other bramble must first prove that it has it.
+//! All discovered brambles are examined together, soon after one appears and at regular intervals.
+//! `cluster::nodes::bootstrap::meet` makes the decision. If there is a join key, the other bramble must first prove
+//! that it has it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,11 +14,14 @@ use std::{
 
 use api::{
     NodeId,
-    join::{BrambleId, Sighting},
+    join::{BrambleId, Sighting, Standing},
     v1,
 };
-use cluster::nodes::bootstrap::{BootstrapTimings, Meeting, SeenBramble, meet, should_switch};
+use cluster::nodes::bootstrap::{
+    BootstrapTimings, MAX_IN_SIGHT, Meeting, SeenBramble, is_destination, meet, should_switch,
+};
 use controller::Controller;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 use transport::{
@@ -25,9 +29,8 @@ use transport::{
     join::{JoinSecret, look, prove},
 };
 
-/// The maximum number of tracked nodes from other brambles. Only forged announcements can exceed it, and the excess is
-/// ignored.
-const MAX_IN_SIGHT: usize = 64;
+/// The maximum number of addresses at which one node is contacted.
+const MAX_ADDRESSES: usize = 6;
 
 /// The maximum number of brambles that are asked for proof per round.
 const MAX_ASKED: usize = 4;
@@ -49,6 +52,8 @@ pub(crate) struct OwnBramble {
     pub(crate) bramble: SeenBramble,
     /// How long its leader has been silent.
     pub(crate) silence: Duration,
+    /// Whether this node runs a controller.
+    pub(crate) runs_controller: bool,
     /// The local controller, if it is the leader.
     pub(crate) leader: Option<Controller>,
     /// This node's timings.
@@ -69,8 +74,8 @@ impl Meetings {
         }
     }
 
-    /// Records a discovered node. `own` is this node's bramble.
-    pub(crate) fn sighted(&mut self, sighting: &Sighting, own: BrambleId) {
+    /// Records a discovered node. `own` is this node's bramble. Returns whether the node belongs to another one.
+    pub(crate) fn sighted(&mut self, sighting: &Sighting, own: BrambleId) -> bool {
         let node = sighting.announcement.node;
         match SeenBramble::of(&sighting.announcement.standing) {
             Some(theirs) if theirs.bramble != own => {
@@ -80,6 +85,7 @@ impl Meetings {
             }
             _ => self.lost(node),
         }
+        self.in_sight.contains_key(&node)
     }
 
     /// Forgets a node that disappeared.
@@ -102,13 +108,17 @@ impl Meetings {
             let (mut asks, mut asked) = (Vec::new(), 0);
             let last = *lock(&asked_last);
             for (bramble, sightings) in in_turn(brambles, last) {
-                let claims = sightings.iter().filter_map(|one| SeenBramble::of(&one.announcement.standing));
-                // Some of its nodes may not know yet that a user has changed it.
-                let Some(theirs) = claims.max_by_key(|claim| claim.modified_by_user) else {
+                let claims = sightings.iter().map(|one| &one.announcement.standing);
+                // Some of its nodes may not know yet that a user has changed it, and only its leader knows its age.
+                let theirs = claims
+                    .filter_map(|claim| Some((SeenBramble::of(claim)?, is_destination(claim))))
+                    .max_by_key(|(claim, is_destination)| (claim.modified_by_user, *is_destination));
+                let Some((theirs, is_destination)) = theirs else {
                     continue;
                 };
-                let meeting = own.leader.as_ref().map(|_| meet(own.bramble, theirs));
-                let alone = own.leader.is_none() && should_switch(own.bramble, own.silence, theirs, &own.timings);
+                let meeting = own.leader.as_ref().filter(|_| is_destination).map(|_| meet(own.bramble, theirs));
+                let alone = own.leader.is_none()
+                    && should_switch(own.bramble, own.silence, own.runs_controller, theirs, &own.timings);
                 if !alone && !matches!(meeting, Some(Meeting::Dissolve | Meeting::Ask)) {
                     continue;
                 }
@@ -117,19 +127,24 @@ impl Meetings {
                 }
                 asked += 1;
                 *lock(&asked_last) = Some(bramble);
-                if !is_there(&key, secret.as_ref(), bramble, &sightings).await {
+                let confirms = |standing: &Standing| match meeting {
+                    Some(Meeting::Dissolve) => justifies_dissolving(own.bramble, theirs, standing),
+                    _ => SeenBramble::of(standing).is_some_and(|now| now.bramble == bramble),
+                };
+                if !is_confirmed(&key, secret.as_ref(), &sightings, confirms).await {
                     continue;
                 }
                 match (&own.leader, meeting) {
                     (Some(controller), Some(Meeting::Dissolve)) => {
                         info!(%bramble, "found another bramble with the same join key; joining it because this one is unused");
-                        if let Err(error) = controller.dissolve(bramble).await {
-                            info!(%bramble, error, "cannot dissolve this bramble yet");
+                        match controller.dissolve(bramble).await {
+                            Ok(()) => break,
+                            Err(error) => info!(%bramble, error, "cannot dissolve this bramble yet"),
                         }
                     }
                     (Some(_), _) => asks.push(entry(bramble, &sightings, http_port)),
                     (None, _) => {
-                        warn!(%bramble, "this node's bramble has been unreachable for a long time; joining another one with the same join key");
+                        warn!(%bramble, "this node's bramble is unreachable; joining another one with the same join key");
                         return true;
                     }
                 }
@@ -156,25 +171,41 @@ fn in_turn<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> 
     behind.into_iter().chain(brambles).collect()
 }
 
-/// Returns whether a node of this bramble responds and, if this node has a join key, has the same key.
-async fn is_there(
+/// Returns whether `standing`, which a node has just reported, confirms the `announced` bramble as one that ours must
+/// dissolve into. Announcements can be outdated or forged.
+fn justifies_dissolving(ours: SeenBramble, announced: SeenBramble, standing: &Standing) -> bool {
+    is_destination(standing)
+        && SeenBramble::of(standing).is_some_and(|now| {
+            // The same key can have two tags, and discovery has already converted the announced one.
+            let key = now.key.and(announced.key);
+            now.bramble == announced.bramble && meet(ours, SeenBramble { key, ..now }) == Meeting::Dissolve
+        })
+}
+
+/// Returns whether one of these nodes responds with a standing that `confirms` accepts. If this node has a join key,
+/// the other must prove that it has the same one.
+async fn is_confirmed(
     key: &NodeKey,
     secret: Option<&Arc<JoinSecret>>,
-    bramble: BrambleId,
     sightings: &[Sighting],
+    confirms: impl Fn(&Standing) -> bool,
 ) -> bool {
+    let mut sightings: Vec<&Sighting> = sightings.iter().collect();
+    sightings.sort_by_key(|sighting| !is_destination(&sighting.announcement.standing));
     for sighting in sightings {
         let node = sighting.announcement.node;
-        for to in &sighting.addresses {
-            let said = match secret {
-                Some(secret) => prove(key, *to, Some(node), Arc::clone(secret)).await,
-                None => look(key, *to).await.map(|sighting| sighting.announcement),
-            };
-            let said = said.ok().filter(|said| said.node == node);
-            if said
-                .and_then(|said| SeenBramble::of(&said.standing))
-                .is_some_and(|it| it.bramble == bramble)
-            {
+        // All addresses are tried at once, because some are unreachable until both nodes have a DHCP lease.
+        let mut responses = FuturesUnordered::new();
+        for to in sighting.addresses.iter().copied().take(MAX_ADDRESSES) {
+            responses.push(async move {
+                match secret {
+                    Some(secret) => prove(key, to, Some(node), Arc::clone(secret)).await,
+                    None => look(key, to).await.map(|sighting| sighting.announcement),
+                }
+            });
+        }
+        while let Some(response) = responses.next().await {
+            if response.is_ok_and(|said| said.node == node && confirms(&said.standing)) {
                 return true;
             }
         }
@@ -198,7 +229,37 @@ fn entry(bramble: BrambleId, sightings: &[Sighting], http_port: u16) -> v1::Meet
 
 #[cfg(test)]
 mod tests {
+    use api::join::Role;
+
     use super::*;
+
+    #[test]
+    fn a_bramble_dissolves_only_if_the_other_one_confirms_its_announcement() {
+        let standing = |number, role, modified_by_user| Standing::Member {
+            bramble: BrambleId::from_number(number),
+            key: None,
+            role,
+            modified_by_user,
+            young: Some(true),
+        };
+        let leader = Role::Leader(1);
+        let ours = SeenBramble::of(&standing(2, leader, false)).unwrap();
+        for (number, reported, dissolves) in [
+            (3, standing(3, Role::Node, true), true),
+            (3, standing(3, leader, false), false),
+            (1, standing(1, leader, false), true),
+            (1, standing(1, Role::Controller, false), false),
+            (1, standing(4, leader, true), false),
+            (1, Standing::Candidate { key: None }, false),
+        ] {
+            let announced = SeenBramble::of(&standing(number, leader, true)).unwrap();
+            assert_eq!(
+                justifies_dissolving(ours, announced, &reported),
+                dissolves,
+                "{reported:?}"
+            );
+        }
+    }
 
     #[test]
     fn fake_brambles_cannot_starve_a_real_one() {

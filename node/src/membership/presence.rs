@@ -14,7 +14,7 @@ use api::{
     NodeId,
     join::{Announcement, BrambleId, KeyTag, Role, Standing},
 };
-use cluster::nodes::bootstrap::{BootstrapTimings, SeenBramble};
+use cluster::nodes::bootstrap::{BootstrapTimings, SeenBramble, search_interval};
 use futures_util::future::BoxFuture;
 use gateway::Gateway;
 use tokio::{
@@ -40,6 +40,9 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Time between checks of other brambles.
 const MEET_EVERY: Duration = Duration::from_secs(5);
+
+/// The minimum time between checks of other brambles when their announcements change.
+const MEET_SOON: Duration = Duration::from_secs(1);
 
 /// The time that a departing leader stays so that it can inform the other nodes. It needs the other controllers to do
 /// so.
@@ -84,12 +87,14 @@ pub(crate) struct Presence {
     pub(crate) home: NodeDirectory,
     /// Whether the fact that a user changed this bramble has been saved.
     pub(crate) modification_saved: bool,
+    /// Whether this node has just founded or joined the bramble, as opposed to restarting as a member.
+    pub(crate) is_new: bool,
     pub(crate) timings: BootstrapTimings,
 }
 
 impl Presence {
     /// Returns this node's current standing, for its announcement.
-    fn standing(&self, before: Standing) -> Standing {
+    fn standing(&self, before: Standing, uptime: Duration) -> Standing {
         let controller = self.local_controller.controller();
         let leadership = controller
             .as_ref()
@@ -112,6 +117,7 @@ impl Presence {
             key: self.key_tag,
             role,
             modified_by_user: was_modified || is_modified_by_user || self.notice.borrow().modified_by_user,
+            young: Some(self.is_new && uptime < self.timings.youth),
         }
     }
 
@@ -133,8 +139,20 @@ impl Presence {
             return self.stopped().await;
         }
         info!("the bramble was dissolved to join another one");
-        sleep(stays(&self.local_controller)).await;
+        self.stop_claiming_leadership();
+        let controller = self.local_controller.controller();
+        if controller.is_some_and(|controller| controller.state().nodes().len() > 1) {
+            sleep(stays(&self.local_controller)).await;
+        }
         self.stopped().await
+    }
+
+    /// Prevents other brambles from dissolving into this one after it has ended.
+    fn stop_claiming_leadership(&self) {
+        let mut announced = self.announced.write().unwrap_or_else(PoisonError::into_inner);
+        if let Standing::Member { role, .. } = &mut announced.standing {
+            *role = Role::Node;
+        }
     }
 
     /// Completes once all local replicas have stopped, or cannot be stopped.
@@ -151,6 +169,7 @@ impl Presence {
         Some(meetings::OwnBramble {
             bramble: SeenBramble::of(&standing)?,
             silence: self.notice.borrow().heard.elapsed(),
+            runs_controller: controller.is_some() || self.home.has_controller(),
             leader: controller.filter(|controller| controller.leadership().borrow().is_me),
             timings: self.timings,
         })
@@ -175,13 +194,16 @@ impl Presence {
         let mut meet = interval(MEET_EVERY);
         meet.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut meeting = meetings::MeetingChecks::new();
+        let (mut met, mut searched) = (began, began);
         loop {
             tokio::select! {
                 event = looking.next() => match event {
                     Event::Sighted(sighting) => {
                         self.members.add_sighting(&sighting, self.bramble);
                         self.update_clients(sighting.announcement.node);
-                        self.meetings.sighted(&sighting, self.bramble);
+                        if self.meetings.sighted(&sighting, self.bramble) {
+                            meet.reset_at(met + MEET_SOON);
+                        }
                         let node = sighting.announcement.node;
                         // Claims from non-members are ignored.
                         if self.members.is_reported(node) == Some(true) {
@@ -199,6 +221,7 @@ impl Presence {
                     return true;
                 },
                 _ = meet.tick(), if meeting.is_empty() => {
+                    met = Instant::now();
                     if let Some(own) = self.own(self.announcement().standing) {
                         meeting = self.meetings.look(own);
                     }
@@ -223,7 +246,7 @@ impl Presence {
                 self.discovery_config.name = name;
             }
             let before = self.announcement();
-            let standing = self.standing(before.standing);
+            let standing = self.standing(before.standing, began.elapsed());
             if matches!(
                 standing,
                 Standing::Member {
@@ -239,6 +262,18 @@ impl Presence {
                 let now = Announcement { standing, ..before };
                 *self.announced.write().unwrap_or_else(PoisonError::into_inner) = now.clone();
                 looking.announce(&now);
+                meet.reset_at(met + MEET_SOON);
+            }
+            if let Standing::Member {
+                role: Role::Leader(_),
+                ..
+            } = standing
+                && let Some(ours) = SeenBramble::of(&standing)
+                && search_interval(ours, began.elapsed(), &self.timings)
+                    .is_some_and(|pause| searched.elapsed() >= pause)
+            {
+                searched = Instant::now();
+                looking.refresh();
             }
             let term = match standing {
                 Standing::Member {

@@ -141,7 +141,7 @@ impl Search {
             _ if known.was_removed => Step::Removed,
             (Some(since), None) => Step::Looking {
                 since: since.elapsed(),
-                takes: self.takes(known.pis.len() > 1 && !known.saw_other_key),
+                takes: self.takes(since.elapsed()),
             },
         };
         let pi = |(node, board): &(NodeId, String)| FoundPi {
@@ -157,10 +157,11 @@ impl Search {
         (joining, known.message.clone().unwrap_or_else(looking))
     }
 
-    /// Estimates how long the search takes. A node that finds no others waits much longer before it founds a bramble.
-    fn takes(&self, with_others: bool) -> Duration {
-        match with_others {
-            true => self.timings.discovery * 2,
+    /// Estimates how long the search takes. It usually ends within seconds, unless an expected node does not respond.
+    fn takes(&self, so_far: Duration) -> Duration {
+        let usual = self.timings.lone_founding_delay * 2;
+        match so_far <= usual {
+            true => usual,
             false => self.timings.solo_founding_delay,
         }
     }
@@ -195,22 +196,24 @@ mod tests {
         search.link(true);
         tokio::time::advance(Duration::from_secs(5)).await;
         search.link(true);
-        assert_eq!(step(), looking(5, 60));
+        assert_eq!(step(), looking(5, 10));
 
         [2, 3, 2].into_iter().for_each(|number| search.found(&pi(number)));
         search.lost(pi(3).node);
         let boards: Vec<_> = search.shown().0.pis.into_iter().map(|pi| pi.board).collect();
         assert_eq!(boards, ["Pi 9", "Pi 2"]);
-        assert_eq!(step(), looking(5, 20));
+        assert_eq!(step(), looking(5, 10));
 
         search.waits(pi(2).node, "7avd-3z0g".to_owned());
         search.unreachable(pi(3).node);
         assert!(matches!(step(), Step::Waiting { .. }) && search.shown().1.ends_with("7avd-3z0g"));
         search.unreachable(pi(2).node);
-        assert_eq!(step(), looking(5, 20), "the node that could admit it is gone");
+        assert_eq!(step(), looking(5, 10), "the node that could admit it is gone");
 
         search.refused(pi(2).node, Refusal::Busy);
-        assert_eq!(step(), looking(5, 20));
+        assert_eq!(step(), looking(5, 10));
+        tokio::time::advance(Duration::from_secs(6)).await;
+        assert_eq!(step(), looking(11, 60));
         search.refused(pi(2).node, Refusal::ByPerson);
         assert!(matches!(step(), Step::Refused { reason } if reason.starts_with("This node was refused")));
     }

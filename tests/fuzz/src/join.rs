@@ -40,6 +40,7 @@ static WORLD: LazyLock<World> = LazyLock::new(|| {
         key: Some(secret.tag()),
         role: Role::Controller,
         modified_by_user: false,
+        young: None,
     };
     let me = HostSelf {
         announcement: fixtures::announcement(host.id(), standing),

@@ -1,8 +1,9 @@
 //! Identical cards that are switched on together, simulated: links that come up late, announcements and join requests that get
 //! lost, networks that fall apart and heal, and somebody who makes up candidates.
 //!
-//! What decides is the real [`Bootstrap`](cluster::nodes::bootstrap::Bootstrap) of each card and the real [`meet`](cluster::nodes::bootstrap::meet) of each bramble. In the end there is exactly
-//! one bramble and every card is part of it; where the network never fell apart, no second one was ever founded.
+//! The real [`Bootstrap`](cluster::nodes::bootstrap::Bootstrap) and [`meet`](cluster::nodes::bootstrap::meet) make the
+//! decisions. In the end, every card must belong to one bramble. Unless the network was split or blocked, a card that
+//! has heard of another must never found a second one.
 //!
 //! Not here: what is said while joining (tested in `transport`), and real multicast (tested in `agent`).
 
@@ -30,6 +31,12 @@ pub struct Founding {
     pub splits: u32,
     /// Whether a person uses the bramble that was founded last, before the network heals.
     pub used: bool,
+    /// The range of times for which the switch blocks each port after its link comes up, in milliseconds.
+    pub blocked_ms: (u64, u64),
+    /// Whether a user sets the password on the first bramble whose port opens.
+    pub first_visit: bool,
+    /// Whether the last card is switched on only after the others have been running for ten minutes.
+    pub newcomer: bool,
     /// Whether somebody makes up a candidate with a low id every second.
     pub rogue: bool,
     /// A mistake that the simulation has to find.
@@ -48,6 +55,9 @@ impl Founding {
             loss: 0.1,
             splits: 0,
             used: false,
+            blocked_ms: (0, 0),
+            first_visit: false,
+            newcomer: false,
             rogue: false,
             bug: None,
         }
@@ -63,6 +73,10 @@ pub enum FoundingBug {
     NoPatience,
     /// Brambles dissolve though a person has used them.
     WorkIsNotAsked,
+    /// Leaders rely on the usual mDNS back-off to find each other.
+    NoSearch,
+    /// A young bramble ranks as high as an established one.
+    AgeIsIgnored,
 }
 
 /// What came of it.
@@ -72,8 +86,8 @@ pub struct Founded {
     pub brambles: usize,
     /// From the first card's link being up to the first founding, in milliseconds.
     pub first_founded_ms: u64,
-    /// From the last card's link being up (or the network being whole) to everybody being in the one bramble, in
-    /// milliseconds.
+    /// From the last card's link being up (or the network being whole, or the last port opening) to everybody being
+    /// in the one bramble, in milliseconds.
     pub complete_after_ms: u64,
 }
 

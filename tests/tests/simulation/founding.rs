@@ -70,6 +70,74 @@ fn cards_that_are_switched_on_at_once_found_within_half_a_minute() {
     }
 }
 
+/// Cards on one power strip, behind a switch that blocks every port for 45 s.
+fn blocked(seed: u64, cards: usize) -> Founding {
+    Founding {
+        booted_within_ms: 3_000,
+        link_within_ms: 3_000,
+        loss: 0.02,
+        blocked_ms: (45_000, 45_000),
+        ..Founding::new(seed, cards)
+    }
+}
+
+#[test]
+fn cards_behind_a_blocking_switch_found_within_seconds_and_merge_when_it_opens() {
+    for (cards, seeds) in [(1, 4), (2, 60), (4, 60), (12, 8)] {
+        for keyed in [true, false] {
+            for blocked_ms in [(45_000, 45_000), (0, 45_000), (45_000, 300_000)] {
+                for first_visit in [false, true] {
+                    let scene = |seed| Founding {
+                        keyed,
+                        blocked_ms,
+                        first_visit,
+                        ..blocked(seed, cards)
+                    };
+                    for founded in all(some(seeds), scene).unwrap() {
+                        let context = format!("{founded:?} in {:?}", scene(0));
+                        assert!(founded.first_founded_ms <= 10_000, "{context}");
+                        assert!(founded.complete_after_ms <= 60_000, "{context}");
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn merging_after_a_block_takes_seconds_because_leaders_keep_searching() {
+    let typical = |bug| {
+        let founded = all(0..50, |seed| Founding {
+            bug,
+            ..blocked(seed, 4)
+        })
+        .unwrap();
+        median(founded.iter().map(|it| it.complete_after_ms).collect())
+    };
+    assert!(typical(None) <= 6_000, "{} ms", typical(None));
+    assert!(typical(Some(FoundingBug::NoSearch)) > 12_000);
+}
+
+#[test]
+fn a_card_that_is_added_behind_a_blocked_port_joins_even_an_unused_bramble() {
+    for cards in [2, 5] {
+        for first_visit in [false, true] {
+            let scene = |seed| Founding {
+                newcomer: true,
+                first_visit,
+                ..blocked(seed, cards)
+            };
+            all(some(40), scene).unwrap();
+        }
+    }
+    let ageless = |seed| Founding {
+        newcomer: true,
+        bug: Some(FoundingBug::AgeIsIgnored),
+        ..blocked(seed, 2)
+    };
+    assert!(all(0..10, ageless).is_err());
+}
+
 #[test]
 fn networks_that_fall_apart_and_heal_end_up_with_one_bramble() {
     for (cards, seeds) in [(2, 100), (4, 200), (12, 60), (96, 4)] {
@@ -115,6 +183,9 @@ fn the_simulation_finds_planted_bugs() {
     assert!(all(0..200, with(FoundingBug::LinkIsNotAsked)).is_err());
     let impatient = |seed| Founding {
         loss: 0.3,
+        cards: 2,
+        booted_within_ms: 1_000,
+        link_within_ms: 1_000,
         ..with(FoundingBug::NoPatience)(seed)
     };
     assert!(all(0..200, impatient).is_err());

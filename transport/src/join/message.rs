@@ -256,6 +256,7 @@ mod tests {
                 key: Some(KeyTag::from_bytes([3; 8])),
                 role: Role::Leader(4),
                 modified_by_user: true,
+                young: None,
             },
             board: "Raspberry Pi 3 Model B Plus Rev 1.3".to_owned(),
             memory: Memory::from_mib(924),
@@ -333,6 +334,15 @@ mod tests {
         for (name, said) in said {
             matches_golden(&format!("join-{name}.json"), &said);
         }
+    }
+
+    #[test]
+    fn the_announcement_of_a_young_member_matches_its_golden_file() {
+        let mut announcement = announcement();
+        if let Standing::Member { young, .. } = &mut announcement.standing {
+            *young = Some(true);
+        }
+        matches_golden("join-here-young.json", &FromHost::Here(announcement));
     }
 
     /// Returns a message that a released version wrote, by name.

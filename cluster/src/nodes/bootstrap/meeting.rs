@@ -1,16 +1,21 @@
 //! Decides what happens when two brambles meet. They never merge silently.
 //!
 //! A bramble that a user has modified always stays. An unmodified one may dissolve, and its nodes join the other. Both
-//! sides reach the same conclusion, and no cycle is possible because the target is either modified or has a lower id.
+//! sides reach the same conclusion, because they rank brambles alike: modified before unmodified, established before
+//! young, and then by id. If both dissolve because a rank changed at that moment, their nodes found a new bramble, and
+//! nothing is lost.
 //!
 //! The caller must verify the other bramble's join key first, and the command must be refused if a user has modified
 //! the bramble in the meantime.
 
 use std::time::Duration;
 
-use api::join::{BrambleId, KeyTag, Standing};
+use api::join::{BrambleId, KeyTag, Role, Standing};
 
 use super::BootstrapTimings;
+
+/// How often a leader searches for other brambles just after it starts, and later for as long as its own is unmodified.
+const SEARCH_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(20));
 
 /// The properties of a bramble that matter when two meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +26,8 @@ pub struct SeenBramble {
     pub key: Option<KeyTag>,
     /// Whether a user has ever modified it.
     pub modified_by_user: bool,
+    /// Whether it was founded moments ago; `None` if the node runs a version before 0.7, which ranks brambles by id.
+    pub young: Option<bool>,
 }
 
 impl SeenBramble {
@@ -30,12 +37,14 @@ impl SeenBramble {
             Standing::Member {
                 bramble,
                 key,
-                modified_by_user: work,
+                modified_by_user,
+                young,
                 ..
             } => Some(Self {
                 bramble,
                 key,
-                modified_by_user: work,
+                modified_by_user,
+                young,
             }),
             Standing::Candidate { .. } => None,
         }
@@ -44,8 +53,40 @@ impl SeenBramble {
 
 /// Returns the bramble that stays if only one of the two can.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
-    let rank = |it: &SeenBramble| (!it.modified_by_user, it.bramble);
+    let by_age = one.young.is_some() && other.young.is_some();
+    let rank = |it: &SeenBramble| (!it.modified_by_user, it.young.filter(|_| by_age), it.bramble);
     if rank(&one) <= rank(&other) { one } else { other }
+}
+
+/// Whether this announcement shows a bramble that is worth moving to: it is modified, or this node is its leader.
+///
+/// A node that missed the end of its bramble, for example in a power cut, still announces it. That bramble will never
+/// admit anyone.
+pub fn is_destination(standing: &Standing) -> bool {
+    matches!(
+        standing,
+        Standing::Member {
+            modified_by_user: true,
+            ..
+        } | Standing::Member {
+            role: Role::Leader(_),
+            ..
+        }
+    )
+}
+
+/// Returns how often the leader of `ours` repeats its mDNS query and announcement, when it has been running for
+/// `uptime`. Returns `None` if the usual back-off is enough.
+///
+/// Nothing signals that a switch has opened a port, and the back-off alone would leave two brambles apart for long
+/// enough that a user could modify both.
+pub fn search_interval(ours: SeenBramble, uptime: Duration, timings: &BootstrapTimings) -> Option<Duration> {
+    match (ours.modified_by_user, ours.young) {
+        (_, Some(true)) => Some(SEARCH_INTERVALS.0),
+        (true, _) => None,
+        (false, _) if uptime < timings.youth => Some(SEARCH_INTERVALS.0),
+        (false, _) => Some(SEARCH_INTERVALS.1),
+    }
 }
 
 /// The outcome of meeting another bramble.
@@ -86,15 +127,20 @@ pub fn meet(ours: SeenBramble, theirs: SeenBramble) -> Meeting {
 
 /// Whether a node that has not heard from its bramble for `silence` should switch to `theirs`.
 ///
-/// This covers nodes that were off while their bramble dissolved. A node never leaves a bramble that it knows users
-/// have modified, and `theirs` must prove that it has the same join key.
+/// This covers nodes that were off, or only just admitted, when their bramble dissolved. A node never leaves a bramble
+/// that it knows users have modified, and `theirs` must prove that it has the same join key.
 pub fn should_switch(
     ours: SeenBramble,
     silence: Duration,
+    runs_controller: bool,
     theirs: SeenBramble,
     timings: &BootstrapTimings,
 ) -> bool {
-    silence >= timings.orphan_timeout
+    let timeout = match ours.young {
+        Some(true) if !runs_controller => timings.young_orphan_timeout,
+        _ => timings.orphan_timeout,
+    };
+    silence >= timeout
         && !ours.modified_by_user
         && ours.bramble != theirs.bramble
         && ours.key.is_some()

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use api::join::Standing;
 
+use super::SeenBramble;
 use crate::Moment;
 
 /// A visible node.
@@ -45,16 +46,15 @@ impl Seen {
         }
     }
 
-    /// Records an announcement, which may be unchanged. A candidate that has founded or joined starts with a clean
-    /// record.
+    /// Records an announcement, which may be unchanged. A node that has founded, joined or left a bramble starts
+    /// with a clean record.
     pub(super) fn record_announcement(&mut self, standing: Standing, addresses: &[SocketAddr], now: Moment) {
         if !addresses.is_empty() && self.addresses != addresses {
             self.addresses = addresses.to_vec();
             self.next_try = self.next_try.min(now);
         }
-        let was_candidate = matches!(self.standing, Standing::Candidate { .. });
-        let is_candidate = matches!(standing, Standing::Candidate { .. });
-        if was_candidate != is_candidate {
+        let bramble = |standing| SeenBramble::of(standing).map(|seen| seen.bramble);
+        if bramble(&self.standing) != bramble(&standing) {
             let (asking, addresses) = (self.asking, std::mem::take(&mut self.addresses));
             *self = Self {
                 asking,

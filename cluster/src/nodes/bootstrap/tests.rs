@@ -53,6 +53,7 @@ fn member(node: u128, of: u128, key: Option<KeyTag>, role: Role) -> Sighting {
             key,
             role,
             modified_by_user: false,
+            young: None,
         },
     )
 }
@@ -75,18 +76,60 @@ fn a_node_without_a_link_does_nothing() {
 }
 
 #[test]
-fn a_lone_node_founds_after_a_long_wait_that_starts_when_its_link_is_up() {
+fn a_lone_node_founds_five_seconds_after_its_link_is_up() {
     let mut node = Bootstrap::new(id(5), Some(KEY), BootstrapTimings::usual());
     node.link(true, at(30));
-    assert_eq!(node.decide(at(89)).step, BootstrapStep::Sleep);
-    node.link(false, at(89));
+    assert_eq!(node.decide(at(34)).step, BootstrapStep::Sleep);
+    node.link(false, at(34));
     node.link(true, at(95));
-    let decision = node.decide(at(154));
+    let decision = node.decide(at(99));
     assert_eq!(
         (decision.step, decision.until),
-        (BootstrapStep::Sleep, Some(at(155)))
+        (BootstrapStep::Sleep, Some(at(100)))
     );
-    assert_eq!(node.decide(at(155)).step, BootstrapStep::Found);
+    assert_eq!(node.decide(at(100)).step, BootstrapStep::Found);
+}
+
+#[test]
+fn a_node_that_knows_of_others_waits_a_minute_for_them() {
+    let signs: [fn(&mut Bootstrap); 4] = [
+        Bootstrap::expect_others,
+        |node| node.left_bramble(at(0)),
+        |node| node.sighted(&candidate(7, Some(KEY)), at(1)),
+        |node| node.sighted(&member(7, 1, Some(KEY), Role::Leader(1)), at(1)),
+    ];
+    for key in [Some(KEY), None] {
+        for sign in signs {
+            let mut node = five(key);
+            sign(&mut node);
+            node.lost(id(7));
+            assert_eq!(node.decide(at(59)).step, BootstrapStep::Sleep);
+            assert_eq!(node.decide(at(60)).step, BootstrapStep::Found);
+        }
+    }
+}
+
+#[test]
+fn a_node_that_left_a_bramble_listens_before_it_joins_the_best_one_with_a_leader() {
+    let mut node = five(Some(KEY));
+    node.left_bramble(at(0));
+    node.sighted(&member(7, 3, Some(KEY), Role::Leader(1)), at(0));
+    assert_eq!(node.decide(at(0)).step, BootstrapStep::Sleep);
+    node.sighted(&member(8, 2, Some(KEY), Role::Leader(1)), at(1));
+    node.sighted(&member(9, 1, Some(KEY), Role::Controller), at(1));
+    assert!(joins(&node.decide(at(2)).step, 8));
+}
+
+#[test]
+fn a_busy_bramble_is_asked_again_sooner_than_one_that_refused() {
+    for (answer, again) in [(Answer::Busy, 3), (Answer::Refused, 21)] {
+        let mut node = five(Some(KEY));
+        node.sighted(&member(7, 1, Some(KEY), Role::Node), at(1));
+        assert!(joins(&node.decide(at(1)).step, 7));
+        node.answered(id(7), &answer, at(1));
+        assert_eq!(node.decide(at(again - 1)).step, BootstrapStep::Sleep);
+        assert!(joins(&node.decide(at(again)).step, 7));
+    }
 }
 
 #[test]
@@ -111,8 +154,8 @@ fn a_node_with_a_key_ignores_brambles_with_another_key_or_none() {
     node.sighted(&member(2, 2, None, Role::Leader(1)), at(1));
     node.sighted(&candidate(3, Some(OTHER_KEY)), at(1));
     node.sighted(&candidate(4, None), at(1));
-    assert_eq!(node.decide(at(59)).step, BootstrapStep::Sleep);
-    assert_eq!(node.decide(at(60)).step, BootstrapStep::Found);
+    assert_eq!(node.decide(at(4)).step, BootstrapStep::Sleep);
+    assert_eq!(node.decide(at(5)).step, BootstrapStep::Found);
 }
 
 #[test]
@@ -333,13 +376,13 @@ fn a_node_without_a_key_waits_at_every_visible_bramble() {
 #[test]
 fn keyless_nodes_found_if_all_are_keyless() {
     let mut node = five(None);
-    node.join_requested(&candidate(6, None), true, at(8));
+    node.join_requested(&candidate(6, None), true, at(3));
     assert_eq!(
-        node.decide(at(10)).step,
+        node.decide(at(4)).step,
         BootstrapStep::Sleep,
         "a new candidate has just appeared"
     );
-    assert_eq!(node.decide(at(11)).step, BootstrapStep::Found);
+    assert_eq!(node.decide(at(5)).step, BootstrapStep::Found);
 }
 
 #[test]
@@ -369,104 +412,4 @@ fn the_number_of_remembered_forged_candidates_is_limited() {
     );
 }
 
-mod when_brambles_meet {
-    use super::*;
-
-    fn in_sight(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> SeenBramble {
-        SeenBramble {
-            bramble: bramble(number),
-            key,
-            modified_by_user,
-        }
-    }
-
-    /// All combinations of a few properties.
-    fn all() -> Vec<SeenBramble> {
-        let mut all = Vec::new();
-        for number in 1..=3 {
-            for key in [None, Some(KEY), Some(OTHER_KEY)] {
-                for work in [false, true] {
-                    all.push(in_sight(number, key, work));
-                }
-            }
-        }
-        all
-    }
-
-    #[test]
-    fn an_unmodified_bramble_dissolves_into_a_modified_one() {
-        let (used, unused) = (in_sight(2, Some(KEY), true), in_sight(1, Some(KEY), false));
-        assert_eq!(meet(unused, used), Meeting::Dissolve);
-        assert_eq!(meet(used, unused), Meeting::TheyDissolve);
-    }
-
-    #[test]
-    fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
-        let one = in_sight(1, Some(KEY), true);
-        assert_eq!(meet(one, in_sight(2, Some(KEY), true)), Meeting::Ask);
-        assert_eq!(meet(one, in_sight(2, Some(OTHER_KEY), false)), Meeting::Unrelated);
-        assert_eq!(meet(one, one), Meeting::Unrelated);
-    }
-
-    #[test]
-    fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
-        for ours in all() {
-            for theirs in all().into_iter().filter(|theirs| theirs.bramble != ours.bramble) {
-                let (here, there) = (meet(ours, theirs), meet(theirs, ours));
-                assert!(
-                    !(ours.modified_by_user && here == Meeting::Dissolve),
-                    "{ours:?} {theirs:?}"
-                );
-                let mirrored = match here {
-                    Meeting::Dissolve => Meeting::TheyDissolve,
-                    Meeting::TheyDissolve => Meeting::Dissolve,
-                    same => same,
-                };
-                assert_eq!(there, mirrored, "{ours:?} {theirs:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified() {
-        let timings = BootstrapTimings::usual();
-        let silence = timings.orphan_timeout;
-        let theirs = in_sight(2, Some(KEY), true);
-        assert!(should_switch(
-            in_sight(1, Some(KEY), false),
-            silence,
-            theirs,
-            &timings
-        ));
-        let soon = silence.checked_sub(Duration::from_secs(1)).unwrap();
-        assert!(!should_switch(
-            in_sight(1, Some(KEY), false),
-            soon,
-            theirs,
-            &timings
-        ));
-        for stays in [
-            in_sight(1, Some(KEY), true),
-            in_sight(1, Some(OTHER_KEY), false),
-            in_sight(1, None, false),
-            in_sight(2, Some(KEY), false),
-        ] {
-            assert!(
-                !should_switch(stays, silence * 100, theirs, &timings),
-                "{stays:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn brambles_never_dissolve_in_a_cycle() {
-        let into = |one, other| meet(one, other) == Meeting::Dissolve;
-        for a in all() {
-            for b in all() {
-                for c in all() {
-                    assert!(!(into(a, b) && into(b, c) && into(c, a)), "{a:?} {b:?} {c:?}");
-                }
-            }
-        }
-    }
-}
+mod when_brambles_meet;

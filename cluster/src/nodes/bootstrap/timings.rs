@@ -9,7 +9,9 @@ pub struct BootstrapTimings {
     pub discovery: Duration,
     /// How long a candidate waits after discovering a new node before it founds a bramble.
     pub settle: Duration,
-    /// How long a candidate without the others' votes waits before it founds a bramble anyway.
+    /// How long a candidate that knows of no other node waits before it founds a bramble.
+    pub lone_founding_delay: Duration,
+    /// How long a candidate that knows of other nodes, but lacks their votes, waits before it founds a bramble anyway.
     pub solo_founding_delay: Duration,
     /// Time between two join requests to the same node.
     pub join_interval: Duration,
@@ -29,6 +31,11 @@ pub struct BootstrapTimings {
     /// How long a member may hear nothing from its bramble before it moves to another one with the same key. Much
     /// longer than any election or restart of a leader.
     pub orphan_timeout: Duration,
+    /// The orphan timeout for a young member without a controller. It may have been admitted just before its bramble
+    /// dissolved, and holds none of the bramble's data.
+    pub young_orphan_timeout: Duration,
+    /// How long a node is young after it founds or joins a bramble.
+    pub youth: Duration,
     /// The maximum total time by which unverified candidates can delay the founding.
     pub unverified_delay_limit: Duration,
 }
@@ -41,10 +48,10 @@ impl BootstrapTimings {
     /// For networks with multicast, and switches that start on the same power strip.
     pub const fn usual() -> Self {
         Self {
-            // mDNS queries at 0, 1, 3 and 7 seconds, so every reachable node has responded by then.
-            discovery: Duration::from_secs(10),
-            settle: Duration::from_secs(3),
-            // A port with spanning tree is up for 30 s before it carries any traffic, and a switch boots meanwhile.
+            // mDNS queries at 0, 1 and 3 seconds, so every reachable node has responded by then.
+            discovery: Duration::from_secs(4),
+            settle: Duration::from_secs(2),
+            lone_founding_delay: Duration::from_secs(5),
             solo_founding_delay: Duration::from_secs(60),
             join_interval: Duration::from_secs(2),
             candidate_timeout: Duration::from_secs(10),
@@ -54,6 +61,9 @@ impl BootstrapTimings {
             again_after_refusal: Duration::from_secs(20),
             ignore_unverified: Duration::from_secs(600),
             orphan_timeout: Duration::from_secs(180),
+            young_orphan_timeout: Duration::from_secs(15),
+            // A port with spanning tree is up for 30 to 50 s before it carries traffic, and a switch boots meanwhile.
+            youth: Duration::from_secs(120),
             // At worst, founding takes a discovery, a wait and another discovery. This is much longer.
             unverified_delay_limit: Duration::from_secs(180),
         }
@@ -64,6 +74,7 @@ impl BootstrapTimings {
         Self {
             discovery: Duration::from_millis(1_000),
             settle: Duration::from_millis(300),
+            lone_founding_delay: Duration::from_millis(3_000),
             solo_founding_delay: Duration::from_millis(3_000),
             join_interval: Duration::from_millis(200),
             candidate_timeout: Duration::from_millis(2_000),
@@ -73,6 +84,8 @@ impl BootstrapTimings {
             again_after_refusal: Duration::from_secs(2),
             ignore_unverified: Duration::from_secs(60),
             orphan_timeout: Duration::from_secs(6),
+            young_orphan_timeout: Duration::from_secs(6),
+            youth: Duration::from_secs(30),
             unverified_delay_limit: Duration::from_secs(15),
         }
     }

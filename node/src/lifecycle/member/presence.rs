@@ -27,6 +27,7 @@ impl Member<'_> {
                 key: self.node.secret.as_ref().map(|secret| secret.tag()),
                 role: Role::Node,
                 modified_by_user: self.membership.work,
+                young: Some(self.is_new),
             },
             board: facts.board,
             memory: facts.memory,
@@ -70,6 +71,7 @@ impl Member<'_> {
             meetings: Meetings::new(Arc::clone(&node.key), node.secret.clone(), node.http_port),
             home: node.home.clone(),
             modification_saved: self.membership.work,
+            is_new: self.is_new,
             timings: candidate::timings(node.config.fast_start),
         }
     }

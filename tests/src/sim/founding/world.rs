@@ -14,10 +14,10 @@ use api::{
 };
 use cluster::{
     Moment,
-    nodes::bootstrap::{Answer, Bootstrap},
+    nodes::bootstrap::{Answer, Bootstrap, BootstrapTimings},
 };
 
-use super::{super::Violation, Founded, Founding};
+use super::{super::Violation, Founded, Founding, FoundingBug};
 
 const KEY: KeyTag = KeyTag::from_bytes([7; 8]);
 
@@ -29,6 +29,9 @@ const KNOCK_LIMIT_MS: u64 = 5_000;
 
 /// Time in which everything has to come right once nothing breaks any more, in milliseconds.
 const PATIENCE_MS: u64 = 400_000;
+
+/// When a newcomer is switched on, in milliseconds.
+const NEWCOMER_MS: u64 = 600_000;
 
 #[derive(Debug)]
 enum Life {
@@ -42,6 +45,14 @@ struct Card {
     id: NodeId,
     life: Life,
     link: bool,
+    /// When the switch starts to forward its traffic.
+    port_opens: u64,
+    /// When it last founded or joined a bramble.
+    joined: u64,
+    /// When it last repeated its query and announcement as a leader.
+    searched: u64,
+    /// Whether another card has ever voted for it.
+    had_vote: bool,
     /// Grows with every new life, so that what was meant for the last one is not taken for this one's.
     number: u64,
     next_decision: u64,
@@ -53,6 +64,7 @@ struct Card {
 enum Event {
     Boot(usize),
     LinkUp(usize),
+    PortOpens(usize),
     /// A card asks who is there.
     Query {
         card: usize,
@@ -105,6 +117,8 @@ pub(super) struct World {
     dissolved: BTreeSet<BrambleId>,
     first_link: Option<u64>,
     first_founded: Option<u64>,
+    /// The first rule that a card broke.
+    violation: Option<String>,
 }
 
 impl World {
@@ -116,6 +130,10 @@ impl World {
             id: NodeId::from_number(id),
             life: Life::Off,
             link: false,
+            port_opens: 0,
+            joined: 0,
+            searched: 0,
+            had_vote: false,
             number: 0,
             next_decision: u64::MAX,
             heard: BTreeMap::new(),
@@ -133,6 +151,7 @@ impl World {
             dissolved: BTreeSet::new(),
             first_link: None,
             first_founded: None,
+            violation: None,
         }
     }
 
@@ -147,9 +166,15 @@ impl World {
     fn live(&mut self) -> Result<Founded, String> {
         let mut calm = 0;
         for card in 0..self.cards.len() {
-            let boot = self.luck.u64(0..=self.scene.booted_within_ms);
+            let is_newcomer = self.scene.newcomer && card + 1 == self.cards.len();
+            let boot =
+                self.luck.u64(0..=self.scene.booted_within_ms) + if is_newcomer { NEWCOMER_MS } else { 0 };
             let link = boot + self.luck.u64(0..=self.scene.link_within_ms);
-            calm = calm.max(link);
+            let (shortest, longest) = self.scene.blocked_ms;
+            let port_opens = link + self.luck.u64(shortest..=longest);
+            self.cards[card].port_opens = port_opens;
+            self.at(port_opens, Event::PortOpens(card));
+            calm = calm.max(port_opens);
             self.at(boot, Event::Boot(card));
             self.at(link, Event::LinkUp(card));
             self.at(link + 1_000, Event::Syncs(card));
@@ -169,6 +194,9 @@ impl World {
             };
             self.now = at;
             self.happens(event);
+            if let Some(violation) = self.violation.take() {
+                return Err(violation);
+            }
             if self.now > calm && self.is_complete() {
                 return self.conclude(calm);
             }
@@ -185,10 +213,12 @@ impl World {
 
     fn conclude(&self, calm: u64) -> Result<Founded, String> {
         let founded = self.founders.len();
-        if self.scene.splits == 0 && founded != 1 {
-            return Err(format!(
-                "{founded} brambles were founded on a network that was never split"
-            ));
+        if self.scene.newcomer
+            && self
+                .members()
+                .any(|(_, bramble)| self.founders[&bramble] + 1 == self.cards.len())
+        {
+            return Err("an established bramble dissolved into that of a newcomer".to_owned());
         }
         if let Some(lost) = self.used.intersection(&self.dissolved).next() {
             return Err(format!("bramble {lost} dissolved though a person had used it"));
@@ -237,7 +267,18 @@ impl World {
     fn connected(&self, one: usize, other: usize) -> bool {
         let (apart, until) = &self.apart;
         let split = self.now < *until && apart.contains(&one) != apart.contains(&other);
-        self.cards[one].link && self.cards[other].link && !split
+        let is_open = |card: usize| self.cards[card].link && self.cards[card].port_opens <= self.now;
+        is_open(one) && is_open(other) && !split
+    }
+
+    /// Returns how long ago a card founded or joined its bramble.
+    fn age(&self, card: usize) -> Duration {
+        Duration::from_millis(self.now - self.cards[card].joined)
+    }
+
+    fn young(&self, card: usize) -> Option<bool> {
+        let is_young = self.age(card) < BootstrapTimings::usual().youth;
+        Some(is_young).filter(|_| self.scene.bug != Some(FoundingBug::AgeIsIgnored))
     }
 
     fn sighting(&self, card: usize) -> Option<Sighting> {
@@ -252,6 +293,7 @@ impl World {
                     false => Role::Node,
                 },
                 modified_by_user: self.used.contains(bramble),
+                young: self.young(card),
             },
         };
         Some(sighting(self.cards[card].id, standing))
@@ -270,6 +312,14 @@ impl World {
                 self.wake(card);
                 self.announces(card);
                 self.at(self.now, Event::Query { card, nth: 0 });
+            }
+            Event::PortOpens(card) => {
+                if let Life::Member(bramble) = self.cards[card].life
+                    && self.scene.first_visit
+                    && self.used.is_empty()
+                {
+                    self.used.insert(bramble);
+                }
             }
             Event::Query { card, nth } => self.asks(card, nth),
             Event::Hears { card, about } => self.hears(card, &about),
@@ -303,7 +353,14 @@ impl World {
                 number,
                 bramble,
             } => {
-                if self.cards[card].number == number && !self.dissolved.contains(&bramble) {
+                if self.dissolved.contains(&bramble) {
+                    self.soon(Event::Answered {
+                        card,
+                        number,
+                        from: self.cards[self.founders[&bramble]].id,
+                        answer: Answer::Busy,
+                    });
+                } else if self.cards[card].number == number {
                     self.becomes(card, bramble);
                 }
             }

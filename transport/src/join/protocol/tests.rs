@@ -60,6 +60,7 @@ impl World {
                     key: secret.map(|secret| secret.tag()),
                     role: Role::Controller,
                     modified_by_user: false,
+                    young: None,
                 },
             ),
             authority: Some(self.authority.certificate().clone()),
@@ -259,6 +260,7 @@ fn a_bramble_that_is_not_that_of_its_authority_is_found_out() {
         key: None,
         role: Role::Controller,
         modified_by_user: true,
+        young: None,
     };
     let joiner = world.joiner(1, None);
     let greeting = say(host.heard(joiner.hello()));

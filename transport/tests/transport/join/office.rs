@@ -150,6 +150,7 @@ pub(crate) fn office(
             key,
             role: Role::Leader(1),
             modified_by_user: false,
+            young: None,
         },
         None => Standing::Candidate { key },
     };

@@ -5,7 +5,7 @@ use api::{
     join::{BrambleId, Sighting},
 };
 use cluster::nodes::bootstrap::{
-    Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet,
+    Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet, search_interval,
 };
 
 use super::{super::FoundingBug, Event, KEY, KNOCK_LIMIT_MS, Life, QUERIES_MS, World, address};
@@ -39,6 +39,9 @@ impl World {
             this.link || self.scene.bug == Some(FoundingBug::LinkIsNotAsked),
             now,
         );
+        if matches!(this.life, Life::Member(_)) {
+            candidate.left_bramble(now);
+        }
         this.life = Life::Candidate(Box::new(candidate));
         this.number += 1;
         this.heard.clear();
@@ -51,6 +54,7 @@ impl World {
 
     pub(super) fn becomes(&mut self, card: usize, bramble: BrambleId) {
         self.cards[card].life = Life::Member(bramble);
+        self.cards[card].joined = self.now;
         self.cards[card].number += 1;
         self.announces(card);
     }
@@ -68,13 +72,18 @@ impl World {
         }
     }
 
-    pub(super) fn asks(&mut self, card: usize, nth: usize) {
+    /// Sends one mDNS query.
+    fn queries(&mut self, card: usize) {
         for other in 0..self.cards.len() {
             let there = other != card && self.connected(card, other) && !self.lost();
             if let (true, Some(about)) = (there, self.sighting(other)) {
                 self.soon(Event::Hears { card, about });
             }
         }
+    }
+
+    pub(super) fn asks(&mut self, card: usize, nth: usize) {
+        self.queries(card);
         let next = match (QUERIES_MS.get(nth), QUERIES_MS.get(nth + 1)) {
             (Some(this), Some(next)) => next - this,
             _ => 60_000,
@@ -104,6 +113,7 @@ impl World {
             match decision.step {
                 BootstrapStep::Join { node, vote, .. } => self.asks_to_join(card, node, vote),
                 BootstrapStep::Found => {
+                    self.check_founding(card);
                     let bramble = BrambleId::from_number(u128::from(u64::MAX) - self.founders.len() as u128);
                     self.founders.insert(bramble, card);
                     self.first_founded.get_or_insert(self.now);
@@ -133,6 +143,27 @@ impl World {
                     return;
                 }
             }
+        }
+    }
+
+    /// Records a violation if this card must not found a bramble now.
+    fn check_founding(&mut self, card: usize) {
+        let is_undisturbed = self.scene.splits == 0 && self.scene.blocked_ms.1 == 0;
+        let this = &self.cards[card];
+        if !this.link {
+            self.violation = Some(format!("card {card} founded a bramble without a link"));
+        } else if is_undisturbed
+            && !this.heard.is_empty()
+            && !this.had_vote
+            && self.now < this.port_opens + 30_000
+        {
+            self.violation = Some(format!(
+                "card {card} did not wait for the votes of the cards that it knew of"
+            ));
+        } else if is_undisturbed && !self.founders.is_empty() && !this.heard.is_empty() {
+            self.violation = Some(format!(
+                "card {card} founded a second bramble although it knew of other cards"
+            ));
         }
     }
 
@@ -178,6 +209,7 @@ impl World {
             (Life::Off, _) => Answer::Unreachable,
             (Life::Candidate(candidate), _) => {
                 candidate.join_requested(&visitor, vote, now);
+                self.cards[at].had_vote |= vote;
                 self.wake(at);
                 Answer::NotYet
             }
@@ -229,6 +261,14 @@ impl World {
         let founder = self.founders[&bramble];
         if founder == card && !self.dissolved.contains(&bramble) {
             let ours = self.in_sight(bramble);
+            if let Some(pause) = search_interval(ours, self.age(card), &BootstrapTimings::usual())
+                && u128::from(self.now - self.cards[card].searched) >= pause.as_millis()
+                && self.scene.bug != Some(FoundingBug::NoSearch)
+            {
+                self.cards[card].searched = self.now;
+                self.queries(card);
+                self.announces(card);
+            }
             let met: Vec<(usize, BrambleId)> = self.cards[card]
                 .heard
                 .iter()
@@ -257,6 +297,7 @@ impl World {
             key: self.scene.keyed.then_some(KEY),
             modified_by_user: self.used.contains(&bramble)
                 && self.scene.bug != Some(FoundingBug::WorkIsNotAsked),
+            young: self.young(self.founders[&bramble]),
         }
     }
 }

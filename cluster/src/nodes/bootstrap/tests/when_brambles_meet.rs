@@ -1,0 +1,173 @@
+//! Tests which of two brambles stays.
+
+use super::*;
+
+fn in_sight(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> SeenBramble {
+    SeenBramble {
+        bramble: bramble(number),
+        key,
+        modified_by_user,
+        young: Some(false),
+    }
+}
+
+fn young(bramble: SeenBramble) -> SeenBramble {
+    SeenBramble {
+        young: Some(true),
+        ..bramble
+    }
+}
+
+/// All combinations of a few properties.
+fn all() -> Vec<SeenBramble> {
+    let mut all = Vec::new();
+    for number in 1..=3 {
+        for key in [None, Some(KEY), Some(OTHER_KEY)] {
+            for work in [false, true] {
+                let established = in_sight(number, key, work);
+                all.extend([established, young(established)]);
+            }
+        }
+    }
+    all
+}
+
+#[test]
+fn an_unmodified_bramble_dissolves_into_a_modified_one() {
+    let (used, unused) = (in_sight(2, Some(KEY), true), in_sight(1, Some(KEY), false));
+    assert_eq!(meet(unused, used), Meeting::Dissolve);
+    assert_eq!(meet(used, unused), Meeting::TheyDissolve);
+}
+
+#[test]
+fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
+    let one = in_sight(1, Some(KEY), true);
+    assert_eq!(meet(one, in_sight(2, Some(KEY), true)), Meeting::Ask);
+    assert_eq!(meet(one, in_sight(2, Some(OTHER_KEY), false)), Meeting::Unrelated);
+    assert_eq!(meet(one, one), Meeting::Unrelated);
+}
+
+#[test]
+fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
+    for ours in all() {
+        for theirs in all().into_iter().filter(|theirs| theirs.bramble != ours.bramble) {
+            let (here, there) = (meet(ours, theirs), meet(theirs, ours));
+            assert!(
+                !(ours.modified_by_user && here == Meeting::Dissolve),
+                "{ours:?} {theirs:?}"
+            );
+            let mirrored = match here {
+                Meeting::Dissolve => Meeting::TheyDissolve,
+                Meeting::TheyDissolve => Meeting::Dissolve,
+                same => same,
+            };
+            assert_eq!(there, mirrored, "{ours:?} {theirs:?}");
+        }
+    }
+}
+
+#[test]
+fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified() {
+    let timings = BootstrapTimings::usual();
+    let silence = timings.orphan_timeout;
+    let theirs = in_sight(2, Some(KEY), true);
+    assert!(should_switch(
+        in_sight(1, Some(KEY), false),
+        silence,
+        true,
+        theirs,
+        &timings
+    ));
+    let soon = silence.checked_sub(Duration::from_secs(1)).unwrap();
+    assert!(!should_switch(
+        in_sight(1, Some(KEY), false),
+        soon,
+        false,
+        theirs,
+        &timings
+    ));
+    for stays in [
+        in_sight(1, Some(KEY), true),
+        in_sight(1, Some(OTHER_KEY), false),
+        in_sight(1, None, false),
+        in_sight(2, Some(KEY), false),
+    ] {
+        assert!(
+            !should_switch(stays, silence * 100, false, theirs, &timings),
+            "{stays:?}"
+        );
+    }
+}
+
+#[test]
+fn brambles_never_dissolve_in_a_cycle() {
+    let into = |one, other| meet(one, other) == Meeting::Dissolve;
+    for a in all() {
+        for b in all() {
+            for c in all() {
+                assert!(!(into(a, b) && into(b, c) && into(c, a)), "{a:?} {b:?} {c:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_young_bramble_dissolves_into_an_established_one_unless_it_is_modified() {
+    let established = in_sight(2, Some(KEY), false);
+    assert_eq!(
+        meet(young(in_sight(1, Some(KEY), false)), established),
+        Meeting::Dissolve
+    );
+    assert_eq!(
+        meet(young(in_sight(3, Some(KEY), true)), established),
+        Meeting::TheyDissolve
+    );
+}
+
+#[test]
+fn a_bramble_of_an_earlier_release_is_ranked_by_the_rule_of_that_release() {
+    for ours in all() {
+        for theirs in all() {
+            let released = |bramble| SeenBramble {
+                young: None,
+                ..bramble
+            };
+            assert_eq!(
+                meet(ours, released(theirs)),
+                meet(released(ours), released(theirs))
+            );
+        }
+    }
+}
+
+#[test]
+fn only_a_young_node_without_a_controller_switches_early() {
+    let timings = BootstrapTimings::usual();
+    let theirs = in_sight(2, Some(KEY), true);
+    let switches = |ours, runs_controller| {
+        should_switch(
+            ours,
+            timings.young_orphan_timeout,
+            runs_controller,
+            theirs,
+            &timings,
+        )
+    };
+    let unused = in_sight(1, Some(KEY), false);
+    assert!(switches(young(unused), false));
+    assert!(!switches(young(unused), true));
+    assert!(!switches(unused, false));
+    assert!(!switches(young(in_sight(1, Some(KEY), true)), false));
+}
+
+#[test]
+fn a_leader_keeps_searching_until_its_bramble_is_modified_and_established() {
+    let interval = |ours, uptime| {
+        search_interval(ours, Duration::from_secs(uptime), &BootstrapTimings::usual()).map(|it| it.as_secs())
+    };
+    let (unused, used) = (in_sight(1, None, false), in_sight(1, None, true));
+    assert_eq!(interval(young(used), 60), Some(2));
+    assert_eq!(interval(unused, 60), Some(2));
+    assert_eq!(interval(unused, 600), Some(20));
+    assert_eq!(interval(used, 0), None);
+}
