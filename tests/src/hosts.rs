@@ -13,6 +13,7 @@
 //!
 //! Not here: delay and reordering, which this kind of network does not have (the simulation does, [`crate::sim`]).
 
+mod blocked_start;
 mod host;
 mod laptop;
 mod machine;
@@ -28,6 +29,7 @@ use std::{
 
 use serde_json::Value;
 
+pub use blocked_start::BlockedStart;
 pub use host::Host;
 pub use laptop::Answer;
 pub use machine::HOSTNAME;
@@ -134,6 +136,13 @@ impl Lan {
     pub fn cable(&self, host: usize, plugged: bool) {
         let state = if plugged { "up" } else { "down" };
         self.switch.run(&format!("ip link set port{host} {state}"));
+    }
+
+    /// Makes the switch drop all traffic of a host's port while the link stays up, as spanning tree does, or forward it
+    /// again.
+    pub fn block_port(&self, host: usize, is_blocked: bool) {
+        let master = if is_blocked { "nomaster" } else { "master lan" };
+        self.switch.run(&format!("ip link set port{host} {master}"));
     }
 
     /// Cuts a host off from the other hosts, or ends that. The laptop reaches it all the time.

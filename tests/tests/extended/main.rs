@@ -7,5 +7,6 @@
 )]
 
 mod arm;
+mod blocked_switch;
 mod loops;
 mod versions;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use serde_json::Value;
-use tests::hosts::{HOSTNAME, Lan};
+use tests::hosts::{BlockedStart, HOSTNAME, Lan};
 
 use super::{CARD, FOUNDING, SOON};
 
@@ -38,6 +38,18 @@ fn four_identical_cards_that_are_powered_on_together_become_one_bramble() {
         .filter(|host| host.log().contains("founding a new one"));
     assert_eq!(founded.count(), 1, "one founds, the others join");
     print!("{}", lan.memory());
+}
+
+#[test]
+fn cards_behind_a_blocking_switch_merge_into_the_bramble_that_a_user_reached_first() {
+    BlockedStart {
+        hosts: 3,
+        block: Duration::ZERO,
+        early_user: true,
+        late_leases: false,
+        power_cut: false,
+    }
+    .check();
 }
 
 #[test]

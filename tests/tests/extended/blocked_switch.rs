@@ -1,0 +1,37 @@
+//! Pis that start behind a switch that blocks traffic for 45 s.
+
+use std::time::Duration;
+
+use tests::hosts::BlockedStart;
+
+const START: BlockedStart = BlockedStart {
+    hosts: 4,
+    block: Duration::from_secs(45),
+    early_user: false,
+    late_leases: false,
+    power_cut: false,
+};
+
+#[test]
+fn unused_brambles_merge_when_the_switch_opens() {
+    START.check();
+}
+
+#[test]
+fn brambles_merge_over_link_local_addresses_and_keep_a_users_change() {
+    BlockedStart {
+        early_user: true,
+        late_leases: true,
+        ..START
+    }
+    .check();
+}
+
+#[test]
+fn a_merge_resumes_after_a_power_cut() {
+    BlockedStart {
+        power_cut: true,
+        ..START
+    }
+    .check();
+}
