@@ -22,7 +22,7 @@ use tests::hosts::{Host, Lan};
 /// The settings on every card.
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
-/// How long cards may take to form one bramble. Discovery alone takes ten seconds, and test machines are shared.
+/// How long cards may take to form one bramble. Discovery takes several seconds, and test machines are shared.
 const FOUNDING: Duration = Duration::from_secs(180);
 
 /// How long anything else may take.
