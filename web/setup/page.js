@@ -1,8 +1,9 @@
 // The offline setup page, which creates a bramble.toml and prints the class card. scripts/setup-page bundles it into one file.
 
 import { countryOptions, download, localCountry, localTimeZone, timeZones } from "../static/card-file.js";
-import { fromFields, keysWithoutField, toFields } from "./form.js";
-import { MAX_BYTES, Problem, check, read, withSecrets, write } from "./settings.js";
+import { brambleName, fromFields, keysWithoutField, toFields } from "./form.js";
+import { Problem } from "./problem.js";
+import { MAX_BYTES, check, read, readCertificate, withSecrets, write } from "./settings.js";
 import { encodeQr } from "./vendor/libraries.js";
 
 /** @typedef {import("../static/card-file.js").Table} Table */
@@ -56,8 +57,9 @@ function translate() {
 
 /** Returns the settings that the form describes. They include secrets only if this bramble was opened or downloaded before. */
 function entered() {
+  /** @type {Table} */
   const fields = Object.fromEntries(inputs.map((input) => [input.name, input.type === "checkbox" ? input.checked : input.value]));
-  return fromFields(saved.get(fromFields({}, fields).bramble) ?? {}, fields);
+  return fromFields(saved.get(brambleName(fields.bramble)) ?? {}, fields);
 }
 
 /** @param {string} address */
@@ -70,7 +72,7 @@ function drawQr(address) {
 
 /** Shows the sheet for the file that was last opened or downloaded under this name, so that its code always matches a file. */
 function showSheet() {
-  const name = entered().bramble;
+  const name = brambleName(form.elements.bramble.value);
   const settings = saved.get(name);
   show($("renamed"), settings || saved.size === 0 ? "" : "renamed", { name: [...saved.keys()].at(-1) });
   $("sheet").hidden = $("print").disabled = !settings;
@@ -119,21 +121,31 @@ function save() {
 }
 
 /** @param {Table} settings */
-const isForOneCard = ({ node_name, card }) => Boolean(node_name || card.access_point);
+const isForOneCard = ({ node_name, card }) => Boolean(node_name || card.access_point || card.address);
+
+/**
+ * Reads the file that was chosen in `input`, up to one byte more than a card accepts.
+ * @param {HTMLInputElement} input
+ */
+async function takeFile(input) {
+  const [file] = input.files ?? [];
+  // Otherwise, choosing the same file again after correcting it would do nothing.
+  input.value = "";
+  try {
+    return { name: file.name, bytes: new Uint8Array(await file.slice(0, MAX_BYTES + 1).arrayBuffer()) };
+  } catch {
+    throw new Problem("unreadable");
+  }
+}
 
 async function load() {
-  const [file] = $("file").files;
-  if (!file) return;
-  // Otherwise, choosing the same file again after correcting it would do nothing.
-  $("file").value = "";
   for (const id of ["loaded", "preserved", "saved", "problem"]) show($(id), "");
-  const bytes = await file.slice(0, MAX_BYTES + 1).arrayBuffer().catch(() => {
-    throw new Problem("unreadable");
-  });
-  const settings = read(new Uint8Array(bytes));
+  const file = await takeFile($("file"));
+  const settings = read(file.bytes);
   const fields = toFields(settings);
   if (![...form.elements.time_zone].some((option) => option.value === fields.time_zone)) form.elements.time_zone.add(new Option(fields.time_zone));
   for (const input of inputs) Object.assign(input, input.type === "checkbox" ? { checked: fields[input.name] } : { value: fields[input.name] });
+  $("school").open = inputs.some((input) => $("school").contains(input) && input.value);
   saved.set(settings.bramble, settings);
   show($("loaded"), settings.join_key ? "loaded" : "loaded_without_key", { file: file.name });
   const keys = keysWithoutField(settings);
@@ -154,6 +166,11 @@ showSheet();
 
 $("language").addEventListener("change", translate);
 $("file").addEventListener("change", () => reporting($("load-problem"), load));
+for (const name of ["ca", "proxy_ca"]) {
+  $(`${name}-file`).addEventListener("change", () => reporting($(`${name}-problem`), async () => {
+    form.elements[name].value = readCertificate((await takeFile($(`${name}-file`))).bytes);
+  }));
+}
 $("print").addEventListener("click", () => print());
 form.addEventListener("input", () => {
   show($("saved"), "");

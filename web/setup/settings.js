@@ -1,21 +1,12 @@
 // Creates, reads and checks the settings in a bramble.toml. It uses no DOM, so the boot test also runs it in Node.js.
 
 import { COUNTRIES, isHostName, isSsid, isWifiPassword, toToml } from "../static/card-file.js";
+import { LIST_KEYS, TEXT_KEYS } from "./form.js";
+import { ENTERPRISE_KEYS, checkEnterprise, checkNetwork, isDer, isPem } from "./network.js";
+import { Problem } from "./problem.js";
 import { parseToml } from "./vendor/libraries.js";
 
 /** @typedef {import("../static/card-file.js").Table} Table */
-
-/** A problem that the user must fix. Its message is the key of a text. */
-export class Problem extends Error {
-  /**
-   * @param {string} key
-   * @param {Table} values The text's placeholders, and the name of the form `field` to correct.
-   */
-  constructor(key, values = {}) {
-    super(key);
-    this.values = values;
-  }
-}
 
 /** The largest file that a card reads. */
 export const MAX_BYTES = 64 * 1024;
@@ -96,8 +87,27 @@ function parse(text) {
 /** @param {unknown} value */
 const isTable = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
+/** @param {unknown} value */
+const isText = (value) => typeof value === "string";
+
 /** @param {Table} network */
-const isNetwork = (network) => isTable(network) && typeof network.ssid === "string" && isSsid(network.ssid) && typeof (network.password ?? "") === "string";
+function isNetwork(network) {
+  const { hidden = false, ...texts } = network;
+  const areKnown = Object.entries(texts).every(([key, value]) => ["ssid", "password", ...ENTERPRISE_KEYS].includes(key) && isText(value));
+  return areKnown && typeof hidden === "boolean" && isSsid(texts.ssid ?? "") && /^(peap|ttls|ttls-pap)$/i.test(texts.method ?? "peap");
+}
+
+/**
+ * Checks the type of each setting that the form or the class card shows.
+ * @type {Record<string, (value: any) => boolean>}
+ */
+const TYPES = {
+  ...Object.fromEntries(TEXT_KEYS.map((key) => [key, isText])),
+  ...Object.fromEntries(LIST_KEYS.map((key) => [key, (/** @type {unknown} */ list) => [list].flat().every(isText)])),
+  addresses: (addresses) => isTable(addresses) && Object.values(addresses).every(isText),
+  wifi: (networks) => [networks].flat().every(isNetwork),
+  access_point: isNetwork,
+};
 
 /** @type {(least: number, most?: number) => (text: string) => boolean} */
 const hasLength = (least, most = Infinity) => (text) => [...text].length >= least && [...text].length <= most;
@@ -135,13 +145,14 @@ export function read(bytes) {
   if (!isTable(card)) throw new Problem("invalid_setting", { key: "card" });
   for (const key of Object.keys(card).filter((key) => NODE_KEYS.includes(key))) throw new Problem("misplaced", { key });
   // A card also applies these when the [card] line is missing.
-  for (const key of ["wifi", "access_point", "country", "time_zone"].filter((key) => key in node)) {
+  for (const key of Object.keys(TYPES).filter((key) => key in node)) {
     card[key] ??= node[key];
     delete node[key];
   }
   for (const key of Object.keys(node).filter((key) => !NODE_KEYS.includes(key))) throw new Problem("unknown_setting", { key });
   if (Object.keys({ ...node, ...card }).length === 0) throw new Problem("no_settings");
 
+  for (const key of Object.keys(TYPES).filter((key) => key in card && !TYPES[key](card[key]))) throw new Problem("invalid_setting", { key });
   for (const table of [node, card]) {
     for (const key of Object.keys(RULES).filter((key) => key in table)) {
       if (typeof table[key] !== "string" || !RULES[key](table[key].trim())) throw new Problem("invalid_setting", { key });
@@ -149,12 +160,24 @@ export function read(bytes) {
     }
   }
   if ("wifi" in card) card.wifi = [card.wifi].flat();
+  for (const network of card.wifi ?? []) network.method &&= network.method.toLowerCase();
   card.country &&= card.country.toUpperCase();
   node.bramble = (node.bramble ?? "bramble").toLowerCase();
   node.portal &&= node.portal.toLowerCase();
-  if (card.wifi?.every(isNetwork) === false) throw new Problem("invalid_setting", { key: "wifi" });
-  if ("access_point" in card && !isNetwork(card.access_point)) throw new Problem("invalid_setting", { key: "access_point" });
   return { ...node, card };
+}
+
+/**
+ * Returns the certificates in a PEM or DER file as PEM text, so that users have only one file to copy.
+ * @param {Uint8Array} bytes
+ */
+export function readCertificate(bytes) {
+  if (bytes.length > MAX_BYTES) throw new Problem("invalid_certificate");
+  const binary = Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+  if (isDer(binary)) return `-----BEGIN CERTIFICATE-----\n${btoa(binary).replace(/.{1,64}/g, "$&\n")}-----END CERTIFICATE-----`;
+  const text = decode(bytes);
+  if (!isPem(text)) throw new Problem("invalid_certificate");
+  return text;
 }
 
 /**
@@ -163,10 +186,12 @@ export function read(bytes) {
  */
 export function check({ bramble, card }) {
   if (!isHostName(bramble)) throw new Problem("invalid_name", { field: "bramble" });
+  checkNetwork(card);
   const network = card.wifi?.[0];
   if (!network) return;
   if (card.access_point) throw new Problem("access_point_and_wifi", { field: "ssid" });
   if (!isSsid(network.ssid)) throw new Problem("invalid_ssid", { field: "ssid" });
-  if (!isWifiPassword(network.password ?? "")) throw new Problem("invalid_password", { field: "password" });
+  if (ENTERPRISE_KEYS.some((key) => network[key])) checkEnterprise(network);
+  else if (!isWifiPassword(network.password ?? "")) throw new Problem("invalid_password", { field: "password" });
   if (!card.country) throw new Problem("no_country", { field: "country" });
 }

@@ -84,7 +84,7 @@ export const isWifiPassword = (password) => /^(|[ -~]{8,63}|[0-9a-fA-F]{64})$/.t
 
 /** @param {string} text */
 function quote(text) {
-  const escaped = text.replace(/["\\]/g, "\\$&").replace(/\p{Cc}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  const escaped = text.replace(/["\\]/g, "\\$&").replaceAll("\n", "\\n").replace(/\p{Cc}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`);
   return `"${escaped}"`;
 }
 
