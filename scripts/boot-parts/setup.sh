@@ -14,6 +14,13 @@ process.stdout.write(write(settings));
 JS
 }
 
+# rejects_wrong_code NAME: whether a first visit fails because of its code, and not because the bramble is still starting.
+rejects_wrong_code() {
+  local response
+  ! response=$(ask "$1" POST /api/v1/first-visit '{"code":"aaaaa-aaaaa","password":"not the teacher"}') &&
+    [[ $response == *"wrong code"* ]]
+}
+
 part_setup() {
   # first_visit uses this local code.
   local file=$work/bramble.toml cable=$((30000 + RANDOM % 10000)) began code name what
@@ -40,9 +47,7 @@ part_setup() {
   comes_up left
   comes_up right
   until_it 60 "the portal's address as a QR code on the screen" screen_leads_to left "http://$(subnet left).15/"
-  if ask left POST /api/v1/first-visit '{"code":"aaaaa-aaaaa","password":"not the teacher"}' >/dev/null 2>&1; then
-    fail "a wrong first-visit code was accepted"
-  fi
+  until_it "$patience" "the rejection of a wrong first-visit code" rejects_wrong_code left
   until_it "$patience" "the first visit with the code from the setup page" first_visit left
   until_it "$patience" "one bramble with two nodes" is_one left 2
   echo "two Pis formed one bramble after $((SECONDS - began)) s"
