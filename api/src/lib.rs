@@ -7,7 +7,7 @@
 //! | Functions | [`spec`], [`source`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
 //! | Projects | [`stack`], [`templates`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
-//! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`] |
+//! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
 //! | Between nodes | [`join`], [`sync`], [`totals`], [`updates`], [`backup`] |
 //! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
 //!
@@ -25,6 +25,7 @@ pub mod backup;
 pub mod builds;
 pub mod checksum;
 pub mod devices;
+pub mod doctor;
 pub mod fit;
 pub mod gateway;
 pub mod https;
