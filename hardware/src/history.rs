@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use api::sensors::Sensors;
+
 use crate::sensors::{Power, Throttled};
 
 /// Records when the power dipped and the cores were slowed. One per machine, fed with every reading of the power: the
@@ -26,6 +28,23 @@ pub struct Event {
 }
 
 impl History {
+    /// Rebuilds the history of voltage dips from a node's report. Also returns the current time on its clock.
+    pub(crate) fn resume(sensors: &Sensors) -> (Self, Duration) {
+        let low_power = Event {
+            last: sensors.under_voltage_ago_s.map(|_| Duration::ZERO),
+            before: sensors.under_voltage_before,
+            remembered: None,
+        };
+        let history = Self {
+            low_power,
+            ..Self::default()
+        };
+        (
+            history,
+            Duration::from_secs(sensors.under_voltage_ago_s.unwrap_or(0)),
+        )
+    }
+
     /// Takes in a reading. `now` is a monotonic time of any origin, the same at every call.
     pub fn note(&mut self, power: Power, now: Duration) {
         let firmware = |says: fn(Throttled) -> bool| power.throttled.is_some_and(says);

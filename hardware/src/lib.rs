@@ -1,6 +1,6 @@
 //! Describes a Pi: its [`board`], its [`system`] (kernel, operating system, cores), its health ([`sensors`],
 //! [`History`], [`measure_card`]), its problems ([`warnings()`]), the [`devices`] that programs could use, and its
-//! [`light`].
+//! [`light`]. The [`doctor`] judges the results of a self-test.
 //!
 //! Everything is read below a root directory, which is `/` on a real machine and a small tree of files in tests and
 //! simulations. Reading never fails: unavailable values are absent, and machines other than Pis work too.
@@ -15,6 +15,7 @@
 
 pub mod board;
 pub mod devices;
+pub mod doctor;
 mod files;
 mod history;
 pub mod light;

@@ -47,6 +47,8 @@ struct Inbox {
     /// Whether there is an unread status: the lamp may be busy when it arrives.
     unread: bool,
     stop: bool,
+    /// The error, while the lamp does not work.
+    problem: Option<String>,
 }
 
 /// Opens the lamp, again after it failed; `None` where none is configured.
@@ -100,6 +102,11 @@ impl Player {
         drop(inbox);
         self.shared.wake.notify_one();
     }
+
+    /// Returns the lamp's error, while it does not work.
+    pub fn problem(&self) -> Option<String> {
+        self.shared.lock().problem.clone()
+    }
 }
 
 impl Drop for Player {
@@ -131,10 +138,14 @@ impl Shared {
             inbox.unread = false;
             drop(inbox);
             if let Some(error) = keeper.show(&frame, now) {
+                self.lock().problem = Some(api::text::with_causes(&error));
                 complain(error);
             }
             let took = began.elapsed().saturating_sub(now);
             inbox = self.lock();
+            if !keeper.complained {
+                inbox.problem = None;
+            }
             let wait = wait.saturating_sub(took);
             inbox = self
                 .wake

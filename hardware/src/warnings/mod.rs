@@ -16,6 +16,8 @@ use crate::{Board, CardSpeed, History, Readings, System};
 mod card_network;
 mod rules;
 
+pub(crate) use rules::size;
+
 /// A problem of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {

@@ -456,7 +456,7 @@ fn time_ago(ago: Duration) -> Message {
 }
 
 /// `3.5 GiB` or `120 MiB`, for people.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     if bytes >= GIB {
         format!("{}.{} GiB", bytes / GIB, bytes % GIB * 10 / GIB)
     } else {

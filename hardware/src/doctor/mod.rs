@@ -1,0 +1,270 @@
+//! The hardware side of the self-test: [`probes`] gather [`Facts`], and [`report`] turns them into verdicts.
+//!
+//! The report may be published. It is therefore built only from the fields named in `verdicts`, never from whole files
+//! or settings, and error text from other programs is filtered through [`Foreign`].
+//!
+//! Not here: running the tests in order, and testing Docker and other nodes (`agent::doctor`).
+
+pub mod probes;
+#[cfg(test)]
+mod tests;
+mod verdicts;
+
+use std::{fmt, net::Ipv4Addr, path::Path, time::Duration};
+
+use api::{Memory, Timestamp, sensors::Sensors};
+
+use crate::{Board, CardSpeed, History, Readings, System, files};
+pub use verdicts::report;
+
+/// Everything that a self-test found out.
+#[derive(Clone, Debug)]
+pub struct Facts {
+    /// The node's name.
+    pub node: String,
+    /// The version of this program.
+    pub version: String,
+    /// The time of the test.
+    pub time: Timestamp,
+    /// The model that a virtual Pi imitates. If set, the machine's hardware is not the node's, and is not judged.
+    pub virtual_board: Option<String>,
+    /// The state of the machine.
+    pub machine: Machine,
+    /// How long all cores were kept busy to test the power supply.
+    pub stressed_for: Option<Duration>,
+    /// The result of writing to the card.
+    pub card: CardTest,
+    /// Whether this node is the leader.
+    pub is_leader: bool,
+    /// The other nodes.
+    pub peers: Vec<PeerTest>,
+    /// The result of starting containers, or `None` if the node does not use Docker.
+    pub docker: Option<DockerTest>,
+    /// The state of the status lights.
+    pub light: LightTest,
+}
+
+/// The facts that the kernel provides without a test.
+#[derive(Clone, Debug)]
+pub struct Machine {
+    /// The board.
+    pub board: Board,
+    /// The operating system.
+    pub system: System,
+    /// The kernel's release.
+    pub kernel: String,
+    /// The version of the system image, from `bramble.system=` on the kernel's command line.
+    pub system_version: Option<String>,
+    /// The system slot that holds the root file system.
+    pub system_slot: Option<&'static str>,
+    /// The sensors.
+    pub readings: Readings,
+    /// Earlier problems with the power supply.
+    pub history: History,
+    /// The current time on the clock of `history`.
+    pub now: Duration,
+    /// The hardware watchdog, if there is one.
+    pub watchdog: Option<Watchdog>,
+}
+
+impl Machine {
+    /// Reads the machine whose files are below `root`. `disk` is the node's directory, and `earlier` is the running
+    /// node's record of its sensors.
+    pub fn read(root: &Path, disk: &Path, earlier: &Sensors) -> Self {
+        let readings = crate::sensors::read(root, disk);
+        let (mut history, now) = History::resume(earlier);
+        history.note(readings.power, now);
+        let command_line = files::text(&root.join("proc/cmdline")).unwrap_or_default();
+        let value = |key: &str| {
+            let mut arguments = command_line.split_whitespace();
+            arguments.find_map(|argument| argument.strip_prefix(key))
+        };
+        let system_version = value("bramble.system=").map(str::to_owned);
+        let system_slot = match value("root=").and_then(|root| root.rsplit('-').next()) {
+            Some("02") => Some("a"),
+            Some("03") => Some("b"),
+            _ => None,
+        };
+        Self {
+            board: crate::board::read(root),
+            system: System::read(root),
+            kernel: files::text(&root.join("proc/sys/kernel/osrelease"))
+                .unwrap_or_else(|| rustix::system::uname().release().to_string_lossy().into_owned()),
+            system_slot: system_slot.filter(|_| system_version.is_some()),
+            system_version,
+            readings,
+            history,
+            now,
+            watchdog: Watchdog::read(root),
+        }
+    }
+
+    /// Returns whether this is a Raspberry Pi.
+    pub fn is_pi(&self) -> bool {
+        self.board.processor.is_some()
+    }
+
+    /// Returns whether the board can detect undervoltage.
+    pub fn measures_voltage(&self) -> bool {
+        let power = self.readings.power;
+        self.board.measures_voltage() && (power.alarm.is_some() || power.throttled.is_some())
+    }
+
+    /// Returns whether a load test is both useful and safe. It could crash a Pi whose supply is known to be weak.
+    pub fn may_be_stressed(&self) -> bool {
+        let dips = self.history.low_power;
+        let has_dipped = dips.ago(self.now).is_some() || dips.only_before();
+        let is_cool = self.readings.temperature_c.is_none_or(|celsius| celsius < 80.0);
+        self.measures_voltage() && !has_dipped && is_cool
+    }
+}
+
+/// A hardware watchdog.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watchdog {
+    /// The driver's name for it.
+    pub name: String,
+    /// Whether it is armed, or `None` if the kernel does not report that.
+    pub armed: Option<bool>,
+    /// The time after which it resets a machine that hangs, in seconds.
+    pub timeout_s: Option<u32>,
+}
+
+impl Watchdog {
+    /// Reads sysfs, preferring a watchdog that is armed. The device itself is never opened, because that would arm it.
+    fn read(root: &Path) -> Option<Self> {
+        let all = files::entries(&root.join("sys/class/watchdog")).into_iter();
+        let all = all.map(|(device, path)| Self {
+            name: files::text(&path.join("identity")).unwrap_or(device),
+            armed: files::text(&path.join("state")).map(|state| state == "active"),
+            timeout_s: files::number(&path.join("timeout")),
+        });
+        all.max_by_key(|watchdog| watchdog.armed)
+    }
+}
+
+/// The result of writing to the card and reading the data back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CardTest {
+    /// Nothing was written, because the card is read-only or nearly full, or the Pi is virtual.
+    Skipped,
+    /// The data was read back unchanged.
+    Intact {
+        /// The time to write and sync [`probes::CARD_TEST_MIB`].
+        took: Duration,
+        /// The latency of small writes.
+        speed: CardSpeed,
+    },
+    /// Different data was read back.
+    Corrupted,
+    /// Writing or reading failed.
+    Failed(Foreign),
+    /// The card did not finish within this time.
+    TimedOut(Duration),
+}
+
+/// The result of contacting another node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerTest {
+    /// Its name.
+    pub name: String,
+    /// Whether it is the leader.
+    pub is_leader: bool,
+    /// The shortest round trip, or `None` if it did not respond.
+    pub round_trip: Option<Duration>,
+    /// How far this node's clock is ahead of the other node's, in milliseconds. Negative if it is behind.
+    pub ahead_ms: Option<i64>,
+}
+
+/// The result of starting containers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DockerTest {
+    /// Docker did not respond.
+    Unreachable(Foreign),
+    /// The test did not finish within this time.
+    TimedOut(Duration),
+    /// Docker responded, but the container did not run.
+    Failed {
+        /// Docker's version.
+        version: String,
+        /// The cause.
+        error: Foreign,
+    },
+    /// A container ran.
+    Ran {
+        /// Docker's version.
+        version: String,
+        /// The time from creating the container to its exit.
+        took: Duration,
+        /// The result of exceeding a memory limit in a second container.
+        limit: LimitTest,
+    },
+}
+
+/// The memory limit of the test containers.
+pub const TEST_LIMIT: Memory = Memory::from_mib(32);
+
+/// The result of allocating twice [`TEST_LIMIT`] in a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LimitTest {
+    /// The kernel killed the program.
+    Enforced,
+    /// The program got the memory, or Docker reports that the kernel cannot limit it.
+    Ignored,
+    /// The machine has too little free memory for the test.
+    Skipped,
+    /// The container did not run as expected.
+    Failed(Foreign),
+}
+
+/// The state of the status lights during the test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LightTest {
+    /// The lights belong to a running node, and the test ran in another process.
+    InUse,
+    /// The lights were set to blink.
+    Blinked {
+        /// The setting of each light, such as `onboard`, and its error if it does not work.
+        lamps: Vec<(String, Option<Foreign>)>,
+        /// Whether the user saw them blink, once the user has answered.
+        seen: Option<bool>,
+    },
+}
+
+/// Error text from another program or the system, made safe to publish.
+///
+/// Docker's errors can quote its address, a proxy's URL or an environment variable, so words that look like any of these
+/// are removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Foreign(String);
+
+impl Foreign {
+    /// The maximum length, in characters.
+    const LONGEST: usize = 300;
+
+    /// Filters `text`.
+    pub fn new(text: &str) -> Self {
+        let is_private = |word: &str| {
+            let is_address = word.split(|c: char| !c.is_ascii_digit() && c != '.').any(|part| {
+                let part = part.trim_matches('.');
+                part.parse::<Ipv4Addr>().is_ok()
+            });
+            let has_port_or_password =
+                word.trim_end_matches(':').contains(':') && !word.starts_with("\"led:");
+            is_address || has_port_or_password || word.contains('@') || (word.contains('=') && word != "=")
+        };
+        let words = text.split_whitespace();
+        let words: Vec<_> = words
+            .map(|word| if is_private(word) { "[removed]" } else { word })
+            .collect();
+        let text = words.join(" ");
+        let letters = text.trim_end_matches('.').chars().filter(|c| !c.is_control());
+        Self(letters.take(Self::LONGEST).collect())
+    }
+}
+
+impl fmt::Display for Foreign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}

@@ -1,0 +1,108 @@
+//! Tests the card and the power supply. Both tests block the thread.
+
+use std::{
+    fs::{self, File},
+    hash::{BuildHasher as _, RandomState},
+    hint::black_box,
+    io::{self, Read as _, Write as _},
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::fs::{Advice, fadvise};
+
+use super::{CardTest, Foreign, Machine};
+use crate::{measure_card, sensors::Power};
+
+/// The amount of data that is written and read back, in MiB.
+pub const CARD_TEST_MIB: usize = 4;
+
+/// The size of each write and read.
+const CHUNK: usize = 64 << 10;
+
+/// The free space below which the card is not tested, so that the node's own writes still fit.
+const SPARE_BYTES: u64 = 32 << 20;
+
+/// The folder for the test's files, in the node's directory.
+const FOLDER: &str = ".self-test";
+
+/// The duration of the load test. The kernel polls the firmware for undervoltage every two seconds.
+pub const STRESS: Duration = Duration::from_secs(5);
+
+/// The interval between readings of the power supply under load.
+const GLANCE: Duration = Duration::from_millis(200);
+
+/// Writes to a temporary folder in `directory`, reads the data back from the card, and times small writes.
+pub fn card(machine: &Machine, directory: &Path) -> CardTest {
+    let readings = &machine.readings;
+    if readings.disk_read_only || (readings.disk_total_bytes > 0 && readings.disk_free_bytes < SPARE_BYTES) {
+        return CardTest::Skipped;
+    }
+    let folder = directory.join(FOLDER);
+    // This also reuses and removes the files of a test that lost power.
+    let tested = fs::create_dir_all(&folder).and_then(|()| write_and_read(&folder));
+    _ = fs::remove_dir_all(&folder);
+    tested.unwrap_or_else(|error| CardTest::Failed(Foreign::new(&error.to_string())))
+}
+
+fn write_and_read(folder: &Path) -> io::Result<CardTest> {
+    // The data differs in every block and every test, so that lost and misplaced writes are noticed too.
+    let random = RandomState::new();
+    let chunk = |number: usize| -> Vec<u8> {
+        let start = random.hash_one(number);
+        let words =
+            (0..CHUNK as u64 / 8).map(|word| start.wrapping_add(word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        words.flat_map(u64::to_le_bytes).collect()
+    };
+    let chunks = 0..(CARD_TEST_MIB << 20) / CHUNK;
+    let path = folder.join("data");
+    let mut file = File::create(&path)?;
+    let started = Instant::now();
+    for number in chunks.clone() {
+        file.write_all(&chunk(number))?;
+    }
+    file.sync_all()?;
+    let took = started.elapsed();
+
+    // Drops the cached copy, so that the data comes from the card. Not every file system supports this.
+    _ = fadvise(&file, 0, None, Advice::DontNeed);
+    let (mut file, mut found) = (File::open(&path)?, vec![0; CHUNK]);
+    for number in chunks {
+        file.read_exact(&mut found)?;
+        if found != chunk(number) {
+            return Ok(CardTest::Corrupted);
+        }
+    }
+    let speed = measure_card(folder, || started.elapsed())?;
+    Ok(CardTest::Intact { took, speed })
+}
+
+/// Keeps all cores busy for `duration`, and records the power supply's state in `machine`. Stops at the first sign of
+/// undervoltage. Returns the duration of the load.
+pub fn stress(machine: &mut Machine, root: &Path, duration: Duration) -> Duration {
+    let started = Instant::now();
+    let is_over = AtomicBool::new(false);
+    thread::scope(|scope| {
+        for _ in 0..machine.system.cores {
+            // If a thread cannot be started, the load is merely lighter.
+            _ = thread::Builder::new().spawn_scoped(scope, || {
+                let mut value = 1.0_f64;
+                while !is_over.load(Relaxed) {
+                    value = black_box(value * 1.000_001 + 1.0).sqrt();
+                }
+            });
+        }
+        loop {
+            thread::sleep(GLANCE);
+            machine.readings.power = Power::read(root);
+            if machine.readings.power.is_low() || started.elapsed() >= duration {
+                break;
+            }
+        }
+        is_over.store(true, Relaxed);
+    });
+    machine.history.note(machine.readings.power, machine.now);
+    started.elapsed()
+}

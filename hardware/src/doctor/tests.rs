@@ -1,0 +1,291 @@
+//! Tests the verdicts and the probes.
+
+use std::{fs, time::Duration};
+
+use api::{
+    Timestamp,
+    doctor::{
+        Part::{self, *},
+        Verdict::{self, *},
+    },
+    sensors::Sensors,
+};
+
+use super::{CardTest, DockerTest, Facts, Foreign, LightTest, LimitTest, Machine, PeerTest, probes, report};
+use crate::{CardSpeed, board::tests::tree, sensors};
+
+const MS: Duration = Duration::from_millis(1);
+const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
+
+const PI: &[(&str, &str)] = &[
+    ("proc/cpuinfo", "Revision : b03114\nSerial : 10000000c0ffee42\n"),
+    ("proc/self/smaps", "KernelPageSize: 4 kB\n"),
+    ("proc/uptime", "900.00 3000.00\n"),
+    ("proc/meminfo", "MemTotal: 1900000 kB\nMemAvailable: 1500000 kB\n"),
+    ("proc/sys/kernel/osrelease", "6.12.0-arm64\n"),
+    (
+        "proc/cmdline",
+        "root=PARTUUID=5049434c-03 bramble.system=0.7.1 password=hunter2\n",
+    ),
+    ("sys/class/hwmon/hwmon0/name", "rpi_volt\n"),
+    (ALARM, "0\n"),
+    ("sys/block/mmcblk0/device/serial", "0x5ec2e7aa\n"),
+    ("sys/class/net/eth0/device/uevent", ""),
+    ("sys/class/net/eth0/operstate", "up\n"),
+    ("sys/class/watchdog/watchdog0/state", "active\n"),
+    ("sys/class/watchdog/watchdog0/timeout", "60\n"),
+    ("sys/class/watchdog/watchdog1/state", "inactive\n"),
+];
+
+fn machine(files: &[(&str, &str)], earlier: &Sensors) -> Machine {
+    let mut machine = Machine::read(tree(files).path(), "/nonexistent".as_ref(), earlier);
+    machine.readings.clock = sensors::Clock::Set;
+    machine
+}
+
+fn card(p50_ms: u32) -> CardTest {
+    let speed = CardSpeed {
+        writes: 200,
+        p50: MS * p50_ms,
+        p99: MS * p50_ms,
+    };
+    CardTest::Intact {
+        took: 300 * MS,
+        speed,
+    }
+}
+
+fn docker(limit: LimitTest) -> Option<DockerTest> {
+    Some(DockerTest::Ran {
+        version: "26.1.5".to_owned(),
+        took: 900 * MS,
+        limit,
+    })
+}
+
+fn light(error: Option<Foreign>, seen: Option<bool>) -> LightTest {
+    let lamps = vec![("onboard".to_owned(), error)];
+    LightTest::Blinked { lamps, seen }
+}
+
+fn error() -> Foreign {
+    Foreign::new("broken")
+}
+
+fn healthy() -> Facts {
+    Facts {
+        node: "pi-4b-7f2a".to_owned(),
+        version: "0.7.0".to_owned(),
+        time: Timestamp::from_millis(1_800_000_000_000),
+        virtual_board: None,
+        machine: machine(PI, &Sensors::default()),
+        stressed_for: Some(probes::STRESS),
+        card: card(4),
+        is_leader: false,
+        peers: vec![PeerTest {
+            name: "pi-5-0001".to_owned(),
+            is_leader: true,
+            round_trip: Some(2 * MS),
+            ahead_ms: Some(-12),
+        }],
+        docker: docker(LimitTest::Enforced),
+        light: light(None, Some(true)),
+    }
+}
+
+/// Returns the parts that did not pass.
+fn others(facts: &Facts) -> Vec<(Part, Verdict)> {
+    let checks = report(facts).checks;
+    for check in &checks {
+        assert!(check.measured_i18n.is_some(), "{check:?}");
+        assert_eq!(check.fix.is_empty(), check.verdict < Warning, "{check:?}");
+    }
+    let verdicts = checks.into_iter().map(|check| (check.part, check.verdict));
+    verdicts.filter(|(_, verdict)| *verdict != Passed).collect()
+}
+
+#[test]
+fn a_healthy_pi_passes_and_its_report_names_the_system() {
+    assert_eq!(others(&healthy()), []);
+    let text = report(&healthy()).to_string();
+    for expected in [
+        "Raspberry Pi 4 Model B",
+        "Revision       b03114",
+        "6.12.0-arm64",
+        "System image   0.7.1",
+        "System slot    b",
+        "Docker Engine  26.1.5",
+        "a timeout of 60 s",
+        "pi-4b-7f2a passed its self-test.",
+    ] {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+}
+
+#[test]
+fn each_fault_affects_only_its_own_part() {
+    type Case = (fn(&mut Facts), &'static [(Part, Verdict)]);
+    let cases: &[Case] = &[
+        (
+            |f| f.machine.readings.temperature_c = Some(81.0),
+            &[(Board, Warning)],
+        ),
+        (
+            |f| f.machine.readings.temperature_c = Some(86.0),
+            &[(Board, Failed)],
+        ),
+        (
+            |f| f.machine.readings.power.alarm = Some(true),
+            &[(Power, Failed)],
+        ),
+        (
+            |f| f.machine.readings.power.alarm = None,
+            &[(Power, NotApplicable)],
+        ),
+        (|f| f.card = card(80), &[(Card, Warning)]),
+        (|f| f.card = CardTest::Skipped, &[(Card, Warning)]),
+        (|f| f.card = CardTest::Corrupted, &[(Card, Failed)]),
+        (|f| f.card = CardTest::Failed(error()), &[(Card, Failed)]),
+        (|f| f.card = CardTest::TimedOut(MS), &[(Card, Failed)]),
+        (|f| f.machine.readings.disk_read_only = true, &[(Card, Failed)]),
+        (|f| f.peers[0].round_trip = None, &[(Network, Warning)]),
+        (|f| f.peers[0].round_trip = Some(900 * MS), &[(Network, Warning)]),
+        (|f| f.peers.clear(), &[]),
+        (|f| f.machine.readings.links[0].up = false, &[]),
+        (
+            |f| (f.machine.readings.links[0].up, f.peers[0].round_trip) = (false, None),
+            &[(Network, Failed)],
+        ),
+        (|f| f.peers[0].ahead_ms = Some(2500), &[(Clock, Warning)]),
+        (|f| f.peers[0].ahead_ms = Some(i64::MIN), &[(Clock, Warning)]),
+        (
+            |f| f.machine.readings.clock = sensors::Clock::Restored,
+            &[(Clock, Warning)],
+        ),
+        (
+            |f| (f.machine.readings.clock, f.machine.readings.uptime_s) = (sensors::Clock::NotSet, 30),
+            &[(Clock, Warning)],
+        ),
+        (
+            |f| f.docker = None,
+            &[(Docker, NotApplicable), (MemoryLimits, NotApplicable)],
+        ),
+        (
+            |f| f.docker = Some(DockerTest::Unreachable(error())),
+            &[(Docker, Failed), (MemoryLimits, NotApplicable)],
+        ),
+        (
+            |f| f.docker = docker(LimitTest::Ignored),
+            &[(MemoryLimits, Failed)],
+        ),
+        (
+            |f| f.docker = docker(LimitTest::Skipped),
+            &[(MemoryLimits, Warning)],
+        ),
+        (|f| f.light = light(None, Some(false)), &[(Light, Failed)]),
+        (|f| f.light = light(Some(error()), Some(true)), &[(Light, Failed)]),
+        (|f| f.light = LightTest::InUse, &[(Light, NotApplicable)]),
+        (|f| f.machine.watchdog = None, &[(Watchdog, Warning)]),
+        (
+            |f| f.machine.watchdog.as_mut().unwrap().armed = Some(false),
+            &[(Watchdog, Warning)],
+        ),
+        (
+            |f| f.machine.watchdog.as_mut().unwrap().armed = None,
+            &[(Watchdog, NotApplicable)],
+        ),
+    ];
+    for (number, (fault, expected)) in cases.iter().enumerate() {
+        let mut facts = healthy();
+        fault(&mut facts);
+        assert_eq!(others(&facts), *expected, "case {number}");
+    }
+}
+
+#[test]
+fn hardware_that_a_machine_lacks_is_not_a_problem() {
+    let mut facts = healthy();
+    facts.machine = machine(&[], &Sensors::default());
+    facts.light = light(Some(error()), None);
+    assert_eq!(
+        others(&facts),
+        [Power, Light, Watchdog].map(|part| (part, NotApplicable))
+    );
+    assert_eq!(report(&facts).system_slot, None);
+
+    facts.virtual_board = Some("Raspberry Pi 5".to_owned());
+    facts.machine.readings.disk_read_only = true;
+    let absent = [Board, Power, Card, Light, Watchdog];
+    assert_eq!(others(&facts), absent.map(|part| (part, NotApplicable)));
+}
+
+#[test]
+fn the_user_is_asked_only_about_a_working_light_and_only_once() {
+    let asks = |light| report(&Facts { light, ..healthy() }).light_unconfirmed;
+    assert!(asks(light(None, None)));
+    assert!(!asks(light(None, Some(false))) && !asks(light(Some(error()), None)) && !asks(LightTest::InUse));
+}
+
+#[test]
+fn an_earlier_voltage_dip_is_reported_and_prevents_the_load_test() {
+    let mut facts = healthy();
+    assert!(facts.machine.may_be_stressed());
+    let earlier = Sensors {
+        under_voltage_ago_s: Some(180),
+        ..Sensors::default()
+    };
+    facts.machine = machine(PI, &earlier);
+    assert!(!facts.machine.may_be_stressed());
+    assert_eq!(others(&facts), [(Power, Warning)]);
+    assert!(report(&facts).to_string().contains("3 minutes ago"));
+}
+
+#[test]
+fn the_load_test_stops_when_the_voltage_drops() {
+    let (mut facts, root) = (healthy(), tree(PI));
+    fs::write(root.path().join(ALARM), "1\n").unwrap();
+    probes::stress(&mut facts.machine, root.path(), Duration::MAX);
+    assert_eq!(others(&facts), [(Power, Failed)]);
+}
+
+#[test]
+fn the_card_test_leaves_no_files_and_spares_a_full_card() {
+    let (mut machine, directory) = (healthy().machine, tree(&[(".self-test/data", "left over")]));
+    assert!(matches!(
+        probes::card(&machine, directory.path()),
+        CardTest::Intact { .. }
+    ));
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+
+    let blocked = tree(&[(".self-test", "")]);
+    assert!(matches!(
+        probes::card(&machine, blocked.path()),
+        CardTest::Failed(_)
+    ));
+    (
+        machine.readings.disk_total_bytes,
+        machine.readings.disk_free_bytes,
+    ) = (1 << 30, 1 << 20);
+    assert_eq!(probes::card(&machine, directory.path()), CardTest::Skipped);
+}
+
+#[test]
+fn a_report_omits_serial_numbers_kernel_arguments_and_credentials_in_errors() {
+    let error = "proxyconnect http://anna:hunter2@proxy.example:3128 failed: dial tcp 192.168.7.9:3128, \
+                 via (192.168.7.1) [fe80::7] with TOKEN=hunter2 anna:hunter2\x1b: connection refused";
+    let docker = Some(DockerTest::Unreachable(Foreign::new(error)));
+    let report = report(&Facts { docker, ..healthy() });
+    let everything = format!("{report}{report:?}");
+    for private in [
+        "hunter2",
+        "anna",
+        "proxy.example",
+        "192.168",
+        "fe80",
+        "c0ffee42",
+        "5ec2e7aa",
+    ] {
+        assert!(!everything.contains(private), "{private}: {everything}");
+    }
+    assert!(everything.contains("connection refused"));
+}

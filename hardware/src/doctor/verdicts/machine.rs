@@ -1,0 +1,202 @@
+//! Describes the board, power supply, card and watchdog.
+
+use api::{Message, message};
+
+use super::Findings;
+use crate::{
+    doctor::{CardTest, Facts, Watchdog, probes::CARD_TEST_MIB},
+    warnings::size,
+};
+
+/// Returns whether the node is a virtual Pi, and notes that it lacks this part if so.
+fn is_virtual(facts: &Facts, findings: &mut Findings) -> bool {
+    if facts.virtual_board.is_some() {
+        findings.note(message!(
+            "doctor.virtual",
+            "A virtual Pi has no hardware to test."
+        ));
+    }
+    facts.virtual_board.is_some()
+}
+
+pub(super) fn board(facts: &Facts, findings: &mut Findings) {
+    if is_virtual(facts, findings) {
+        return;
+    }
+    let machine = &facts.machine;
+    findings.pass(message!(
+        "doctor.board",
+        [
+            "{board} with one core and {memory} of memory, of which {free} is available.",
+            "{board} with {count} cores and {memory} of memory, of which {free} is available."
+        ],
+        board = machine.board.words,
+        count = machine.system.cores,
+        memory = size(machine.readings.memory_total_bytes),
+        free = size(machine.readings.memory_available_bytes)
+    ));
+    if !machine.is_pi() {
+        findings.note(message!("doctor.not-a-pi", "This machine is not a Raspberry Pi."));
+    }
+    findings.note(match machine.readings.temperature_c {
+        Some(celsius) => message!(
+            "doctor.temperature",
+            "The processor is at {degrees} °C.",
+            degrees = format!("{celsius:.0}")
+        ),
+        None => message!("doctor.no-temperature", "No temperature sensor was found."),
+    });
+}
+
+pub(super) fn power(facts: &Facts, findings: &mut Findings) {
+    if is_virtual(facts, findings) {
+        return;
+    }
+    if !facts.machine.measures_voltage() {
+        return findings.note(message!(
+            "doctor.power-unmeasured",
+            "This board or its kernel cannot detect a weak power supply."
+        ));
+    }
+    // The warning rules report a supply that is or was too weak.
+    findings.pass(
+        match (facts.machine.readings.power.is_low(), facts.stressed_for) {
+            (true, Some(_)) => message!(
+                "doctor.power-low-under-load",
+                "The voltage dropped with all cores busy."
+            ),
+            (true, None) => message!(
+                "doctor.power-low",
+                "The voltage is too low even without a load test."
+            ),
+            (false, Some(duration)) => message!(
+                "doctor.power-under-load",
+                "The voltage was sufficient after {seconds} s with all cores busy.",
+                seconds = duration.as_secs()
+            ),
+            (false, None) => message!(
+                "doctor.power-without-load",
+                "The voltage is currently sufficient. The load test was skipped."
+            ),
+        },
+    );
+}
+
+pub(super) fn card(facts: &Facts, findings: &mut Findings) {
+    if is_virtual(facts, findings) {
+        return;
+    }
+    let readings = &facts.machine.readings;
+    if let Some(storage) = &readings.storage {
+        let details = [storage.maker(), storage.name.as_deref(), storage.made.as_deref()];
+        let names: Vec<_> = [storage.device.as_str()]
+            .into_iter()
+            .chain(details.into_iter().flatten())
+            .collect();
+        findings.note(message!(
+            "doctor.card-device",
+            "Device: {device} ({size}).",
+            device = names.join(", "),
+            size = size(storage.size_bytes)
+        ));
+    }
+    findings.note(message!(
+        "doctor.card-space",
+        "{free} of {total} is free.",
+        free = size(readings.disk_free_bytes),
+        total = size(readings.disk_total_bytes)
+    ));
+    match &facts.card {
+        CardTest::Intact { took, speed } => findings.pass(message!(
+            "doctor.card-intact",
+            "{size} MiB were written in {took} ms and read back intact. A small write takes {median} ms (99th \
+             percentile: {slowest} ms).",
+            size = CARD_TEST_MIB,
+            took = took.as_millis(),
+            median = speed.p50.as_millis(),
+            slowest = speed.p99.as_millis()
+        )),
+        CardTest::Skipped => findings.warn(
+            message!(
+                "doctor.card-skipped",
+                "The write test was skipped, because the card is read-only or nearly full."
+            ),
+            message!("doctor.card-skipped-fix", "Run the self-test again when the card can be written to."),
+        ),
+        CardTest::Corrupted => findings.fail(
+            message!(
+                "doctor.card-corrupted",
+                "The card returned different data from what was written. It is faulty or counterfeit."
+            ),
+            replace_card(),
+        ),
+        CardTest::Failed(error) => findings.fail(
+            message!("doctor.card-failed", "The write test failed: {error}.", error),
+            replace_card(),
+        ),
+        CardTest::TimedOut(limit) => findings.fail(
+            message!(
+                "doctor.card-timed-out",
+                "The write test did not finish within {seconds} s.",
+                seconds = limit.as_secs()
+            ),
+            replace_card(),
+        ),
+    }
+}
+
+fn replace_card() -> Message {
+    message!(
+        "doctor.card-fix",
+        "Download a backup and check the power supply. If the test fails again, replace the card."
+    )
+}
+
+pub(super) fn watchdog(facts: &Facts, findings: &mut Findings) {
+    if is_virtual(facts, findings) {
+        return;
+    }
+    let Some(Watchdog {
+        name,
+        armed,
+        timeout_s,
+    }) = &facts.machine.watchdog
+    else {
+        let missing = message!("doctor.no-watchdog", "No hardware watchdog was found.");
+        return match facts.machine.is_pi() {
+            true => findings.warn(
+                missing,
+                message!(
+                    "doctor.no-watchdog-fix",
+                    "Check that the kernel loads the `bcm2835_wdt` driver. Without it, a Pi that hangs must be unplugged."
+                ),
+            ),
+            false => findings.note(missing),
+        };
+    };
+    match (armed, timeout_s) {
+        (Some(true), Some(seconds)) => findings.pass(message!(
+            "doctor.watchdog-armed",
+            "The watchdog ({name}) is armed, with a timeout of {seconds} s.",
+            name,
+            seconds
+        )),
+        (Some(false), _) => findings.warn(
+            message!(
+                "doctor.watchdog-unarmed",
+                "The watchdog ({name}) is not armed, so this Pi will not restart if it hangs.",
+                name
+            ),
+            message!(
+                "doctor.watchdog-unarmed-fix",
+                "Set `RuntimeWatchdogSec` in systemd's configuration (at most 15 s on kernels before 6.8), remove any \
+                 `systemd.watchdog_sec` from the kernel's command line, and restart."
+            ),
+        ),
+        _ => findings.note(message!(
+            "doctor.watchdog-unknown",
+            "This kernel does not report the state of the watchdog ({name}).",
+            name
+        )),
+    }
+}

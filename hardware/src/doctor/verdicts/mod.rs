@@ -1,0 +1,161 @@
+//! Turns the facts of a self-test into its report, without I/O.
+//!
+//! Each part has one function that describes what was measured. The ordinary [`warnings`] are then added to their parts.
+
+mod machine;
+mod services;
+
+use api::{
+    Message,
+    doctor::{Check, Part, Report, Verdict},
+    sensors::Severity,
+};
+
+use super::{CardTest, DockerTest, Facts};
+use crate::{Code, Known, Warning, warnings};
+
+/// Describes one part.
+type Describe = fn(&Facts, &mut Findings);
+
+const PARTS: [(Part, Describe); 9] = [
+    (Part::Board, machine::board),
+    (Part::Power, machine::power),
+    (Part::Card, machine::card),
+    (Part::Network, services::network),
+    (Part::Clock, services::clock),
+    (Part::Docker, services::docker),
+    (Part::MemoryLimits, services::memory_limits),
+    (Part::Light, services::light),
+    (Part::Watchdog, machine::watchdog),
+];
+
+/// The findings about one part. The worst one determines the verdict.
+#[derive(Debug)]
+struct Findings {
+    verdict: Verdict,
+    measured: Vec<Message>,
+    fixes: Vec<Message>,
+}
+
+impl Findings {
+    /// Adds information without affecting the verdict.
+    fn note(&mut self, sentence: Message) {
+        if !self.measured.contains(&sentence) {
+            self.measured.push(sentence);
+        }
+    }
+
+    fn pass(&mut self, sentence: Message) {
+        self.verdict = self.verdict.max(Verdict::Passed);
+        self.note(sentence);
+    }
+
+    fn warn(&mut self, sentence: Message, fix: Message) {
+        self.problem(Verdict::Warning, sentence, fix);
+    }
+
+    fn fail(&mut self, sentence: Message, fix: Message) {
+        self.problem(Verdict::Failed, sentence, fix);
+    }
+
+    fn problem(&mut self, verdict: Verdict, sentence: Message, fix: Message) {
+        self.verdict = self.verdict.max(verdict);
+        self.note(sentence);
+        if !self.fixes.contains(&fix) {
+            self.fixes.push(fix);
+        }
+    }
+}
+
+/// Judges the facts.
+pub fn report(facts: &Facts) -> Report {
+    let problems = problems(facts);
+    let check = |(part, describe): (Part, Describe)| {
+        let mut findings = Findings {
+            verdict: Verdict::NotApplicable,
+            measured: Vec::new(),
+            fixes: Vec::new(),
+        };
+        describe(facts, &mut findings);
+        for problem in problems.iter().filter(|problem| part_of(problem.code) == part) {
+            let verdict = match problem.code.severity() {
+                Severity::Serious => Verdict::Failed,
+                Severity::Warning | Severity::Notice => Verdict::Warning,
+            };
+            findings.problem(verdict, problem.sentence.clone(), problem.cure.clone());
+        }
+        let (measured, measured_i18n) = Message::join(" ", findings.measured).into_parts();
+        let (fix, fix_i18n) = Message::join(" ", findings.fixes).into_parts();
+        Check {
+            part,
+            verdict: findings.verdict,
+            measured,
+            measured_i18n,
+            fix,
+            fix_i18n,
+        }
+    };
+    let machine = &facts.machine;
+    let revision = machine.board.revision.filter(|_| facts.virtual_board.is_none());
+    Report {
+        node: facts.node.clone(),
+        time: facts.time.to_rfc3339(),
+        version: facts.version.clone(),
+        board: facts
+            .virtual_board
+            .as_ref()
+            .unwrap_or(&machine.board.words)
+            .clone(),
+        revision: revision.map(|revision| format!("{:x}", revision.code)),
+        os: machine.system.os.clone(),
+        kernel: format!("{} {}", machine.kernel, machine.system.machine),
+        system_version: machine.system_version.clone(),
+        system_slot: machine.system_slot.map(str::to_owned),
+        docker_version: match &facts.docker {
+            Some(DockerTest::Ran { version, .. } | DockerTest::Failed { version, .. }) => {
+                Some(version.clone())
+            }
+            _ => None,
+        },
+        checks: PARTS.map(check).into(),
+        light_unconfirmed: services::is_light_unconfirmed(facts),
+    }
+}
+
+/// Applies the rules that also produce the node's everyday warnings.
+fn problems(facts: &Facts) -> Vec<Warning> {
+    if facts.virtual_board.is_some() {
+        return Vec::new();
+    }
+    let machine = &facts.machine;
+    let known = Known {
+        board: &machine.board,
+        system: &machine.system,
+        history: &machine.history,
+        card_speed: match &facts.card {
+            CardTest::Intact { speed, .. } => Some(speed),
+            _ => None,
+        },
+        now: machine.now,
+    };
+    warnings(&machine.readings, &known)
+}
+
+/// Returns the part that a warning concerns. Warnings that concern no other part belong to the board.
+fn part_of(code: Code) -> Part {
+    match code {
+        Code::PowerLow | Code::PowerDipped => Part::Power,
+        Code::ReadOnly
+        | Code::RootReadOnly
+        | Code::CardErrors
+        | Code::DiskFull
+        | Code::DiskNearlyFull
+        | Code::CardWorn
+        | Code::CardSlow
+        | Code::CardBusy => Part::Card,
+        Code::NetworkSlow | Code::WifiWeak => Part::Network,
+        Code::ClockNotSet => Part::Clock,
+        Code::MemoryLimitsOff => Part::MemoryLimits,
+        _ => Part::Board,
+    }
+}
