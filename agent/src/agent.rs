@@ -12,6 +12,7 @@ use transport::Client;
 use crate::{
     backup::{Lender, Sticks},
     config::{AgentConfig, EngineConfig},
+    doctor::{self, Doctor},
     engine::{
         Engine,
         docker::{DockerConfig, DockerEngine, DockerImageBuilder, DockerImageStore},
@@ -99,6 +100,7 @@ pub struct Agent {
     image_lister: ImageLister,
     list_requests: mpsc::UnboundedReceiver<ListRequest>,
     logs: Logs,
+    vitals: doctor::Vitals,
     callers: Callers,
     heartbeat: Heartbeat,
     updates: Option<Updates>,
@@ -156,6 +158,7 @@ impl Agent {
             image_lister,
             list_requests,
             logs: Logs::default(),
+            vitals: doctor::Vitals::default(),
             callers: Callers::default(),
             heartbeat: Heartbeat::default(),
             updates: None,
@@ -226,6 +229,17 @@ impl Agent {
             self.sync_outputs.light.clone(),
             self.update_on_stick.clone(),
             self.updates.clone(),
+        )
+    }
+
+    /// Creates the handler for self-test requests.
+    pub fn doctor(&self) -> Doctor {
+        Doctor::new(
+            self.config.clone(),
+            self.members.clone(),
+            self.client.clone(),
+            self.sync_outputs.light.clone(),
+            self.vitals.clone(),
         )
     }
 
@@ -329,6 +343,7 @@ impl Agent {
 
         // Each sender moves into the one task that writes to it.
         let (vitals_sender, vitals) = watch::channel(monitor.look());
+        _ = self.vitals.set(vitals.clone());
         let (usage_sender, usage) = watch::channel(BTreeMap::new());
         let (status_sender, update) =
             watch::channel(self.updates.as_ref().map(Updates::status).unwrap_or_default());

@@ -15,6 +15,7 @@
 //! | [`images`] | copies images between nodes, and removes unused ones |
 //! | [`files`] | provides replicas with secrets and source code |
 //! | [`machine`] | monitors the Pi, and drives its status light and screen |
+//! | [`doctor`] | runs the self-test |
 //! | [`discovery`] | finds other nodes on the network |
 //! | [`updates`] | installs new versions, and selects the one to run |
 //! | [`backup`] | saves backups to USB sticks, and finds updates on them |
@@ -33,6 +34,7 @@ pub mod backup;
 mod bounded;
 mod config;
 pub mod discovery;
+pub mod doctor;
 pub mod engine;
 pub mod files;
 pub mod images;

@@ -8,6 +8,7 @@
 //!                      ├─ /v1/http/… ──────────► controller's router
 //!                      ├─ /v1/images/… ────────► agent, or else controller
 //!                      ├─ /v1/update ──────────► agent
+//!                      ├─ /v1/self-test ───────► agent
 //!                      └─ /v1/sync, /v1/raft/… ► controller
 //! ```
 //!
@@ -17,6 +18,7 @@
 //! | `membership` | finds, joins and leaves brambles |
 //! | `control` | starts and stops the local controller |
 //! | `http` | listeners, limits, routing and HTTPS |
+//! | [`doctor`] | runs the self-test without a running node |
 //! | [`card`] | settings and state on the SD card |
 //! | `machine` | status lights, shutdown and systemd |
 //! | [`traces`] | cleanup outside the node's directory |
@@ -31,6 +33,7 @@
 pub mod card;
 mod config;
 mod control;
+pub mod doctor;
 mod http;
 mod lifecycle;
 mod machine;

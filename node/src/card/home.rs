@@ -97,6 +97,11 @@ impl NodeDirectory {
         Ok(home)
     }
 
+    /// Refers to the directory `path` without creating or repairing anything, for a process other than the node.
+    pub(crate) fn unopened(path: &Path) -> Self {
+        Self(path.to_owned())
+    }
+
     /// Runs `work` on a blocking thread, so that a slow or failing SD card does not delay functions.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,

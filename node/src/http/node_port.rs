@@ -2,10 +2,13 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use agent::{Members, backup::Sticks, images::ImagePort, replicas::logs::Logs, updates::Updates};
+use agent::{
+    Members, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs, updates::Updates,
+};
 use anyhow::Result;
 use api::{
     NodeId,
+    doctor::SELF_TEST_PATH,
     logs::{LOGS_PATH, LogsRequest},
     sync::{KNOWN_ROUTES_PATH, LatestRoutes},
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
@@ -40,6 +43,7 @@ pub(crate) struct NodePort {
     logs: Logs,
     updates: Updates,
     sticks: Sticks,
+    doctor: Doctor,
     local_controller: LocalController,
 }
 
@@ -50,6 +54,7 @@ impl NodePort {
         logs: Logs,
         updates: Updates,
         sticks: Sticks,
+        doctor: Doctor,
         local_controller: LocalController,
     ) -> Self {
         Self {
@@ -58,6 +63,7 @@ impl NodePort {
             logs,
             updates,
             sticks,
+            doctor,
             local_controller,
         }
     }
@@ -97,6 +103,9 @@ impl NodePort {
         }
         if path == LOGS_PATH {
             return Ok(self.answer_logs(peer, request).await);
+        }
+        if path.starts_with(SELF_TEST_PATH) {
+            return Ok(self.doctor.answer(peer, request).await);
         }
         if path.starts_with(UPDATE_PATH) {
             let from_controller = self.gateway.routes().controllers.contains(&peer);

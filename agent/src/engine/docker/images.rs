@@ -57,12 +57,7 @@ const LOAD_AGAIN: u32 = 8;
 /// Finds, pulls and creates images.
 #[derive(Debug)]
 pub(super) struct Images {
-    builtin_dir: PathBuf,
-    builtins: OnceCell<Arc<Builtins>>,
-    programs: Programs,
-    /// Serialises the creation of built-in images. All are created together, except those that contain a host program,
-    /// which many nodes never need.
-    making: Mutex<()>,
+    builtin: BuiltinImages,
     image_store: DockerImageStore,
     sources: Sources,
     /// Serialises image downloads.
@@ -72,10 +67,7 @@ pub(super) struct Images {
 impl Images {
     pub(super) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
-            builtin_dir,
-            builtins: OnceCell::new(),
-            programs: Programs::default(),
-            making: Mutex::new(()),
+            builtin: BuiltinImages::new(builtin_dir),
             image_store,
             sources,
             bringing: Mutex::new(()),
@@ -92,7 +84,7 @@ impl Images {
     ) -> Result<String, EngineError> {
         let image = &desired.spec.image;
         match (builtin::name_of(image), &desired.image) {
-            (Some(name), _) => self.make(docker, image, name, progress).await?,
+            (Some(name), _) => self.builtin.make(docker, image, name, progress).await?,
             (None, Some(facts)) => {
                 let wanted = RequestedImage {
                     spec: &desired.spec,
@@ -110,8 +102,31 @@ impl Images {
         }
         Ok(image.clone())
     }
+}
 
-    async fn make(
+/// Creates the built-in images.
+#[derive(Debug)]
+pub(super) struct BuiltinImages {
+    builtin_dir: PathBuf,
+    builtins: OnceCell<Arc<Builtins>>,
+    programs: Programs,
+    /// Serialises the creation of built-in images. All are created together, except those that contain a host program,
+    /// which many nodes never need.
+    making: Mutex<()>,
+}
+
+impl BuiltinImages {
+    pub(super) fn new(builtin_dir: PathBuf) -> Self {
+        Self {
+            builtin_dir,
+            builtins: OnceCell::new(),
+            programs: Programs::default(),
+            making: Mutex::new(()),
+        }
+    }
+
+    /// Ensures that `image`, the image of the built-in function `name`, exists and is current.
+    pub(super) async fn make(
         &self,
         docker: &Docker,
         image: &str,

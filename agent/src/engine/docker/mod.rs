@@ -13,6 +13,7 @@
 //! | `sleep`, `freezer` | idle containers |
 //! | `logs`, `log_shares` | container output and its rate limit |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
+//! | `self_test` | the self-test's containers |
 //! | `host` | cleanup after a node has stopped |
 
 mod callers;
@@ -31,6 +32,7 @@ mod log_shares;
 mod logs;
 mod network;
 mod rules;
+pub(crate) mod self_test;
 mod sleep;
 mod start;
 mod usage;

@@ -20,6 +20,8 @@ pub struct LocalStatus {
     pub told: Option<(Light, Duration)>,
     /// The time until which a waiting node identifies its board to a user.
     pub identify_until: Option<Duration>,
+    /// The time until which the light blinks for the self-test.
+    pub test_until: Option<Duration>,
     /// Whether a USB stick is being written to, and must not be unplugged.
     pub keep_plugged: bool,
 }
@@ -47,6 +49,7 @@ pub fn merge(own: &LocalStatus, now: Duration) -> Light {
     let says = match (own.stage, told) {
         (Stage::Leaving, _) => LightSignal::ShuttingDown,
         _ if own.keep_plugged => LightSignal::ShuttingDown,
+        _ if own.test_until.is_some_and(|until| now < until) => LightSignal::Identify,
         (Stage::Waiting, _) if own.identify_until.is_some_and(|until| now < until) => LightSignal::Identify,
         (Stage::Waiting, _) => LightSignal::Waiting,
         (Stage::Looking, _) => LightSignal::Looking,
@@ -79,6 +82,7 @@ mod tests {
             stage,
             told: told.map(|(says, at)| (Light::of(says), SECOND * u32::try_from(at).unwrap())),
             identify_until: None,
+            test_until: None,
             keep_plugged: false,
         }
     }
@@ -101,6 +105,16 @@ mod tests {
             merge(&own(Stage::Waiting, None), SECOND).says,
             LightSignal::Waiting
         );
+    }
+
+    #[test]
+    fn the_self_test_blinks_the_light_until_its_time_is_up() {
+        let tested = LocalStatus {
+            test_until: Some(2 * SECOND),
+            ..own(Stage::Member, Some((LightSignal::Leader, 1)))
+        };
+        assert_eq!(merge(&tested, SECOND).says, LightSignal::Identify);
+        assert_eq!(merge(&tested, 2 * SECOND).says, LightSignal::Leader);
     }
 
     #[test]

@@ -3,10 +3,13 @@
 //! The agent must confirm the signal continuously, so the light turns off within two seconds if the process hangs or is
 //! killed.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use api::light::Light;
-use hardware::light::{LightConfig, Player};
+use hardware::{
+    doctor::Foreign,
+    light::{LightConfig, Player},
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -29,6 +32,8 @@ const GO_DARK: Duration = Duration::from_secs(1);
 pub struct NodeLight {
     began: Instant,
     own: Arc<watch::Sender<LocalStatus>>,
+    /// The setting of each light that is being driven, and its error if it does not work.
+    lamps: Arc<watch::Sender<BTreeMap<String, Option<String>>>>,
 }
 
 impl Default for NodeLight {
@@ -36,6 +41,7 @@ impl Default for NodeLight {
         Self {
             began: Instant::now(),
             own: Arc::default(),
+            lamps: Arc::default(),
         }
     }
 }
@@ -54,6 +60,21 @@ impl NodeLight {
     pub fn identify(&self, long: Duration) {
         let until = self.began.elapsed().saturating_add(long);
         self.own.send_modify(|own| own.identify_until = Some(until));
+    }
+
+    /// Blinks the identification signal for this duration, at any stage. A duration of zero stops it.
+    pub(crate) fn blink_for_test(&self, duration: Duration) {
+        let until = self.began.elapsed().saturating_add(duration);
+        self.own.send_modify(|own| own.test_until = Some(until));
+    }
+
+    /// Waits for the lights to try the current signal, then returns the setting and any error of each.
+    pub(crate) async fn lamps(&self) -> Vec<(String, Option<Foreign>)> {
+        sleep(3 * CONFIRM).await;
+        let lamps = self.lamps.borrow().clone().into_iter();
+        lamps
+            .map(|(name, error)| (name, error.as_deref().map(Foreign::new)))
+            .collect()
     }
 
     /// Sets whether a USB stick is being written to, and must not be removed.
@@ -81,18 +102,28 @@ impl NodeLight {
                 "the status light is not working; the node is unaffected"
             )
         };
+        let name = (config != LightConfig::None).then(|| config.to_string());
         match Player::start(config, root, complain) {
-            Ok(player) => self.play(player, dark).await,
+            Ok(player) => self.play_as(name, player, dark).await,
             Err(error) => warn!(%error, "failed to start the status light; the node is unaffected"),
         }
     }
 
     /// Shows the signals on `player` until `dark` is cancelled.
     pub async fn play(self, player: Player, dark: CancellationToken) {
+        self.play_as(None, player, dark).await;
+    }
+
+    /// Like [`Self::play`], and records the light's state for the self-test if it has a `name`.
+    async fn play_as(self, name: Option<String>, player: Player, dark: CancellationToken) {
         let mut changes = self.own.subscribe();
         loop {
             let status = merge(&changes.borrow_and_update(), self.began.elapsed());
             player.set(status);
+            if let Some(name) = &name {
+                self.lamps
+                    .send_modify(|lamps| _ = lamps.insert(name.clone(), player.problem()));
+            }
             tokio::select! {
                 () = dark.cancelled() => break,
                 // The sender lives as long as `self`.

@@ -76,6 +76,7 @@ impl Member<'_> {
             agent.logs(),
             self.node.updates.clone(),
             agent.sticks(),
+            agent.doctor(),
             self.controller.clone(),
         );
         let hosts = Hosts {

@@ -125,7 +125,8 @@ impl Images {
         for image in &order.built_in {
             let name = built_in(image)
                 .ok_or_else(|| message!("builds.not-built-in", "{image} is not a built-in image", image))?;
-            self.make(docker, image, name, &progress)
+            self.builtin
+                .make(docker, image, name, &progress)
                 .await
                 .map_err(|error| error.message())?;
         }

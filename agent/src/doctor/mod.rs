@@ -1,0 +1,251 @@
+//! Runs the self-test: gathers the facts that `hardware::doctor` judges.
+//!
+//! [`Doctor`] serves a controller's requests on a running node. `bramble doctor --local` calls [`Subject::examine`]
+//! directly.
+
+mod peers;
+mod port;
+
+use std::{
+    fs::{File, TryLockError},
+    io,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{Memory, Message, NodeId, ToMessage, message, sensors::Sensors};
+use hardware::doctor::{CardTest, Facts, LightTest, Machine, PeerTest, probes};
+use tokio::{task::spawn_blocking, time::timeout};
+
+use crate::{
+    NodeLight,
+    engine::{ago, docker::self_test},
+};
+pub use peers::connect_to;
+pub use port::Doctor;
+pub(crate) use port::Vitals;
+
+/// The time limit for each step that reads or writes the card.
+const CARD_LIMIT: Duration = Duration::from_secs(60);
+
+/// How long the light continues to blink after the test, unless the user answers sooner.
+const BLINK_AFTERWARDS: Duration = Duration::from_secs(60);
+
+/// Longer than any test.
+const BLINK_MEANWHILE: Duration = Duration::from_secs(600);
+
+/// The reason why a self-test did not run.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
+pub enum DoctorError {
+    /// Another test is running.
+    Busy,
+    /// The node's directory cannot be opened.
+    Directory(io::Error),
+    /// Reading the sensors blocked.
+    Stuck,
+}
+
+impl ToMessage for DoctorError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Busy => message!(
+                "doctor.busy",
+                "a self-test is already running on this node; wait for it to finish"
+            ),
+            Self::Directory(error) => message!(
+                "doctor.directory",
+                "failed to open the node's data folder: {error}",
+                error
+            ),
+            Self::Stuck => message!(
+                "doctor.stuck",
+                "the node's card or sensors are not responding; restart the Pi, and replace the card if this happens again"
+            ),
+        }
+    }
+}
+
+/// The node to test.
+#[derive(Clone, Debug)]
+pub struct Subject {
+    /// Its id, unless it has never started.
+    pub id: Option<NodeId>,
+    /// Its name.
+    pub name: String,
+    /// The version of this program.
+    pub version: String,
+    /// The root of the machine's file system, normally `/`.
+    pub root: PathBuf,
+    /// The node's directory, in which the card is tested.
+    pub state_dir: PathBuf,
+    /// The directory that contains the built-in functions.
+    pub builtin_dir: PathBuf,
+    /// Whether it runs functions in Docker.
+    pub uses_docker: bool,
+    /// Docker's address, if it is not the default.
+    pub docker: Option<String>,
+    /// The model that it imitates, if it has no hardware of its own.
+    pub virtual_board: Option<String>,
+    /// Its status light, or `None` if another process controls it.
+    pub light: Option<NodeLight>,
+    /// Whether it is the leader.
+    pub is_leader: bool,
+    /// The latest sensor readings of the running node, which include earlier problems.
+    pub sensors: Sensors,
+}
+
+impl Subject {
+    /// Runs the tests one after another, so that they do not distort each other's timings. `peers` contacts the other
+    /// nodes. The light keeps blinking afterwards, for the user to confirm.
+    ///
+    /// # Errors
+    /// Fails if another test is running, or the node's directory cannot be used.
+    pub async fn examine(&self, peers: impl Future<Output = Vec<PeerTest>>) -> Result<Facts, DoctorError> {
+        let subject = self.clone();
+        let (lock, machine) = on_thread(move || {
+            let lock = subject.lock()?;
+            Ok::<_, DoctorError>((
+                lock,
+                Machine::read(&subject.root, &subject.state_dir, &subject.sensors),
+            ))
+        })
+        .await
+        .ok_or(DoctorError::Stuck)??;
+        if let Some(light) = &self.light {
+            light.blink_for_test(BLINK_MEANWHILE);
+        }
+        let time = ago(Duration::ZERO);
+        let peers = peers.await;
+        let card = self.test_card(&machine, Arc::clone(&lock)).await;
+        let docker = match self.uses_docker {
+            true => {
+                let available = Memory::from_bytes(machine.readings.memory_available_bytes);
+                // An imitated machine may not report its memory.
+                let available = match machine.readings.memory_total_bytes {
+                    0 => Memory::from_bytes(u64::MAX),
+                    _ => available,
+                };
+                Some(
+                    Box::pin(self_test::run(
+                        self.docker.as_deref(),
+                        &self.builtin_dir,
+                        self.id,
+                        available,
+                    ))
+                    .await,
+                )
+            }
+            false => None,
+        };
+        let (machine, stressed_for) = self.test_power(machine).await;
+        let light = match &self.light {
+            Some(light) => {
+                let lamps = light.lamps().await;
+                light.blink_for_test(BLINK_AFTERWARDS);
+                LightTest::Blinked { lamps, seen: None }
+            }
+            None => LightTest::InUse,
+        };
+        Ok(Facts {
+            node: self.name.clone(),
+            version: self.version.clone(),
+            time,
+            virtual_board: self.virtual_board.clone(),
+            machine,
+            stressed_for,
+            card,
+            is_leader: self.is_leader,
+            peers,
+            docker,
+            light,
+        })
+    }
+
+    /// Locks the node's directory. This also excludes a test in another process, and works on a read-only card.
+    fn lock(&self) -> Result<Arc<File>, DoctorError> {
+        let directory = File::open(&self.state_dir).map_err(DoctorError::Directory)?;
+        match directory.try_lock() {
+            Ok(()) => Ok(Arc::new(directory)),
+            Err(TryLockError::WouldBlock) => Err(DoctorError::Busy),
+            Err(TryLockError::Error(error)) => Err(DoctorError::Directory(error)),
+        }
+    }
+
+    async fn test_card(&self, machine: &Machine, lock: Arc<File>) -> CardTest {
+        if self.virtual_board.is_some() {
+            return CardTest::Skipped;
+        }
+        let (machine, directory) = (machine.clone(), self.state_dir.clone());
+        let tested = on_thread(move || {
+            // A write that hangs keeps the lock, so that further tests do not pile up behind it.
+            let _lock = lock;
+            probes::card(&machine, &directory)
+        });
+        tested.await.unwrap_or(CardTest::TimedOut(CARD_LIMIT))
+    }
+
+    /// Loads the power supply if that is safe. Imitated sensors do not react to load, so they get none.
+    async fn test_power(&self, machine: Machine) -> (Machine, Option<Duration>) {
+        if self.virtual_board.is_some() || self.root.as_os_str() != "/" || !machine.may_be_stressed() {
+            return (machine, None);
+        }
+        let (mut stressed, root) = (machine.clone(), self.root.clone());
+        let tested = on_thread(move || {
+            let duration = probes::stress(&mut stressed, &root, probes::STRESS);
+            (stressed, Some(duration))
+        });
+        tested.await.unwrap_or((machine, None))
+    }
+}
+
+/// Runs blocking work. Returns `None` if it does not finish within [`CARD_LIMIT`].
+async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    timeout(CARD_LIMIT, spawn_blocking(work)).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_one_test_runs_on_a_node_at_a_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let subject = Subject {
+            id: None,
+            name: "pi-4b-7f2a".to_owned(),
+            version: "0.7.0".to_owned(),
+            root: folder.path().to_owned(),
+            state_dir: folder.path().to_owned(),
+            builtin_dir: PathBuf::new(),
+            uses_docker: false,
+            docker: None,
+            virtual_board: Some("Raspberry Pi 4 Model B".to_owned()),
+            light: None,
+            is_leader: false,
+            sensors: Sensors::default(),
+        };
+        let (started, has_started) = oneshot::channel();
+        let mut first = Box::pin(subject.examine(async {
+            started.send(()).unwrap();
+            pending().await
+        }));
+        tokio::select! {
+            result = &mut first => panic!("{result:?}"),
+            _ = has_started => {}
+        }
+        let second = subject.examine(ready(Vec::new())).await;
+        assert!(matches!(second, Err(DoctorError::Busy)), "{second:?}");
+
+        drop(first);
+        // A process that another test is starting may briefly hold a copy of the lock.
+        while let Err(error) = subject.examine(ready(Vec::new())).await {
+            assert!(matches!(error, DoctorError::Busy), "{error:?}");
+        }
+    }
+}

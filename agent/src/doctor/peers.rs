@@ -1,0 +1,66 @@
+//! Measures the round trip to other nodes, and the offset of their clocks.
+
+use std::time::Duration;
+
+use api::{
+    doctor::{CLOCK_READING_PATH, ClockReading},
+    versioned::decode,
+};
+use hardware::doctor::PeerTest;
+use http::Request;
+use http_body_util::{BodyExt as _, Limited};
+use tokio::{
+    net::{TcpStream, ToSocketAddrs},
+    time::{Instant, timeout},
+};
+use transport::{Body, Client, Peer};
+
+use crate::engine::ago;
+
+/// The number of requests to each node. The fastest is used, because the first may include a TLS handshake.
+const SAMPLES: usize = 3;
+
+/// The time limit for each request.
+const LIMIT: Duration = Duration::from_secs(3);
+
+/// The size limit for a response.
+const MAX_BYTES: usize = 4096;
+
+/// Requests the time from `peer`.
+pub(super) async fn ask(client: &Client, peer: Peer, name: String, is_leader: bool) -> PeerTest {
+    let mut samples = Vec::new();
+    for _ in 0..SAMPLES {
+        samples.extend(timeout(LIMIT, sample(client, peer)).await.ok().flatten());
+    }
+    let best = samples.into_iter().min();
+    PeerTest {
+        name,
+        is_leader,
+        round_trip: best.map(|(round_trip, _)| round_trip),
+        ahead_ms: best.and_then(|(_, ahead_ms)| ahead_ms),
+    }
+}
+
+/// Returns the round trip, and how far this node's clock is ahead. Nodes before 0.7 respond without a time.
+async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> {
+    let request = Request::get(CLOCK_READING_PATH).body(Body::empty()).ok()?;
+    let started = Instant::now();
+    let response = client.request(peer, request).await.ok()?;
+    let round_trip = started.elapsed();
+    let own = ago(round_trip / 2);
+    let body = Limited::new(response.into_body(), MAX_BYTES).collect().await.ok();
+    let reading = body.and_then(|body| decode::<ClockReading>(&body.to_bytes()).ok());
+    let ahead_ms = reading.and_then(|reading| own.millis().checked_signed_diff(reading.now.millis()));
+    Some((round_trip, ahead_ms))
+}
+
+/// Tests only whether a node's port accepts a connection. This needs no membership.
+pub async fn connect_to(name: String, address: impl ToSocketAddrs) -> PeerTest {
+    let started = Instant::now();
+    let connected = timeout(LIMIT, TcpStream::connect(address)).await;
+    PeerTest {
+        name,
+        round_trip: matches!(connected, Ok(Ok(_))).then(|| started.elapsed()),
+        ..PeerTest::default()
+    }
+}

@@ -1,0 +1,167 @@
+//! Handles other nodes' self-test requests on the node-to-node port.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use api::{
+    NodeId, NodeVitals, ToMessage,
+    doctor::{CLOCK_READING_PATH, ClockReading, Order, Report},
+    message,
+    versioned::{Versioned, decode, encode},
+};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use gateway::{Body, message_response, text_response};
+use hardware::doctor::{Facts, LightTest, PeerTest, report};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use tokio::sync::watch;
+use transport::{BoxError, Client, Peer};
+
+use super::{DoctorError, Subject, peers};
+use crate::{AgentConfig, EngineConfig, Members, NodeLight, engine::ago};
+
+/// The size limit for an [`Order`].
+const MAX_ORDER_BYTES: usize = 1024;
+
+/// The node's vitals, which become available when the agent starts.
+pub(crate) type Vitals = Arc<OnceLock<watch::Receiver<NodeVitals>>>;
+
+/// Runs this node's self-test on request, and keeps the latest results in memory. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Doctor {
+    config: Arc<AgentConfig>,
+    members: Members,
+    client: Client,
+    light: NodeLight,
+    vitals: Vitals,
+    latest: Arc<Mutex<Option<Facts>>>,
+}
+
+impl Doctor {
+    pub(crate) fn new(
+        config: Arc<AgentConfig>,
+        members: Members,
+        client: Client,
+        light: NodeLight,
+        vitals: Vitals,
+    ) -> Self {
+        Self {
+            config,
+            members,
+            client,
+            light,
+            vitals,
+            latest: Arc::default(),
+        }
+    }
+
+    /// Handles a request from the node `from`. Any member may read the clock. Only controllers may send orders, because
+    /// they authorise the user.
+    pub async fn answer<B>(&self, from: NodeId, request: Request<B>) -> Response<Body>
+    where
+        B: http_body::Body<Data = Bytes>,
+        B::Error: Into<BoxError>,
+    {
+        if request.uri().path() == CLOCK_READING_PATH {
+            return encoded(&ClockReading {
+                now: ago(Duration::ZERO),
+            });
+        }
+        if !self.members.gateway().routes().controllers.contains(&from) {
+            return text_response(StatusCode::FORBIDDEN, "only a controller may request a self-test");
+        }
+        let body = Limited::new(request.into_body(), MAX_ORDER_BYTES).collect().await;
+        let Some(order) = body.ok().and_then(|body| decode::<Order>(&body.to_bytes()).ok()) else {
+            return text_response(StatusCode::BAD_REQUEST, "invalid self-test request");
+        };
+        let report = match order {
+            Order::Run => {
+                // A separate task finishes and cleans up even if the user disconnects.
+                match tokio::spawn(self.clone().run()).await {
+                    Ok(Ok(report)) => Some(report),
+                    Ok(Err(error)) => return message_response(StatusCode::CONFLICT, &error.message()),
+                    Err(_) => {
+                        return text_response(StatusCode::INTERNAL_SERVER_ERROR, "the self-test crashed");
+                    }
+                }
+            }
+            Order::Latest => self.latest().as_ref().map(report),
+            Order::Light(answer) => self.record_light(answer.blinked),
+        };
+        match report {
+            Some(report) => encoded(&report),
+            None => message_response(
+                StatusCode::GONE,
+                &message!(
+                    "doctor.no-report",
+                    "this node has not completed a self-test since it started; run one first"
+                ),
+            ),
+        }
+    }
+
+    fn latest(&self) -> MutexGuard<'_, Option<Facts>> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn run(self) -> Result<Report, DoctorError> {
+        let facts = self.subject().examine(self.ask_peers()).await?;
+        Ok(report(self.latest().insert(facts)))
+    }
+
+    fn record_light(&self, blinked: bool) -> Option<Report> {
+        let mut latest = self.latest();
+        let facts = latest.as_mut()?;
+        if let LightTest::Blinked { seen, .. } = &mut facts.light {
+            *seen = Some(blinked);
+        }
+        self.light.blink_for_test(Duration::ZERO);
+        Some(report(facts))
+    }
+
+    fn subject(&self) -> Subject {
+        let config = &self.config;
+        let (uses_docker, docker) = match &config.engine {
+            EngineConfig::Docker { place } => (true, place.clone()),
+            EngineConfig::Process { .. } | EngineConfig::Fake(_) => (false, None),
+        };
+        let imitated = config
+            .virtual_board
+            .as_ref()
+            .filter(|_| !config.is_its_own_machine());
+        let sensors = self.vitals.get().map(|vitals| vitals.borrow().sensors.clone());
+        Subject {
+            id: Some(config.node),
+            name: self.members.gateway().name(),
+            version: config.version.clone(),
+            root: config.root.clone(),
+            state_dir: config.state_dir.clone(),
+            builtin_dir: config.builtin_dir.clone(),
+            uses_docker,
+            docker,
+            virtual_board: imitated.map(|imitated| imitated.board.clone()),
+            light: Some(self.light.clone()),
+            is_leader: self.members.leader() == Some(config.node),
+            sensors: sensors.unwrap_or_default(),
+        }
+    }
+
+    async fn ask_peers(&self) -> Vec<PeerTest> {
+        let (routes, leader) = (self.members.gateway().routes(), self.members.leader());
+        let others = routes.nodes.iter().filter(|(id, _)| **id != self.config.node);
+        let asked: Vec<_> = others
+            .map(|(&id, &address)| {
+                let name = routes.names.get(&id).cloned().unwrap_or_else(|| id.tail());
+                peers::ask(&self.client, Peer { id, address }, name, leader == Some(id))
+            })
+            .collect();
+        join_all(asked).await
+    }
+}
+
+fn encoded(value: &impl Versioned) -> Response<Body> {
+    Response::new(Body::from(Bytes::from(encode(value))))
+}
