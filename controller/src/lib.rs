@@ -11,7 +11,7 @@
 //!
 //! | modules | purpose |
 //! | --- | --- |
-//! | `placement` | scaling, sleep, and checking whether a deployment fits |
+//! | `placement`, `doctor` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons` | membership and recovery; queued calls, schedules and MQTT; lessons |
 //! | `access`, `kv`, `settings`, `updates` | users and namespaces; the key-value store; bramble-wide settings; new versions |
@@ -24,6 +24,7 @@ mod access;
 mod backup;
 mod config;
 mod controller;
+mod doctor;
 mod error;
 mod features;
 mod functions;

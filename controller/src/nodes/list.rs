@@ -52,7 +52,7 @@ async fn history(
 }
 
 /// Returns the id of the node with this name, or a 404 error.
-pub(super) fn find_node(bramble: &Bramble, name: &str) -> Result<NodeId, ApiError> {
+pub(crate) fn find_node(bramble: &Bramble, name: &str) -> Result<NodeId, ApiError> {
     let state = bramble.state();
     node_named(&state, name).ok_or_else(|| unknown_node(name))
 }

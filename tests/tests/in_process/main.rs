@@ -13,6 +13,7 @@ mod backup;
 mod building;
 mod cards;
 mod deploying;
+mod doctor;
 mod founding;
 mod history;
 mod https;
