@@ -19,6 +19,7 @@ mod connect;
 mod deploy;
 mod deployment;
 mod describe;
+mod doctor;
 mod failure;
 mod gateway;
 mod gateway_settings;
@@ -101,6 +102,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Recover(recover::RecoverArgs),
     /// Blink a node's status light to find the board
     Identify(lights::IdentifyArgs),
+    /// Run the hardware self-test and write a report
+    Doctor(doctor::DoctorArgs),
     /// Configure the status lights or preview their signals
     Lights(lights::LightsArgs),
     /// List functions and their status
@@ -185,6 +188,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Reboot(args) => power::power(args, PowerAction::Reboot, out).await,
         Command::Recover(args) => recover::recover(args, out).await,
         Command::Identify(args) => lights::identify(args, out).await,
+        Command::Doctor(args) => doctor::doctor(args, out).await,
         Command::Lights(args) => lights::lights(args, out).await,
         Command::Functions(args) => list::functions(args, out).await,
         Command::Describe(args) => describe::describe(args, out).await,

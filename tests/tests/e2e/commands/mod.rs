@@ -2,6 +2,7 @@
 
 mod calls;
 mod devices;
+mod doctor;
 mod failures;
 mod lights;
 mod nodes;

@@ -1,0 +1,370 @@
+//! `bramble doctor`: runs the self-test through a bramble, or directly on this machine.
+
+use std::{
+    env, fs,
+    io::{self, IsTerminal as _},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{
+    doctor::{LightAnswer, Report, Verdict},
+    v1::{Leader, Node},
+};
+use clap::Args;
+use http::{HeaderMap, Method};
+use node::doctor::LocalNode;
+use serde::Serialize;
+use tokio::{task::spawn_blocking, time::timeout};
+
+use super::{
+    connect::{Api, Target},
+    failure::{Exit, Failure},
+    out::Out,
+};
+use crate::{builtin, client::whole};
+
+/// The default folder for a node's data.
+const STATE: &str = "/var/lib/bramble";
+
+/// The settings that a card's node uses, which are prepared at boot.
+const CARD_SETTINGS: &str = "/run/bramble/bramble.toml";
+
+/// The time limit for finding out whether the bramble has a leader.
+const GREETING_LIMIT: Duration = Duration::from_secs(20);
+
+/// The time limit for one node's test. It exceeds the controller's limit.
+const TEST_LIMIT: Duration = Duration::from_secs(450);
+
+/// Arguments of `doctor`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble doctor                                    test all nodes, one after another
+  bramble doctor pi-4b-7f2a --output report.txt     save a report to attach to a bug report
+  sudo bramble doctor --local                       test this machine, without a node or a leader
+
+If the bramble does not respond or has no leader, this machine is tested instead. Reports contain no
+passwords, keys, network addresses or serial numbers.
+
+The exit code is 1 if a check failed, otherwise 3 if a node could not be tested or the bramble did
+not respond, and otherwise 0. Warnings do not affect it.")]
+pub(crate) struct DoctorArgs {
+    /// Names of the nodes [default: all nodes]
+    #[arg(value_name = "NODE")]
+    nodes: Vec<String>,
+
+    /// Test all nodes, and never this machine instead
+    #[arg(long, conflicts_with = "nodes")]
+    all: bool,
+
+    /// Test this machine directly
+    #[arg(long, conflicts_with_all = ["nodes", "all", "gateway"])]
+    local: bool,
+
+    /// Also save the report to this file
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    /// Print and save the report as JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Do not ask whether the status light is blinking
+    #[arg(long)]
+    no_prompt: bool,
+
+    /// Folder for the node's data [default: /var/lib/bramble]
+    #[arg(
+        help_heading = "This machine",
+        long,
+        value_name = "DIR",
+        conflicts_with = "all"
+    )]
+    state: Option<PathBuf>,
+
+    /// Settings file [default: the bramble.toml that the node uses]
+    #[arg(
+        help_heading = "This machine",
+        long,
+        value_name = "FILE",
+        conflicts_with = "all"
+    )]
+    settings: Option<PathBuf>,
+
+    /// Root folder of the kernel's board and sensor files
+    #[arg(long, value_name = "DIR", default_value = "/", hide = true)]
+    root: PathBuf,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// The results for all selected nodes.
+#[derive(Debug, Default, Serialize)]
+struct Results {
+    reports: Vec<Report>,
+    untested: Vec<Untested>,
+}
+
+/// A node, or the whole bramble, that could not be tested.
+#[derive(Debug, Serialize)]
+struct Untested {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<String>,
+    reason: String,
+}
+
+impl Results {
+    fn text(&self) -> String {
+        let untested = self.untested.iter().map(|Untested { node, reason }| {
+            format!(
+                "{} was not tested: {reason}\n",
+                node.as_deref().unwrap_or("The bramble")
+            )
+        });
+        let sections: Vec<_> = self
+            .reports
+            .iter()
+            .map(Report::to_string)
+            .chain(untested)
+            .collect();
+        sections.join(&format!("\n{}\n\n", "-".repeat(72)))
+    }
+
+    fn exit(&self) -> Option<Exit> {
+        match self
+            .reports
+            .iter()
+            .any(|report| report.count(Verdict::Failed) > 0)
+        {
+            true => Some(Exit::Failed),
+            false => (!self.untested.is_empty()).then_some(Exit::Unreachable),
+        }
+    }
+}
+
+/// Runs the self-test, and prints and saves the report.
+pub(crate) async fn doctor(args: DoctorArgs, out: &Out) -> Result<(), Failure> {
+    let results = match args.local {
+        true => Results {
+            reports: vec![test_locally(&args, out).await?],
+            ..Results::default()
+        },
+        false => test_bramble(&args, out).await?,
+    };
+    let text = match args.json {
+        true => serde_json::to_string_pretty(&results).expect("reports can be serialised") + "\n",
+        false => results.text(),
+    };
+    let saved = args
+        .output
+        .as_ref()
+        .map(|file| (file.display(), fs::write(file, &text)));
+    out.raw(text.as_bytes())?;
+    match saved {
+        Some((file, Ok(()))) => out.note(format!("The report was saved to {file}.")),
+        Some((file, Err(error))) => return Err(Failure::failed(format!("cannot write {file}: {error}"))),
+        None => {}
+    }
+    results.exit().map_or(Ok(()), |exit| Err(Failure::new(exit, "")))
+}
+
+async fn test_bramble(args: &DoctorArgs, out: &Out) -> Result<Results, Failure> {
+    let api = args.target.connect(None).await?;
+    let listed = async {
+        find_leader(&api).await?;
+        api.get::<Vec<Node>>("/api/v1/nodes").await
+    };
+    let nodes = match listed.await {
+        Ok(nodes) => nodes,
+        Err(failure) => return fall_back(args, failure, out).await,
+    };
+    if args.state.is_some() || args.settings.is_some() {
+        out.note(
+            "The bramble is responding, so --state and --settings do not apply. Add --local to use them.",
+        );
+    }
+    let all: Vec<String> = nodes.into_iter().map(|node| node.name).collect();
+    if let Some(name) = args.nodes.iter().find(|name| !all.contains(name)) {
+        return Err(Failure::not_found(format!(
+            "node {name} not found in this bramble; run `bramble nodes` to list all nodes"
+        )));
+    }
+    let mut results = Results::default();
+    for name in if args.nodes.is_empty() { &all } else { &args.nodes } {
+        out.note(format!("Testing {name}. This usually takes less than a minute."));
+        match test_node(&api, name, args, out).await? {
+            Ok(report) => results.reports.push(report),
+            Err(reason) => results.untested.push(Untested {
+                node: Some(name.clone()),
+                reason,
+            }),
+        }
+    }
+    Ok(results)
+}
+
+/// Succeeds if the bramble has a leader, which the self-test's route needs.
+async fn find_leader(api: &Api) -> Result<(), Failure> {
+    let request = async {
+        let response = api
+            .open(Method::GET, "/api/v1/leader", HeaderMap::new(), whole(""))
+            .await?;
+        let is_unavailable = response.status().is_server_error();
+        match api.content(response).await {
+            Err(failure) if is_unavailable => Err(Failure::new(Exit::Unreachable, failure.words)),
+            other => other,
+        }
+    };
+    let silent = || Failure::new(Exit::Unreachable, format!("{} did not respond", api.base()));
+    let body = timeout(GREETING_LIMIT, request).await.map_err(|_| silent())??;
+    match serde_json::from_slice::<Leader>(&body) {
+        Ok(_) => Ok(()),
+        Err(_) => Err(Failure::new(
+            Exit::Unreachable,
+            format!("{} is not a working bramble", api.base()),
+        )),
+    }
+}
+
+/// Tests this machine after `failure` to use the bramble, if the user can have meant this machine.
+async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
+    let state = args.state.as_deref().unwrap_or(Path::new(STATE));
+    let is_meant = match &args.nodes[..] {
+        [] => !args.all,
+        [name] => state.exists() && local_node(args, state).is_ok_and(|node| node.name() == *name),
+        _ => false,
+    };
+    // On a node, root has usually not signed in. Elsewhere, signing in is the better remedy.
+    let is_useful =
+        failure.exit == Exit::Unreachable || (failure.exit == Exit::NotSignedIn && state.exists());
+    if !is_useful {
+        return Err(failure);
+    }
+    if !is_meant {
+        let hint = "To test a Pi without the bramble, run `bramble doctor --local` on it.";
+        return Err(Failure::new(failure.exit, format!("{}\n{hint}", failure.words)));
+    }
+    out.note(format!("{}\nTesting this machine instead.", failure.words));
+    // The error itself names the gateway's address, so it is not part of the report.
+    let untested = (failure.exit == Exit::Unreachable).then(|| Untested {
+        node: None,
+        reason: "it did not respond or has no leader, so only this machine was tested".to_owned(),
+    });
+    Ok(Results {
+        reports: vec![test_locally(args, out).await?],
+        untested: untested.into_iter().collect(),
+    })
+}
+
+/// Tests one node. The inner error explains why this node was not tested, and the outer one affects all nodes.
+async fn test_node(
+    api: &Api,
+    name: &str,
+    args: &DoctorArgs,
+    out: &Out,
+) -> Result<Result<Report, String>, Failure> {
+    let path = format!("/api/v1/nodes/{name}/self-test");
+    let request = async {
+        let response = api.open(Method::POST, &path, HeaderMap::new(), whole("")).await?;
+        Ok::<_, Failure>((response.status().as_u16(), api.content(response).await))
+    };
+    let body = match timeout(TEST_LIMIT, request).await {
+        Ok(Ok((_, Ok(body)))) => body,
+        Ok(Ok((401 | 403, Err(failure)))) => return Err(failure),
+        Ok(Ok((404 | 405, Err(_)))) => {
+            return Err(Failure::failed(
+                "the bramble's leader has no self-test; update the bramble to 0.7 or later, or run `bramble doctor \
+                 --local` on a Pi that has been updated",
+            ));
+        }
+        Ok(Ok((_, Err(failure)))) => return Ok(Err(failure.words)),
+        Ok(Err(_)) | Err(_) => return Ok(Err("the bramble stopped responding".to_owned())),
+    };
+    let Ok(report) = serde_json::from_slice::<Report>(&body) else {
+        return Ok(Err("its report cannot be read; update this program".to_owned()));
+    };
+    let Some(blinked) = ask_about_light(report.light_unconfirmed, name, args, out).await else {
+        return Ok(Ok(report));
+    };
+    let answer = api
+        .send_json(Method::PUT, &format!("{path}/light"), &LightAnswer { blinked })
+        .await;
+    Ok(Ok(match answer {
+        Ok(answer) => answer.json(&path).unwrap_or(report),
+        Err(failure) => {
+            out.note(format!("Your answer was not recorded: {}", failure.words));
+            report
+        }
+    }))
+}
+
+fn local_node(args: &DoctorArgs, state: &Path) -> Result<LocalNode, Failure> {
+    if let Some(file) = &args.settings {
+        fs::read(file)
+            .map_err(|error| Failure::not_found(format!("cannot read {}: {error}", file.display())))?;
+    }
+    let prepared = Some(PathBuf::from(CARD_SETTINGS)).filter(|file| file.exists());
+    // If the built-in functions are missing, the Docker check reports it.
+    let builtin_dir = env::current_exe()
+        .ok()
+        .and_then(|program| builtin::dir(&program).ok());
+    Ok(LocalNode {
+        state: state.to_owned(),
+        settings: node::card::read(args.settings.clone().or(prepared)),
+        root: args.root.clone(),
+        builtin_dir: builtin_dir.unwrap_or_else(|| "/usr/lib/bramble".into()),
+    })
+}
+
+async fn test_locally(args: &DoctorArgs, out: &Out) -> Result<Report, Failure> {
+    let state = args.state.as_deref().unwrap_or(Path::new(STATE));
+    let substitute =
+        match fs::read_dir(state) {
+            Ok(_) => None,
+            // No node has run on this machine. Unlike /tmp, /var/tmp is normally on the disk.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && args.state.is_none() => {
+                let folder = tempfile::tempdir_in("/var/tmp").or_else(|_| tempfile::tempdir());
+                Some(folder.map_err(|error| {
+                    Failure::failed(format!("cannot create a folder for the test: {error}"))
+                })?)
+            }
+            Err(error) => {
+                let fix = match error.kind() {
+                    io::ErrorKind::PermissionDenied => "run this command with sudo",
+                    _ => "specify the node's data folder with --state",
+                };
+                return Err(Failure::failed(format!(
+                    "cannot open {}: {error}; {fix}",
+                    state.display()
+                )));
+            }
+        };
+    let node = local_node(args, substitute.as_ref().map_or(state, |folder| folder.path()))?;
+    let test = node
+        .test()
+        .await
+        .map_err(|error| Failure::new(Exit::Unreachable, error.to_string()))?;
+    let blinked = ask_about_light(test.is_light_unconfirmed(), &node.name(), args, out).await;
+    Ok(test.finish(blinked).await)
+}
+
+/// Asks whether the light is blinking, if `is_needed` and there is a terminal. Returns `None` without an answer.
+async fn ask_about_light(is_needed: bool, name: &str, args: &DoctorArgs, out: &Out) -> Option<bool> {
+    if !is_needed || args.no_prompt || !io::stdin().is_terminal() {
+        return None;
+    }
+    loop {
+        out.note(format!(
+            "Is the status light on {name} blinking twice a second? Type y or n, or press Enter to skip:"
+        ));
+        // The light of a local test is driven from this thread, which must therefore not block.
+        let line = spawn_blocking(|| io::stdin().lines().next()).await.ok()??.ok()?;
+        match line.trim().to_lowercase().as_str() {
+            "y" | "yes" => return Some(true),
+            "n" | "no" => return Some(false),
+            "" => return None,
+            _ => {}
+        }
+    }
+}

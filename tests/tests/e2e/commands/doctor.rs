@@ -1,0 +1,111 @@
+//! `bramble doctor`, through a bramble and on the machine itself.
+
+use std::{fs, net::TcpListener, thread};
+
+use serde_json::Value;
+use tests::demo::{Demo, engine, machine_says};
+
+use super::{operator::Operator, warnings::WELL};
+
+fn verdict<'a>(report: &'a Value, part: &str) -> &'a str {
+    let mut checks = report["checks"].as_array().unwrap().iter();
+    checks.find(|check| check["part"] == part).unwrap()["verdict"]
+        .as_str()
+        .unwrap()
+}
+
+#[test]
+fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
+    let demo = Demo::builder().nodes(2).start();
+    let operator = Operator::new();
+    operator.logs_in(&demo);
+    let printed = operator.succeeds("doctor --json --output report.json");
+    assert_eq!(
+        fs::read_to_string(operator.home.path().join("report.json")).unwrap(),
+        printed
+    );
+    let results: Value = serde_json::from_str(&printed).unwrap();
+    let reports = results["reports"].as_array().unwrap();
+    assert_eq!(reports.len(), 2, "{printed}");
+    let expected = if engine() == "docker" {
+        "passed"
+    } else {
+        "not_applicable"
+    };
+    for report in reports {
+        assert_eq!(
+            ["docker", "memory_limits"].map(|part| verdict(report, part)),
+            [expected; 2],
+            "{printed}"
+        );
+    }
+    assert!(!printed.contains(&demo.password));
+
+    let leader = demo.leader();
+    let text = operator.succeeds(&format!("doctor {leader}"));
+    assert!(text.contains(&format!("{leader} passed its self-test")), "{text}");
+    assert_eq!(operator.does("doctor no-such-node").code, 5);
+
+    let other = demo
+        .node_names()
+        .into_iter()
+        .find(|name| *name != leader)
+        .unwrap();
+    demo.plug("unplug", &other);
+    let done = operator.does("doctor --all");
+    assert!(
+        done.code == 3 && done.out.contains(&format!("{other} was not tested")),
+        "{done:?}"
+    );
+}
+
+#[test]
+fn the_doctor_tests_this_machine_if_the_bramble_does_not_respond() {
+    let operator = Operator::new();
+    let home = operator.home.path();
+    machine_says(home, WELL);
+    machine_says(home, &[("sys/class/leds/ACT/brightness", "0\n")]);
+    fs::create_dir(home.join("state")).unwrap();
+    let card = "join_key = \"otter paper violet engine\"\nadmin_password = \"green otter fields\"\n";
+    operator.file("process.toml", &format!("{card}engine = \"process\"\n"));
+    // A server that closes every connection.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || listener.incoming().for_each(drop));
+    let local = "--state state --root machine --settings";
+
+    let text = operator.succeeds(&format!("doctor --local {local} process.toml"));
+    for expected in [
+        "Raspberry Pi 4 Model B",
+        "read back intact",
+        "`onboard` accepted the signal",
+    ] {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+    assert_eq!(fs::read_dir(home.join("state")).unwrap().count(), 0);
+
+    let done = operator.does(&format!("doctor -g {address} {local} process.toml"));
+    assert!(
+        done.code == 3 && done.err.contains("Testing this machine instead"),
+        "{done:?}"
+    );
+    assert!(done.out.contains("read back intact"), "{done:?}");
+    let done = operator.does(&format!("doctor -g {address} another-pi {local} process.toml"));
+    assert!(
+        done.code == 3 && done.out.is_empty() && done.err.contains("--local"),
+        "{done:?}"
+    );
+
+    operator.file(
+        "docker.toml",
+        &format!("{card}docker = \"tcp://anna:otter@{address}\"\n"),
+    );
+    let done = operator.does(&format!("doctor --local {local} docker.toml"));
+    assert!(
+        done.code == 1 && done.out.contains("Docker is not responding"),
+        "{done:?}"
+    );
+    for private in ["otter", "anna", "127.0.0.1"] {
+        assert!(!done.out.contains(private), "{private}: {}", done.out);
+    }
+}
