@@ -29,8 +29,19 @@ export function about() {
   const summary = h("summary", null, t("pi.about"));
   const history = h("div", { class: "graphs", hidden: true });
   let drawing;
-  const element = h("details", { class: "about" }, summary, facts, history, problem);
+  const results = h("div");
+  const start = h("button", { type: "button", onclick: selfTest }, t("doctor.start"));
+  const tester = h("div", { class: "self-test", "data-needs": "change_nodes" }, start, results);
+  const element = h("details", { class: "about" }, summary, facts, tester, history, problem);
   const show = list(facts, ({ title }) => title, fact);
+
+  async function selfTest() {
+    // A disabled button would lose the focus.
+    if (start.hasAttribute("aria-disabled")) return;
+    set(start, "aria-disabled", "true");
+    await import("./doctor.js").then(({ check }) => check(node.name, results), () => say(results, t("frame.no_answer")));
+    set(start, "aria-disabled", null);
+  }
 
   async function look() {
     if (!element.open || Date.now() - asked < STALE) return;

@@ -8,6 +8,7 @@ mod before;
 mod beginnings;
 mod browser;
 mod code;
+mod doctor;
 mod first_minute;
 mod german;
 mod graphs;
