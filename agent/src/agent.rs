@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc};
 
-use api::{NodeId, sensors::Warning, updates::Version};
+use api::{NodeId, sensors::Warning, updates::UpdateId};
 use futures_util::future::{BoxFuture, OptionFuture};
 use gateway::Gateway;
 use tokio::sync::{mpsc, watch};
@@ -105,7 +105,7 @@ pub struct Agent {
     heartbeat: Heartbeat,
     updates: Option<Updates>,
     stick_lender: Lender,
-    update_on_stick: watch::Sender<Option<Version>>,
+    update_on_stick: watch::Sender<Vec<UpdateId>>,
 }
 
 impl Agent {

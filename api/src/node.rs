@@ -124,6 +124,9 @@ pub struct NodeFacts {
     /// Further facts about the board.
     #[serde(default, skip_serializing_if = "BoardDetails::is_empty")]
     pub details: BoardDetails,
+    /// The system on its card, if the card supports system updates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<crate::updates::SystemFacts>,
 }
 
 /// Details about a board, for information only. Fields are omitted if the board does not report them.

@@ -126,6 +126,9 @@ pub struct SyncRequest {
     /// The newest version among the update files on this node's USB sticks. A string, as in [`UpdateOrder`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_on_stick: Option<String>,
+    /// The id of the newest system update for each architecture on this node's USB sticks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub systems_on_stick: Vec<String>,
     /// The latest totals that this node received, or saved at a planned stop; sent only to a leader that has not
     /// answered yet.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]

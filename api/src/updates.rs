@@ -1,6 +1,6 @@
 //! Software updates: version numbers, the manifest of an update file, and the messages between leader and nodes.
 //!
-//! Not here: reading and checking the file (`agent`), which node gets it next (`cluster`).
+//! Not here: reading and checking the file (`update`), which node gets it next (`cluster`).
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -8,16 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId, ToMessage, ids::NodeId, message};
 
-/// Path on the node-to-node port where a node takes an update file from a controller; the response is the file's version.
-/// Other nodes get the file there, too: a slash and the version follow.
+/// The path on the node-to-node port where a controller uploads an update file. The response is its [`UpdateId`]. Other
+/// nodes download the file from this path, followed by a slash and the id.
 pub const UPDATE_PATH: &str = "/v1/update";
 
-/// Path on the node-to-node port where a controller asks a node to import the newest update from its USB stick (POST).
-/// The response is the file's version.
+/// The path on the node-to-node port where a controller asks a node to import an update from its USB stick (POST). The
+/// query is the [`UpdateId`], which defaults to the newest program update. The response is the file's id.
 pub const STICK_UPDATE_PATH: &str = "/v1/stick-update";
 
-/// The start of a manifest, followed by the version. The number identifies the format.
+/// The start of a program update's manifest, followed by the version. The number identifies the format.
 const MANIFEST: &str = "bramble-update 1 ";
+
+/// The start of a system update's manifest, followed by the version and the architecture.
+const SYSTEM_MANIFEST: &str = "bramble-system-update 1 ";
 
 /// A version of this program, such as `0.5.0`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -86,31 +89,124 @@ impl fmt::Display for Version {
     }
 }
 
-/// The signed part of an update file: its version, and which programs are in it.
+/// The architecture of a card image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Architecture {
+    /// 64-bit ARM.
+    Arm64,
+    /// 32-bit ARM.
+    Armhf,
+}
+
+impl Architecture {
+    /// Returns Debian's name for the architecture.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Arm64 => "arm64",
+            Self::Armhf => "armhf",
+        }
+    }
+
+    /// Parses a name from [`Self::name`].
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Arm64, Self::Armhf]
+            .into_iter()
+            .find(|it| it.name() == name)
+    }
+}
+
+/// Identifies an update file. It is written as in the file's name: `0.8.0` for a program update, and
+/// `0.8.0-arm64-system` for a system update. Releases that cannot install a system update cannot parse its id either.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct UpdateId {
+    /// The version.
+    pub version: Version,
+    /// The architecture of a system update, or `None` for a program update.
+    pub system: Option<Architecture>,
+}
+
+impl UpdateId {
+    /// Returns the file's usual name, such as `bramble-0.8.0.update`.
+    pub fn file_name(self) -> String {
+        format!("bramble-{self}.update")
+    }
+}
+
+impl From<Version> for UpdateId {
+    fn from(version: Version) -> Self {
+        Self {
+            version,
+            system: None,
+        }
+    }
+}
+
+impl FromStr for UpdateId {
+    type Err = NoVersion;
+
+    fn from_str(text: &str) -> Result<Self, NoVersion> {
+        let system = text.strip_suffix("-system").and_then(|rest| {
+            let (version, architecture) = rest.split_once('-')?;
+            Some((version, Some(Architecture::from_name(architecture)?)))
+        });
+        let (version, system) = system.unwrap_or((text, None));
+        let version = version.parse()?;
+        Ok(Self { version, system })
+    }
+}
+
+impl fmt::Display for UpdateId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.system {
+            Some(architecture) => write!(f, "{}-{}-system", self.version, architecture.name()),
+            None => write!(f, "{}", self.version),
+        }
+    }
+}
+
+/// The default system on a card that has two slots. The fields are strings because they are replicated, and an unknown
+/// value would stop a controller.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SystemFacts {
+    /// The system's version. A new one is reported only after its trial.
+    pub version: String,
+    /// The name of its [`Architecture`].
+    pub architecture: String,
+}
+
+/// The signed part of an update file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// The version of the programs.
-    pub version: Version,
-    /// The SHA-256 of each program, in hexadecimal, by its path in the file, such as `arm64/bramble`.
-    pub programs: BTreeMap<String, String>,
+    /// The version and kind of the update.
+    pub id: UpdateId,
+    /// The SHA-256 of each file, in hexadecimal, by its path in the update, such as `arm64/bramble`.
+    pub files: BTreeMap<String, String>,
 }
 
 impl Manifest {
-    /// Parses the manifest that `make dist` writes. Returns `None` if it is invalid.
+    /// Parses the manifest that `scripts/pack-update.sh` writes. Returns `None` if it is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
-        let version = Self::version_in(lines.next()?)?;
-        let program = |line: &str| {
+        let id = Self::id_in(lines.next()?)?;
+        let file = |line: &str| {
             let (sum, path) = line.split_once("  ")?;
             Some((path.to_owned(), sum.to_owned()))
         };
-        let programs = lines.map(program).collect::<Option<_>>()?;
-        Some(Self { version, programs })
+        let files = lines.map(file).collect::<Option<_>>()?;
+        Some(Self { id, files })
     }
 
-    /// The version in the first line.
-    pub fn version_in(line: &str) -> Option<Version> {
-        line.strip_prefix(MANIFEST)?.parse().ok()
+    /// Parses the first line of a manifest.
+    pub fn id_in(line: &str) -> Option<UpdateId> {
+        if let Some(version) = line.strip_prefix(MANIFEST) {
+            return version.parse::<Version>().ok().map(UpdateId::from);
+        }
+        let (version, architecture) = line.strip_prefix(SYSTEM_MANIFEST)?.split_once(' ')?;
+        Some(UpdateId {
+            version: version.parse().ok()?,
+            system: Some(Architecture::from_name(architecture)?),
+        })
     }
 }
 
@@ -120,7 +216,7 @@ impl Manifest {
 pub struct UpdateOrder {
     /// Number of the update, for reports on it.
     pub number: u64,
-    /// The version.
+    /// The [`UpdateId`].
     pub version: String,
     /// Nodes that have its file; the node asks them in this order.
     #[serde(default)]
@@ -140,6 +236,9 @@ pub struct UpdateReport {
     /// Whether the update failed, in which case the node keeps running its previous version.
     #[serde(default)]
     pub failed: bool,
+    /// Whether the node has written a new system, and is waiting for the order to reboot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_reboot: bool,
 }
 
 #[cfg(test)]
@@ -170,10 +269,25 @@ mod tests {
     fn a_manifest_is_read_as_it_was_always_written() {
         let text = "bramble-update 1 0.6.0\n00ff  arm64/bramble\n11ee  arm64/builtin/functions\n";
         let manifest = Manifest::parse(text).unwrap();
-        assert_eq!(manifest.version.to_string(), "0.6.0");
-        assert_eq!(manifest.programs["arm64/builtin/functions"], "11ee");
+        assert_eq!(manifest.id.to_string(), "0.6.0");
+        assert_eq!(manifest.files["arm64/builtin/functions"], "11ee");
         for text in ["", "bramble-update 2 0.6.0\n", "bramble-update 1 0.6.0\nhello\n"] {
             assert_eq!(Manifest::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_system_update_names_its_architecture_and_is_not_mistaken_for_a_version() {
+        let id = Manifest::id_in("bramble-system-update 1 0.8.0 armhf").unwrap();
+        assert_eq!(id.file_name(), "bramble-0.8.0-armhf-system.update");
+        assert_eq!(id.to_string().parse(), Ok(id));
+        assert!(id.to_string().parse::<Version>().is_err());
+        for line in [
+            "bramble-system-update 1 0.8.0",
+            "bramble-system-update 1 0.8.0 ../x",
+            "bramble-update 1 0.8.0-armhf-system",
+        ] {
+            assert_eq!(Manifest::id_in(line), None, "{line}");
         }
     }
 }

@@ -6,8 +6,10 @@
 //! - `watch`: keeps this Pi's status text up to date: on the screen, and in a note.
 //! - `wifi-address INTERFACE`: gives a Wi-Fi chip a MAC address that is derived from the serial number.
 //! - `note`: brings the note onto the card, as `bramble-status.txt`.
+//! - `system-boot`, `system-trial` and `system-request`: install system updates, and roll them back.
 
 mod settings;
+mod system;
 mod watch;
 
 use std::{
@@ -41,9 +43,12 @@ fn main() -> ExitCode {
         Some("watch") => watch::watch(),
         Some("wifi-address") => set_wifi_address(&std::env::args().nth(2).unwrap_or_default()),
         Some("note") => note(),
+        Some("system-boot") => system::boot(),
+        Some("system-trial") => system::watch_trial(),
+        Some("system-request") => system::serve(),
         _ => {
             eprintln!(
-                "bramble-firstboot is run by the system; its commands are apply, grow, watch, wifi-address and note"
+                "bramble-firstboot is run by the system; see the units bramble-*.service for its commands"
             );
             return ExitCode::from(2);
         }
@@ -135,7 +140,8 @@ fn apply_card() -> io::Result<()> {
     for complaint in &applied.complaints {
         eprintln!("{complaint}");
     }
-    settings::write(Path::new("/"), &applied)
+    let key = system::provide_key(Path::new(CARD), Path::new("/"));
+    settings::write(Path::new("/"), &applied).and(key)
 }
 
 fn set_wifi_address(interface: &str) -> io::Result<()> {
@@ -204,6 +210,7 @@ fn note() -> io::Result<()> {
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         return Ok(());
     }
+    let _lock = update::system::lock_boot_partition(Path::new(CARD))?;
     on_card(
         || write_whole(&file, &text),
         // With its actual mount options, not those of fstab: `nofail` there would hide a failure.

@@ -38,7 +38,7 @@ fn put(path: &Path, mode: u32, content: &str) -> io::Result<()> {
     replace(path, mode, |file| file.write_all(content.as_bytes()))
 }
 
-fn link(path: &Path, target: &str) -> io::Result<()> {
+pub(crate) fn link(path: &Path, target: &str) -> io::Result<()> {
     make_parent(path)?;
     _ = fs::remove_file(path);
     symlink(target, path)

@@ -40,7 +40,7 @@ fn launched() -> Option<Launched> {
 
 /// Returns this program's description if it should run the node in `state`, and otherwise replaces the
 /// process with the chosen version. `key` overrides the path of the public key for updates.
-pub(crate) fn newest(state: &Path, key: Option<PathBuf>) -> Result<Program> {
+pub(crate) fn newest(state: &Path, root: &Path, key: Option<PathBuf>) -> Result<Program> {
     let key = |first: &Path| UpdateKey::read(&key.unwrap_or_else(|| first.with_file_name(KEY)));
     if let Some(launched) = launched() {
         return Ok(Program {
@@ -51,7 +51,7 @@ pub(crate) fn newest(state: &Path, key: Option<PathBuf>) -> Result<Program> {
     }
     let first = env::current_exe().context("failed to find this program")?;
     let (version, key) = (Version::own(), key(&first));
-    let kept = KeptVersions::new(state, key.clone());
+    let kept = KeptVersions::new(state, key.clone()).on_machine(root);
     while let Some(chosen) = kept.choose(version) {
         let launched = Launched {
             version: chosen.version,

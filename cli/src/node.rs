@@ -111,7 +111,7 @@ pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
         runtime()?.block_on(node::clear(&args.state, &settings))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let program = launch::newest(&args.state, args.update_key.clone())?;
+    let program = launch::newest(&args.state, &args.root, args.update_key.clone())?;
     let runtime = runtime()?;
     let settings = card::read(args.settings.clone());
     let outcome = runtime.block_on(async {

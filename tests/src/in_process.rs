@@ -9,6 +9,7 @@
 mod handling;
 mod program;
 mod replica;
+mod slots;
 
 use std::{
     fs,
@@ -40,6 +41,7 @@ use crate::{
 pub use program::node_config;
 use program::{Log, runtime};
 pub use replica::{Invocation, Received, answer_as_replica};
+pub use slots::Firmware;
 
 /// The step by which the clocks advance. A node sees another node's action in the same step or the next.
 const STEP: Duration = Duration::from_millis(5);
@@ -77,6 +79,8 @@ struct Node {
     frozen: bool,
     /// The version of the program that ends at once here.
     broken: Option<Version>,
+    /// The firmware, if the card has two system slots.
+    firmware: Option<Firmware>,
     log: Log,
     logger: Dispatch,
     _reserved: [Reserved; 3],
@@ -174,6 +178,7 @@ impl Nodes {
                     running: None,
                     frozen: false,
                     broken: None,
+                    firmware: None,
                     logger: log.logger(),
                     log,
                     _reserved: reserved,

@@ -17,7 +17,9 @@ const showVersions = list($("update-versions"), ({ name }) => name, ({ name }) =
   const version = h("span", { class: "faint" });
   return {
     element: h("li", { class: "line" }, h("b", null, name), version),
-    update: (node) => say(version, node.version),
+    update: (node) => say(version, node.system_version
+      ? t("updates.with_system", { version: node.version, system: node.system_version, architecture: node.system_architecture })
+      : node.version),
   };
 });
 const address = follower($("update-address").elements.address, "value");
@@ -54,8 +56,8 @@ async function look() {
 async function begin(path, file) {
   say($("update-state"), t("updates.receiving"));
   try {
-    const { version } = await (await send("POST", path, file)).json();
-    notify(t("updates.started", { version }));
+    const { version, system } = await (await send("POST", path, file)).json();
+    notify(system ? t("updates.system_started", { version }) : t("updates.started", { version }));
   } finally {
     await look();
   }

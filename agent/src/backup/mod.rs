@@ -23,7 +23,7 @@ use api::{
     Message,
     backup::{BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport},
     message,
-    updates::Version,
+    updates::UpdateId,
     versioned::encode,
 };
 use bytes::Bytes;
@@ -72,8 +72,8 @@ struct Offer {
 /// A stick that is plugged in.
 #[derive(Debug, Default)]
 struct Known {
-    /// The newest version in the update files on it.
-    update: Option<Version>,
+    /// The update files on it.
+    updates: Vec<UpdateId>,
     /// The latest backup on it, once that is known.
     latest: Option<Header>,
     /// When to ask again.
@@ -88,8 +88,8 @@ pub struct Sticks {
     gateway: Gateway,
     bulk: Client,
     light: NodeLight,
-    /// The newest update on any stick.
-    newest_update: watch::Sender<Option<Version>>,
+    /// The newest update of each kind on any stick.
+    newest_updates: watch::Sender<Vec<UpdateId>>,
     updates: Option<Updates>,
     is_own_machine: bool,
 }
@@ -103,7 +103,7 @@ impl Sticks {
         gateway: Gateway,
         bulk: Client,
         light: NodeLight,
-        newest_update: watch::Sender<Option<Version>>,
+        newest_updates: watch::Sender<Vec<UpdateId>>,
         updates: Option<Updates>,
     ) -> Self {
         Self {
@@ -112,7 +112,7 @@ impl Sticks {
             gateway,
             bulk,
             light,
-            newest_update,
+            newest_updates,
             updates,
             is_own_machine: config.is_its_own_machine(),
         }
@@ -139,15 +139,15 @@ impl Sticks {
             known.retain(|device, _| there.contains(device));
             for device in there {
                 if let Entry::Vacant(new) = known.entry(device) {
-                    let update = self.find_update(new.key()).await;
+                    let updates = self.find_updates(new.key()).await;
                     new.insert(Known {
-                        update,
+                        updates,
                         ..Known::default()
                     });
                 }
             }
-            let newest = known.values().filter_map(|stick| stick.update).max();
-            self.newest_update.send_replace(newest);
+            let newest = updates::newest(known.values().flat_map(|stick| &stick.updates));
+            self.newest_updates.send_replace(newest);
             for (device, stick) in &mut known {
                 if stick.next.is_none_or(|next| next <= Instant::now()) {
                     let pause = self.visit(device, &mut stick.latest).await;

@@ -1,46 +1,65 @@
 //! Finds updates on a newly inserted USB stick, and copies one when a user starts it.
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
-use api::updates::Version;
+use api::updates::UpdateId;
 use gateway::Body;
 use http::Response;
 use tokio::{spawn, task::spawn_blocking};
 
 use super::{Sticks, loan::Loan};
-use crate::updates::{UpdateError, newest_in, told};
+use crate::updates::{UpdateError, told, updates_in};
+
+/// Returns the newest program update, and the newest system update for each architecture.
+pub(super) fn newest<'a>(updates: impl Iterator<Item = &'a UpdateId>) -> Vec<UpdateId> {
+    let mut newest = BTreeMap::new();
+    for id in updates {
+        let known = newest.entry(id.system).or_insert(*id);
+        *known = (*known).max(*id);
+    }
+    newest.into_values().collect()
+}
 
 impl Sticks {
-    /// The newest version in the update files on a stick.
-    pub(super) async fn find_update(&self, device: &str) -> Option<Version> {
+    /// Returns the update files on a stick.
+    pub(super) async fn find_updates(&self, device: &str) -> Vec<UpdateId> {
         self.light.keep_plugged(true);
-        let mut found = None;
+        let mut found = BTreeMap::new();
         if let Some(loan) = self.lender.borrow(device).await {
-            found = self.newest_on(&loan).await;
+            found = self.updates_on(&loan).await;
             loan.give_back().await;
         }
         self.light.keep_plugged(false);
-        found.map(|(version, _)| version)
+        found.into_keys().collect()
     }
 
-    async fn newest_on(&self, loan: &Loan<'_>) -> Option<(Version, PathBuf)> {
-        let (folder, key) = (loan.folder(), self.updates.as_ref()?.key());
-        let found = spawn_blocking(move || newest_in(&folder, &key)).await;
-        found.ok().flatten()
+    async fn updates_on(&self, loan: &Loan<'_>) -> BTreeMap<UpdateId, PathBuf> {
+        let Some(updates) = &self.updates else {
+            return BTreeMap::new();
+        };
+        let (folder, key) = (loan.folder(), updates.key());
+        spawn_blocking(move || updates_in(&folder, &key))
+            .await
+            .unwrap_or_default()
     }
 
-    /// Handles a controller's request to copy the update that this node reported.
-    pub async fn answer(&self) -> Response<Body> {
+    /// Handles a controller's request to copy an update that this node reported. The default is the program update.
+    pub async fn answer(&self, wanted: Option<UpdateId>) -> Response<Body> {
         let sticks = self.clone();
         // Spawned so that the status light is reset even if the controller disconnects.
-        let kept = spawn(async move { sticks.keep_update().await }).await;
+        let kept = spawn(async move { sticks.keep_update(wanted).await }).await;
         told(kept.unwrap_or_else(|error| Err(UpdateError::Broken(error.to_string().into()))))
     }
 
-    async fn keep_update(&self) -> Result<Version, UpdateError> {
+    async fn keep_update(&self, wanted: Option<UpdateId>) -> Result<UpdateId, UpdateError> {
         let _turn = self.lender.turn().await;
-        let reported = *self.newest_update.borrow();
-        let (Some(version), Some(updates)) = (reported, &self.updates) else {
+        let program = self
+            .newest_updates
+            .borrow()
+            .iter()
+            .copied()
+            .find(|id| id.system.is_none());
+        let (Some(id), Some(updates)) = (wanted.or(program), &self.updates) else {
             return Err(UpdateError::Unplugged);
         };
         self.light.keep_plugged(true);
@@ -49,8 +68,7 @@ impl Sticks {
             let Some(loan) = self.lender.borrow(&device).await else {
                 continue;
             };
-            let newest = self.newest_on(&loan).await;
-            if let Some((_, path)) = newest.filter(|(newest, _)| *newest == version) {
+            if let Some(path) = self.updates_on(&loan).await.remove(&id) {
                 kept = updates.copy(&path).await;
             }
             loan.give_back().await;

@@ -11,7 +11,7 @@ use api::{
     power::PowerAction,
     sensors::Warning,
     sync::ReplicaUsage,
-    updates::{UpdateOrder, UpdateReport, Version},
+    updates::{SystemFacts, UpdateId, UpdateOrder, UpdateReport},
 };
 use tokio::{sync::watch, time::Instant};
 
@@ -35,7 +35,7 @@ pub(crate) struct Inputs {
     /// Written by the update task.
     pub(crate) update: watch::Receiver<UpdateStatus>,
     /// The newest update on this node's USB sticks. Written by the task that watches them.
-    pub(crate) update_on_stick: watch::Receiver<Option<Version>>,
+    pub(crate) update_on_stick: watch::Receiver<Vec<UpdateId>>,
     /// Changes whenever a [`SyncTrigger`] fires.
     pub(crate) triggered: watch::Receiver<()>,
 }
@@ -93,6 +93,8 @@ impl SyncTrigger {
 pub(crate) struct UpdateStatus {
     /// The previous version, which the node keeps reporting while a new one is on trial.
     pub(crate) before: Option<String>,
+    /// The default system, if the card supports system updates.
+    pub(crate) system: Option<SystemFacts>,
     /// The outcome of the last update.
     pub(crate) report: Option<UpdateReport>,
 }

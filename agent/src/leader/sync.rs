@@ -303,6 +303,9 @@ impl Sync {
         if let Some(before) = update.before {
             facts.version = before;
         }
+        facts.system = update.system;
+        let on_stick = self.inputs.update_on_stick.borrow().clone();
+        let (systems, programs): (Vec<_>, Vec<_>) = on_stick.into_iter().partition(|id| id.system.is_some());
         let replicas = report.replicas.iter().flatten();
         let calls = replicas.map(|(id, _)| (*id, self.gateway.local_calls(*id)));
         let vitals = NodeVitals {
@@ -320,11 +323,8 @@ impl Sync {
             holdings: self.holdings(report.images),
             rejected_peers: self.config.rejected_peers.to_report(),
             update: update.report,
-            update_on_stick: self
-                .inputs
-                .update_on_stick
-                .borrow()
-                .map(|version| version.to_string()),
+            update_on_stick: programs.first().map(ToString::to_string),
+            systems_on_stick: systems.iter().map(ToString::to_string).collect(),
             totals: match self.informed == Some(to.id) {
                 true => Totals::default(),
                 false => self.counts.known(),

@@ -58,6 +58,8 @@ impl Machine {
             } else {
                 BoardDetails::default()
             },
+            // The sync loop adds this, because it changes during an update.
+            system: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/program/bramble-0.6.0.update     the newest update, unmodified, which other nodes can fetch
+//! DIR/program/bramble-…-system.update  the newest system update, likewise
 //! DIR/program/0.6.0/bramble, builtin/  its programs for this machine, with manifest and signature
 //! DIR/program/0.6.0/trial              its trial record
 //! ```
@@ -26,16 +27,20 @@ use std::{
 use api::{
     Message, MessageId, message,
     text::replace,
-    updates::Version,
+    updates::{UpdateId, Version},
     versioned::{Versioned, decode, encode_checked},
 };
 use serde::{Deserialize, Serialize};
 use tracing::warn;
-
-use super::{
-    MAX_FILE_BYTES,
-    file::{UpdateError, UpdateKey, read, read_manifest, verify},
+use update::{
+    UpdateError, UpdateKey,
+    file::{max_file_bytes, read_manifest},
 };
+
+use super::file::{read, verify};
+
+/// The free space below which a node deletes a system update that it has copied and installed.
+const SPARE_BYTES: u64 = 1 << 30;
 
 /// The directory for programs that are still being unpacked.
 const NEW: &str = ".new";
@@ -86,6 +91,8 @@ pub struct Chosen {
 pub struct KeptVersions {
     folder: PathBuf,
     key: UpdateKey,
+    /// Whether the running system is on trial.
+    on_system_trial: bool,
 }
 
 impl KeptVersions {
@@ -94,6 +101,18 @@ impl KeptVersions {
         Self {
             folder: state.join("program"),
             key,
+            on_system_trial: false,
+        }
+    }
+
+    /// Makes [`Self::choose`] keep older versions if the system at `root` is on trial, because the previous system
+    /// needs them after a rollback.
+    #[must_use]
+    pub fn on_machine(self, root: &Path) -> Self {
+        let status = update::system::Exchange::of(root).status();
+        Self {
+            on_system_trial: status.is_some_and(|status| status.trial.is_some()),
+            ..self
         }
     }
 
@@ -102,7 +121,7 @@ impl KeptVersions {
     pub fn choose(&self, own: Version) -> Option<Chosen> {
         // Left by a power cut.
         _ = fs::remove_file(self.folder.join(RECEIVED));
-        self.remove_versions(|version| version <= own);
+        self.remove_versions(|version| version <= own && !self.on_system_trial);
         let (mut trials, mut may_mend) = (self.trials(), true);
         loop {
             let (version, trial) = trials.pop_last().filter(|(version, _)| *version > own)?;
@@ -213,31 +232,63 @@ impl KeptVersions {
         Some(Message::from_parts(problem, trial.problem_i18n))
     }
 
-    /// Returns the path of the update file for `version`.
-    pub(super) fn file(&self, version: Version) -> PathBuf {
-        self.folder.join(format!("bramble-{version}.update"))
+    /// Returns the path of a stored update file.
+    pub(super) fn file(&self, id: impl Into<UpdateId>) -> PathBuf {
+        self.folder.join(id.into().file_name())
     }
 
-    /// Returns a temporary path for receiving an update file. `length` is its size in bytes, if known.
-    pub(super) fn unfinished(&self, length: Option<u64>) -> Result<PathBuf, UpdateError> {
+    /// Returns a temporary path for receiving an update file. `length` is its size in bytes, if known. A card never holds
+    /// two system updates, not even briefly.
+    pub(super) fn unfinished(&self, length: Option<u64>, is_system: bool) -> Result<PathBuf, UpdateError> {
         fs::create_dir_all(&self.folder)?;
-        let card = rustix::fs::statvfs(&self.folder).map_err(io::Error::from)?;
-        check_room(length, card.f_bavail.saturating_mul(card.f_frsize))?;
+        if is_system {
+            self.remove_files(|name| name.ends_with("-system.update"))?;
+        }
+        check_room(length, is_system, self.free_bytes()?)?;
         Ok(self.folder.join(RECEIVED))
     }
 
-    /// Verifies a received update file, and stores it in place of all others.
-    pub(super) fn keep(&self, received: &Path) -> Result<Version, UpdateError> {
-        let version = read(received, &self.key, None)?.version;
-        fs::rename(received, self.file(version))?;
+    /// Verifies and stores a received update file. A program update replaces all other files. A system update leaves the
+    /// program update, from which a corrupt version can be restored.
+    pub(super) fn keep(&self, received: &Path) -> Result<UpdateId, UpdateError> {
+        let id = read(received, &self.key, None)?;
+        fs::rename(received, self.file(id))?;
+        let ending = if id.system.is_some() {
+            "-system.update"
+        } else {
+            ".update"
+        };
+        self.remove_files(|name| name.ends_with(ending) && name != id.file_name())?;
+        sync(&self.folder)?;
+        Ok(id)
+    }
+
+    /// Verifies a stored update file again.
+    pub(super) fn verify_file(&self, id: UpdateId) -> Result<(), UpdateError> {
+        read(&self.file(id), &self.key, None).map(drop)
+    }
+
+    /// Deletes an update file if the card is short of space.
+    pub(super) fn free_space(&self, id: UpdateId) -> io::Result<()> {
+        match self.free_bytes()? < SPARE_BYTES {
+            true => fs::remove_file(self.file(id)),
+            false => Ok(()),
+        }
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        let card = rustix::fs::statvfs(&self.folder)?;
+        Ok(card.f_bavail.saturating_mul(card.f_frsize))
+    }
+
+    fn remove_files(&self, is_obsolete: impl Fn(&str) -> bool) -> io::Result<()> {
         for entry in fs::read_dir(&self.folder)? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|end| end == "update") && path != self.file(version) {
-                fs::remove_file(path)?;
+            let entry = entry?;
+            if entry.file_name().to_str().is_some_and(&is_obsolete) {
+                fs::remove_file(entry.path())?;
             }
         }
-        sync(&self.folder)?;
-        Ok(version)
+        Ok(())
     }
 
     /// Unpacks this machine's programs from the update file of `version`, and checks that they run. The node uses them
@@ -256,7 +307,7 @@ impl KeptVersions {
     fn install_by(&self, new: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
         remove(new)?;
         fs::create_dir_all(new.join("builtin"))?;
-        if read(&self.file(version), &self.key, Some(new))?.version != version {
+        if read(&self.file(version), &self.key, Some(new))? != version.into() {
             return Err(UpdateError::Damaged);
         }
         let said = says_version(&new.join("bramble"), Duration::from_secs(60));
@@ -293,11 +344,12 @@ impl KeptVersions {
     }
 }
 
-/// Fails if `free` bytes may not be enough for a file of this length, or of unknown length. Its programs need space
-/// too: for one architecture, they are about as large as the file once unpacked.
-fn check_room(length: Option<u64>, free: u64) -> Result<(), UpdateError> {
-    let longest = MAX_FILE_BYTES as u64;
-    let needed = length.unwrap_or(longest).min(longest) * 2;
+/// Fails if `free` bytes may not be enough for a file of this length, or of unknown length. A program update needs about
+/// as much again for its unpacked programs. A system update must leave the same room for the node's own data.
+fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), UpdateError> {
+    let limit = max_file_bytes(is_system);
+    let length = length.unwrap_or(limit).min(limit);
+    let needed = length + length.min(max_file_bytes(false));
     match free < needed {
         true => Err(UpdateError::NoRoom {
             needed_mb: needed >> 20,
@@ -351,11 +403,16 @@ fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the newest update file in a folder that is signed by `key`, with its version. Verifying the programs inside
-/// is slow, so that happens only when the file is stored.
-pub(crate) fn newest_in(folder: &Path, key: &UpdateKey) -> Option<(Version, PathBuf)> {
-    let files = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path());
+/// Returns the update files in a folder that are signed by `key`. Verifying their contents is slow, so that happens only
+/// when a file is stored.
+pub(crate) fn updates_in(folder: &Path, key: &UpdateKey) -> BTreeMap<UpdateId, PathBuf> {
+    let files = fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
     let files = files.filter(|path| path.extension().is_some_and(|end| end == "update"));
-    let checked = files.filter_map(|path| Some((read_manifest(&path, key).ok()?.version, path)));
-    checked.max()
+    files
+        .filter_map(|path| Some((read_manifest(&path, key).ok()?.id, path)))
+        .collect()
 }

@@ -6,14 +6,17 @@
 //!                                                              └─► failed: roll back
 //! ```
 //!
-//! `file` reads and verifies update files, and `kept` manages the versions on the SD card. A version on trial reports
-//! the previous version, so that other nodes do not rely on it yet.
+//! `file` unpacks programs, `kept` manages the versions and files on the SD card, and `orders` executes the leader's
+//! orders. `system` hands system updates to the card's installer, and their trial follows a reboot. A version on trial
+//! reports the previous version, so that other nodes do not rely on it yet.
 //!
 //! `cluster::updates` decides which node updates next, and the `bramble` program launches the selected version.
 
 mod file;
 mod kept;
+mod orders;
 mod port;
+mod system;
 
 use std::{
     future::pending,
@@ -26,47 +29,36 @@ use std::{
 };
 
 use api::{
-    Message, NodeId, message,
+    message,
     sensors::{CONTROLLER_STOPPED, Warning},
-    updates::{UPDATE_PATH, UpdateOrder, UpdateReport, Version},
+    updates::{SystemFacts, UpdateOrder, Version},
 };
 use gateway::Gateway;
-use http::{Request, StatusCode, header};
 use tokio::{
     sync::{Mutex, watch},
     task::spawn_blocking,
-    time::{sleep, timeout},
+    time::sleep,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use transport::{Body, Client, Peer};
+use transport::Client;
+use update::system::Exchange;
 
 use crate::{
-    bounded,
-    images::data_of,
     leader::channels::{LeaderNotice, SyncTrigger, UpdateStatus},
     replicas::handles::Report,
 };
 
-pub use file::{UpdateError, UpdateKey};
-pub(crate) use kept::newest_in;
+pub(crate) use kept::updates_in;
 pub use kept::{Chosen, KeptVersions};
 pub(crate) use port::told;
-
-/// The maximum size of an update file.
-pub const MAX_FILE_BYTES: usize = 256 << 20;
+pub use update::{UpdateError, UpdateKey};
 
 /// How long a version on trial must follow a leader to prove itself.
 const STEADY: Duration = Duration::from_secs(10);
 
 /// The time limit for a version to prove itself.
 const PATIENCE: Duration = Duration::from_secs(300);
-
-/// The delay before retrying after a failure.
-const AGAIN: Duration = Duration::from_secs(5);
-
-/// The time limit for another node to start sending its file.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
 /// The program that runs a node.
 #[derive(Clone, Debug)]
@@ -111,7 +103,12 @@ struct Inner {
     end: CancellationToken,
     /// Whether the node is stopping so that another version can start.
     is_due: AtomicBool,
+    /// Whether the program has passed its trial, or never needed one.
     has_proved: AtomicBool,
+    /// The connection to the card's installer, unless this node is a virtual Pi.
+    installer: Option<Exchange>,
+    /// Whether the current order's system is written, and is to be tried at the next reboot.
+    is_staged: AtomicBool,
     /// Held while a file is received.
     receiving: Mutex<()>,
     /// Held while versions on the card change.
@@ -119,14 +116,17 @@ struct Inner {
 }
 
 impl Updates {
-    /// Creates the updater for the node with the directory `state`. Cancelling `end` must stop the node.
-    pub fn new(state: &Path, program: Program, end: CancellationToken) -> Self {
+    /// Creates the updater for the node with the directory `state`. `root` is the file system of the node's machine, unless
+    /// it shares that machine with other nodes. Cancelling `end` must stop the node.
+    pub fn new(state: &Path, root: Option<&Path>, program: Program, end: CancellationToken) -> Self {
         Self(Arc::new(Inner {
             kept: KeptVersions::new(state, program.key.clone()),
             has_proved: AtomicBool::new(program.before.is_none()),
             program,
             end,
             is_due: AtomicBool::new(false),
+            installer: root.map(Exchange::of),
+            is_staged: AtomicBool::new(false),
             receiving: Mutex::default(),
             writing: Arc::default(),
         }))
@@ -185,8 +185,19 @@ impl Updates {
     /// have happened in another bramble.
     pub(crate) fn status(&self) -> UpdateStatus {
         let before = self.0.program.before.filter(|_| !self.0.has_proved.load(SeqCst));
+        let system = self.system();
+        let rollback = system.as_ref().and_then(|system| system.trial);
+        let rollback = rollback.map(|trial| trial.program.min(self.0.program.version));
         UpdateStatus {
-            before: before.map(|version| version.to_string()),
+            before: before
+                .into_iter()
+                .chain(rollback)
+                .min()
+                .map(|version| version.to_string()),
+            system: system.map(|system| SystemFacts {
+                version: system.version.to_string(),
+                architecture: system.architecture.name().to_owned(),
+            }),
             ..UpdateStatus::default()
         }
     }
@@ -211,6 +222,7 @@ impl Updates {
         let mut orders = channels.order.clone();
         loop {
             let order = orders.borrow_and_update().clone();
+            self.0.is_staged.store(false, SeqCst);
             let update = async {
                 if let Some(order) = order {
                     self.update(&order, channels, bulk, gateway).await;
@@ -239,7 +251,7 @@ impl Updates {
     async fn keep_once_steady(&self, channels: &Channels) {
         let mut heard = channels.notice.clone();
         heard.mark_unchanged();
-        while !self.0.has_proved.load(SeqCst) {
+        while !self.0.has_proved.load(SeqCst) || self.system_trial().is_some() {
             if !stays_in_contact(&mut heard).await {
                 return;
             }
@@ -247,131 +259,23 @@ impl Updates {
             if !has_engine {
                 continue;
             }
+            if let Err(error) = self.pass_trial().await {
+                warn!(%error, "failed to record that this version passed its trial period");
+            }
+            let UpdateStatus { before, system, .. } = self.status();
+            channels.set_status(|status| (status.before, status.system) = (before, system));
+        }
+    }
+
+    /// Makes the program and the system permanent, if they are on trial.
+    async fn pass_trial(&self) -> Result<(), UpdateError> {
+        if !self.0.has_proved.load(SeqCst) {
             let version = self.0.program.version;
-            match self.write(move |kept| Ok(kept.prove(version)?)).await {
-                Ok(()) => {
-                    info!("version {version} passed its trial period");
-                    self.0.has_proved.store(true, SeqCst);
-                    channels.set_status(|status| status.before = None);
-                }
-                Err(error) => warn!(%error, "failed to record that this version passed its trial period"),
-            }
+            self.write(move |kept| Ok(kept.prove(version)?)).await?;
+            info!("version {version} passed its trial period");
+            self.0.has_proved.store(true, SeqCst);
         }
-    }
-
-    /// Executes an order: stops the node for a restart, or reports why it cannot.
-    async fn update(&self, order: &UpdateOrder, channels: &Channels, bulk: &Client, gateway: &Gateway) {
-        let (version, number) = (Version::of(&order.version), order.number);
-        let own = self.0.program.version;
-        if version <= own {
-            return;
-        }
-        let report = |status: Message, failed| {
-            // The leader puts this node's name in front of the text.
-            let (words, words_i18n) = bounded::into_parts(status);
-            let report = UpdateReport {
-                number,
-                words,
-                words_i18n,
-                failed,
-            };
-            channels.set_status(|status| status.report = Some(report));
-        };
-        if let Some(problem) = self.0.kept.problem(version, number) {
-            return report(
-                message!(
-                    "updates.node-rolled-back",
-                    "rolled back to {own} because version {version} {problem}",
-                    own,
-                    version,
-                    problem
-                ),
-                true,
-            );
-        }
-        info!("updating to version {version}");
-        report(
-            message!(
-                "updates.node-downloading",
-                "is downloading version {version}",
-                version
-            ),
-            false,
-        );
-        loop {
-            let install = || self.write(move |kept| kept.install(version, number));
-            let mut outcome = match self.0.kept.file(version).exists() {
-                true => install().await,
-                false => Err(UpdateError::Damaged),
-            };
-            // A corrupt file is also fetched again.
-            if matches!(outcome, Err(UpdateError::Damaged)) {
-                let holders = channels
-                    .order
-                    .borrow()
-                    .as_ref()
-                    .map(|order| order.holders.clone());
-                outcome = match self
-                    .fetch(version, &holders.unwrap_or_default(), bulk, gateway)
-                    .await
-                {
-                    Ok(()) => install().await,
-                    Err(error) => Err(error),
-                };
-            }
-            match outcome {
-                Ok(()) => return self.start_another(),
-                Err(error @ UpdateError::Broken(_)) => {
-                    report(
-                        message!("updates.node-waiting", "is waiting because {error}", error),
-                        false,
-                    );
-                    sleep(AGAIN).await;
-                }
-                Err(error) => {
-                    warn!(%error, "failed to update");
-                    return report(
-                        message!("updates.node-failed", "could not be updated: {error}", error),
-                        true,
-                    );
-                }
-            }
-        }
-    }
-
-    /// Gets the update file from one of the nodes that have it.
-    async fn fetch(
-        &self,
-        version: Version,
-        holders: &[NodeId],
-        bulk: &Client,
-        gateway: &Gateway,
-    ) -> Result<(), UpdateError> {
-        let mut last = UpdateError::Broken(message!(
-            "updates.no-holder",
-            "no running Pi has it; upload the update again"
-        ));
-        for holder in holders {
-            let Some(address) = gateway.routes().nodes.get(holder).copied() else {
-                continue;
-            };
-            let peer = Peer { id: *holder, address };
-            let request = Request::get(format!("{UPDATE_PATH}/{version}")).body(Body::empty());
-            let Ok(request) = request else { continue };
-            let Ok(Ok(answer)) = timeout(ANSWER_LIMIT, bulk.request(peer, request)).await else {
-                continue;
-            };
-            if answer.status() != StatusCode::OK {
-                continue;
-            }
-            let length = answer.headers().get(header::CONTENT_LENGTH);
-            let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-            match self.take(length, data_of(answer.into_body())).await {
-                Ok(_) => return Ok(()),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
+        self.commit_system().await
     }
 }
 
@@ -414,7 +318,7 @@ mod tests {
             before: Some(Version::of("0.5.0")),
             key: UpdateKey::read(Path::new("/nowhere")),
         };
-        let updates = Updates::new(Path::new("/nowhere"), program, CancellationToken::new());
+        let updates = Updates::new(Path::new("/nowhere"), None, program, CancellationToken::new());
         assert_eq!(updates.status().before.as_deref(), Some("0.5.0"));
         updates.0.has_proved.store(true, SeqCst);
         assert_eq!(updates.status().before, None);

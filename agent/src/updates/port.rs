@@ -4,10 +4,10 @@ use std::{io, path::Path, time::Duration};
 
 use api::{
     ToMessage, message,
-    updates::{UPDATE_PATH, Version},
+    updates::{UPDATE_PATH, UpdateId},
 };
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use gateway::{Body, message_response, text_response};
 use http::{Method, Request, Response, StatusCode, header};
 use http_body::Frame;
@@ -20,12 +20,16 @@ use tokio::{
 use tokio_util::io::ReaderStream;
 use tracing::info;
 use transport::BoxError;
+use update::file::{HEAD_BYTES, SYNC_BYTES, max_file_bytes, peek};
 
-use super::{MAX_FILE_BYTES, UpdateError, Updates};
+use super::{UpdateError, Updates};
 use crate::images::{Bytestream, data_of};
 
 /// The time after which a stalled upload fails.
 const STALL: Duration = Duration::from_secs(60);
+
+/// The size of the pieces in which files are read.
+const PIECE_BYTES: usize = 128 << 10;
 
 impl Updates {
     /// Handles another node's request at [`UPDATE_PATH`]. Only controllers may upload files.
@@ -34,10 +38,9 @@ impl Updates {
         B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let version = request.uri().path().strip_prefix(UPDATE_PATH);
-        let version = version.and_then(|rest| rest.strip_prefix('/')?.parse::<Version>().ok());
-        match version {
-            Some(version) => match File::open(self.0.kept.file(version)).await {
+        let id = request.uri().path().strip_prefix(UPDATE_PATH);
+        match id.and_then(|rest| rest.strip_prefix('/')?.parse::<UpdateId>().ok()) {
+            Some(id) => match File::open(self.0.kept.file(id)).await {
                 Ok(file) => give(file).await,
                 Err(_) => text_response(StatusCode::NOT_FOUND, "this node does not have the update"),
             },
@@ -53,51 +56,75 @@ impl Updates {
     }
 
     /// Stores a copy of the update file at `path`.
-    pub(crate) async fn copy(&self, path: &Path) -> Result<Version, UpdateError> {
+    pub(crate) async fn copy(&self, path: &Path) -> Result<UpdateId, UpdateError> {
         let unreadable = |error: io::Error| UpdateError::Broken(error.to_string().into());
         let file = File::open(path).await.map_err(unreadable)?;
         let length = file.metadata().await.map_err(unreadable)?.len();
-        let pieces = ReaderStream::new(file).map_err(BoxError::from);
+        let pieces = ReaderStream::with_capacity(file, PIECE_BYTES).map_err(BoxError::from);
         self.take(Some(length), Box::pin(pieces)).await
     }
 
-    /// Stores an update file as it arrives, and returns its version once it is verified. `length` is its size, if
-    /// known.
-    pub(super) async fn take(&self, length: Option<u64>, file: Bytestream) -> Result<Version, UpdateError> {
+    /// Stores an update file as it arrives, and returns its id once it is verified. `length` is its size, if known.
+    pub(super) async fn take(
+        &self,
+        length: Option<u64>,
+        mut file: Bytestream,
+    ) -> Result<UpdateId, UpdateError> {
         let _turn = self.0.receiving.lock().await;
-        let path = self.write(move |kept| kept.unfinished(length)).await?;
+        let mut head = Vec::new();
+        while head.len() < HEAD_BYTES
+            && let Some(piece) = next_piece(&mut file).await?
+        {
+            head.extend_from_slice(&piece);
+        }
+        let is_system = peek(&head).is_some_and(|id| id.system.is_some());
+        let file = Box::pin(stream::iter([Ok(Bytes::from(head))]).chain(file));
+        let path = self.write(move |kept| kept.unfinished(length, is_system)).await?;
         let received = async {
-            receive(file, &path).await?;
+            receive(file, &path, max_file_bytes(is_system)).await?;
             let path = path.clone();
             self.write(move |kept| kept.keep(&path)).await
         };
-        let version = received.await;
-        match &version {
-            Ok(version) => info!("received the update to version {version}"),
+        let id = received.await;
+        match &id {
+            Ok(id) => info!("received the update to version {id}"),
             Err(_) => _ = remove_file(&path).await,
         }
-        version
+        id
     }
 }
 
-/// Stores a file while it arrives.
-async fn receive(mut file: Bytestream, path: &Path) -> Result<(), UpdateError> {
+/// Waits for the next piece of a file. Returns `None` at its end.
+async fn next_piece(file: &mut Bytestream) -> Result<Option<Bytes>, UpdateError> {
+    let Ok(piece) = timeout(STALL, file.next()).await else {
+        return Err(UpdateError::Broken(message!(
+            "updates.transfer-stalled",
+            "no data arrived for a minute"
+        )));
+    };
+    piece
+        .transpose()
+        .map_err(|error| UpdateError::Broken(error.to_string().into()))
+}
+
+/// Stores a file of up to `limit` bytes while it arrives.
+async fn receive(mut file: Bytestream, path: &Path, limit: u64) -> Result<(), UpdateError> {
     let mut stored = File::create(path).await?;
-    let mut length = 0;
-    loop {
-        let Ok(piece) = timeout(STALL, file.next()).await else {
-            return Err(UpdateError::Broken(message!(
-                "updates.transfer-stalled",
-                "no data arrived for a minute"
-            )));
-        };
-        let Some(piece) = piece else { break };
-        let piece = piece.map_err(|error| UpdateError::Broken(error.to_string().into()))?;
-        length += piece.len();
-        if length > MAX_FILE_BYTES {
-            return Err(UpdateError::TooLong);
+    let (mut length, mut unsynced) = (0, 0);
+    while let Some(piece) = next_piece(&mut file).await? {
+        length += piece.len() as u64;
+        if length > limit {
+            return Err(UpdateError::TooLong {
+                limit_mb: limit >> 20,
+            });
         }
         stored.write_all(&piece).await?;
+        unsynced += piece.len();
+        if unsynced >= SYNC_BYTES {
+            stored.flush().await?;
+            stored.sync_data().await?;
+            unsynced = 0;
+        }
     }
     // Flushing reports errors from the last write, which the following calls would not.
     stored.flush().await?;
@@ -107,7 +134,7 @@ async fn receive(mut file: Bytestream, path: &Path) -> Result<(), UpdateError> {
 /// Responds with the contents of a file.
 async fn give(file: File) -> Response<Body> {
     let length = file.metadata().await.map(|file| file.len());
-    let data = ReaderStream::new(file).map_ok(Frame::data);
+    let data = ReaderStream::with_capacity(file, PIECE_BYTES).map_ok(Frame::data);
     let mut answer = Response::new(Body::other(StreamBody::new(data)));
     if let Ok(length) = length {
         answer.headers_mut().insert(header::CONTENT_LENGTH, length.into());
@@ -116,9 +143,9 @@ async fn give(file: File) -> Response<Body> {
 }
 
 /// Builds the response to a controller's request to store an update file.
-pub(crate) fn told(kept: Result<Version, UpdateError>) -> Response<Body> {
+pub(crate) fn told(kept: Result<UpdateId, UpdateError>) -> Response<Body> {
     match kept {
-        Ok(version) => text_response(StatusCode::OK, version.to_string()),
+        Ok(id) => text_response(StatusCode::OK, id.to_string()),
         Err(error) => message_response(status(&error), &error.message()),
     }
 }
@@ -126,7 +153,7 @@ pub(crate) fn told(kept: Result<Version, UpdateError>) -> Response<Body> {
 fn status(error: &UpdateError) -> StatusCode {
     match error {
         UpdateError::NoRoom { .. } | UpdateError::Card(_) => StatusCode::INSUFFICIENT_STORAGE,
-        UpdateError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
+        UpdateError::TooLong { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         _ => StatusCode::BAD_REQUEST,
     }
 }

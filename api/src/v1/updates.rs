@@ -11,6 +11,9 @@ pub struct Updates {
     /// The target version. Omitted before the first update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// The architecture, if the update replaces the whole system: `arm64` or `armhf`. Omitted for a program update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
     /// The phase of the update.
     pub phase: UpdatePhase,
     /// The progress in human-readable sentences, including any problems and how to fix them.
@@ -49,6 +52,12 @@ pub struct NodeVersion {
     pub name: String,
     /// The version that it runs.
     pub version: String,
+    /// The version of the system on its card. Omitted if the node supports only program updates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_version: Option<String>,
+    /// The architecture of that system: `arm64` or `armhf`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_architecture: Option<String>,
 }
 
 /// Response to POST `/api/v1/updates`, `/api/v1/updates/fetch` and `/api/v1/updates/stick`.
@@ -56,6 +65,9 @@ pub struct NodeVersion {
 pub struct StartedUpdate {
     /// The version that is being installed.
     pub version: String,
+    /// The architecture, if the update replaces the whole system. Omitted for a program update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
 }
 
 /// Body of PUT `/api/v1/updates/address` and POST `/api/v1/updates/fetch`.

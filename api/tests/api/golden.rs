@@ -32,7 +32,7 @@ use api::{
         ReplicaReport, ReplicaUsage, Routes, SyncAnswer, SyncRequest, Wanted,
     },
     totals::{FunctionTotals, Totals},
-    updates::{UpdateOrder, UpdateReport},
+    updates::{SystemFacts, UpdateOrder, UpdateReport},
     versioned::Versioned,
 };
 use fixtures::{facts, golden};
@@ -216,6 +216,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         }],
         update: None,
         update_on_stick: None,
+        systems_on_stick: Vec::new(),
         totals: Totals::default(),
     };
     matches_golden("sync-request", &request);
@@ -228,6 +229,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             words: "went back to 0.5.0, because 0.6.0 ended three times".to_owned(),
             words_i18n: None,
             failed: true,
+            needs_reboot: false,
         }),
         ..request.clone()
     };
@@ -237,6 +239,22 @@ fn a_sync_request_is_written_as_it_always_was() {
         ..request.clone()
     };
     matches_golden("sync-request-stick", &with_stick);
+    let mut with_system = SyncRequest {
+        update: Some(UpdateReport {
+            number: 17,
+            words: "is ready to reboot".to_owned(),
+            words_i18n: None,
+            failed: false,
+            needs_reboot: true,
+        }),
+        systems_on_stick: vec!["0.8.0-arm64-system".to_owned()],
+        ..request.clone()
+    };
+    with_system.facts.system = Some(SystemFacts {
+        version: "0.7.0".to_owned(),
+        architecture: "arm64".to_owned(),
+    });
+    matches_golden("sync-request-system", &with_system);
     let mut with_usage = request.clone();
     for replica in with_usage.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.usage = Some(ReplicaUsage {

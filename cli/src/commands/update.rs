@@ -27,11 +27,15 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How long to retry an unresponsive node, which may itself be updating.
 const SILENT_FOR: Duration = Duration::from_secs(120);
 
+/// The limit for a system update, which may take two reboots and a failed trial.
+const SILENT_FOR_SYSTEM: Duration = Duration::from_secs(30 * 60);
+
 /// Arguments of `update`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   bramble update                                    show node versions and update progress
   bramble update bramble-0.7.0.update               install this version on all nodes
+  bramble update bramble-0.8.0-arm64-system.update  replace the whole system on SD cards
   bramble update https://example.org/bramble.update
   bramble update --address https://example.org/bramble.update
   bramble update --fetch                            check that address for a newer version
@@ -39,7 +43,7 @@ const SILENT_FOR: Duration = Duration::from_secs(120);
   bramble update --stop
 
 Nodes are updated one at a time, and the update continues if this command is interrupted. If the new
-version fails on a node, that node rolls back and the update stops.")]
+version fails on a node, that node rolls back and the update stops. A system update reboots each node.")]
 pub(crate) struct UpdateArgs {
     /// Update file, or a URL for the bramble to download it from
     #[arg(value_name = "FILE|URL")]
@@ -99,9 +103,15 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
         None if args.from_stick => ask(&api, Method::POST, &format!("{PATH}/stick"), Vec::new()).await?,
         None => return show(&api, args.json, out).await,
     };
-    let StartedUpdate { version } = read(&answer)?;
-    out.note(format!("Updating all nodes to version {version}."));
-    follow(&api, out).await
+    let StartedUpdate { version, system } = read(&answer)?;
+    let Some(architecture) = system else {
+        out.note(format!("Updating all nodes to version {version}."));
+        return follow(&api, SILENT_FOR, out).await;
+    };
+    out.note(format!(
+        "Installing system {version} ({architecture}). The nodes reboot one at a time."
+    ));
+    follow(&api, SILENT_FOR_SYSTEM, out).await
 }
 
 /// Asks the bramble to download an update file.
@@ -128,9 +138,25 @@ async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
         return out.json(&answer);
     }
     let updates: Updates = read(&answer)?;
-    let mut table = Table::new([Column::new("NAME").flexible(), Column::new("VERSION")]);
+    let mut table = Table::new([
+        Column::new("NAME").flexible(),
+        Column::new("VERSION"),
+        Column::new("SYSTEM"),
+    ]);
     for node in &updates.nodes {
-        table.row([node.name.as_str().into(), node.version.as_str().into()]);
+        let system = node
+            .system_version
+            .as_ref()
+            .zip(node.system_architecture.as_ref());
+        let system = system.map_or_else(
+            || "-".to_owned(),
+            |(version, architecture)| format!("{version} ({architecture})"),
+        );
+        table.row([
+            node.name.as_str().into(),
+            node.version.as_str().into(),
+            system.as_str().into(),
+        ]);
     }
     out.table(&table)?;
     updates.sentences.iter().for_each(|sentence| out.note(sentence));
@@ -141,7 +167,7 @@ async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
 }
 
 /// Shows the progress of the update until it finishes.
-async fn follow(api: &Api, out: &Out) -> Result<(), Failure> {
+async fn follow(api: &Api, patience: Duration, out: &Out) -> Result<(), Failure> {
     let mut heard = Instant::now();
     loop {
         match api.get::<Updates>(PATH).await {
@@ -158,7 +184,7 @@ async fn follow(api: &Api, out: &Out) -> Result<(), Failure> {
                     };
                 }
             }
-            Err(failure) if heard.elapsed() > SILENT_FOR => {
+            Err(failure) if heard.elapsed() > patience => {
                 out.progress_is_over();
                 return Err(failure);
             }

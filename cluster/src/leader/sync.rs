@@ -50,7 +50,7 @@ pub fn receive(
     memory.forget_removed(state);
     // A new leader does not repeat earlier notices.
     let was_heard = memory.reports.incarnation(from).is_some();
-    let on_stick = memory.reports.update_on_stick(from);
+    let on_stick = memory.reports.updates_on_stick(from).to_vec();
     memory.record_report(state, from, request, now);
     let mut facts = Box::new(request.facts.clone());
     let Some(node) = state.node(from) else {
@@ -83,7 +83,7 @@ pub fn receive(
         }));
     }
     actions.extend(phases(state, from, node, request));
-    if was_heard && memory.reports.update_on_stick(from) != on_stick {
+    if was_heard && memory.reports.updates_on_stick(from) != on_stick {
         actions.extend(updates::note_stick(state, &memory.reports, from));
     }
     Ok(actions)

@@ -12,7 +12,7 @@ use api::{
     node::Shortage,
     sensors::{CARD_READ_ONLY, Sensors},
     sync::SyncRequest,
-    updates::{UpdateReport, Version},
+    updates::{UpdateId, UpdateReport},
 };
 
 use crate::{state::State, time::Moment};
@@ -40,8 +40,8 @@ struct NodeReport {
     /// The version of the node's image list, and the list.
     holdings: Option<(u64, Arc<[HeldImage]>)>,
     update: Option<UpdateReport>,
-    /// The newest version on the node's USB sticks.
-    update_on_stick: Option<Version>,
+    /// The newest update of each kind on the node's USB sticks.
+    updates_on_stick: Vec<UpdateId>,
 }
 
 impl Reports {
@@ -65,14 +65,14 @@ impl Reports {
             }
             None => known.and_then(|heard| heard.holdings.clone()),
         };
-        let on_stick = request.update_on_stick.as_ref();
+        let on_stick = request.update_on_stick.iter().chain(&request.systems_on_stick);
         let heard = NodeReport {
             incarnation: request.incarnation,
             since: same_start.map_or(now, |heard| heard.since),
             vitals: request.vitals.clone(),
             holdings,
             update: request.update.clone(),
-            update_on_stick: on_stick.and_then(|version| version.parse().ok()),
+            updates_on_stick: on_stick.filter_map(|id| id.parse().ok()).collect(),
         };
         self.heard.insert(from, heard);
         if is_strained(&request.vitals.sensors) {
@@ -115,9 +115,9 @@ impl Reports {
         self.heard.get(&node)?.update.as_ref()
     }
 
-    /// The newest version in an update file on the USB sticks in `node`.
-    pub(crate) fn update_on_stick(&self, node: NodeId) -> Option<Version> {
-        self.heard.get(&node)?.update_on_stick
+    /// Returns the newest update of each kind on the USB sticks in `node`.
+    pub(crate) fn updates_on_stick(&self, node: NodeId) -> &[UpdateId] {
+        self.heard.get(&node).map_or(&[], |heard| &heard.updates_on_stick)
     }
 
     /// The nodes that take no new replicas because they are short of memory.

@@ -109,7 +109,7 @@ impl Versioned for State {
     /// calls and the sleep setting. For 0.3 and earlier, it is source code, key-value data, gateway settings,
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
-    /// and earlier, it is shares, schedules without the cron topic, and the MQTT session.
+    /// and earlier, it is shares, schedules without the cron topic, the MQTT session and system updates.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -119,7 +119,10 @@ impl Versioned for State {
             || self.users.values().any(|user| user.namespaces.is_some());
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let mut namespaces = self.namespaces.values();
-        let version = if namespaces.any(|namespace| !namespace.shares.is_empty()) || self.has_new_triggers() {
+        let version = if namespaces.any(|namespace| !namespace.shares.is_empty())
+            || self.has_new_triggers()
+            || self.updates.has_system()
+        {
             6
         } else if has_orders || !self.updates.is_unused() {
             4

@@ -33,7 +33,12 @@ impl FeatureAction for UpdateAction {
     }
 
     fn first_release(&self) -> Release {
-        Release::V0_6
+        match self {
+            Self::ChangeUpdate {
+                change: UpdateChange::StartSystem { .. },
+            } => Release::V0_7,
+            Self::ChangeUpdate { .. } => Release::V0_6,
+        }
     }
 }
 
@@ -42,6 +47,9 @@ impl fmt::Display for UpdateAction {
         match self {
             Self::ChangeUpdate { change } => match change {
                 UpdateChange::Start { version, .. } => write!(f, "update all nodes to version {version}"),
+                UpdateChange::StartSystem { version, .. } => {
+                    write!(f, "update all nodes to system {version}")
+                }
                 UpdateChange::Turn { node, .. } => write!(f, "update node {node}"),
                 UpdateChange::Stop { reason, .. } => write!(f, "stop the update: {reason}"),
                 UpdateChange::SetAddress { .. } => f.write_str("set the update URL"),

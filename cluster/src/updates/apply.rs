@@ -1,6 +1,9 @@
 //! State transitions for updates.
 
-use api::{Message, message};
+use api::{
+    Message, NodeId, message,
+    updates::{Architecture, Version},
+};
 
 use crate::{
     state::{apply::Change, message_ids::stored, outcome::Refusal},
@@ -11,34 +14,32 @@ impl Change<'_> {
     /// Ignores changes that refer to an earlier update.
     pub(crate) fn change_update(&mut self, change: UpdateChange) -> Result<(), Refusal> {
         match change {
-            UpdateChange::Start { version, source } => {
-                self.state.updates.latest = Some(Update {
-                    number: self.revision,
-                    version,
-                    source,
-                    turn: None,
-                    stopped: None,
-                    stopped_i18n: None,
-                });
-                let text = message!(
-                    "updates.started",
-                    "An update of all Pis to Bramble {version} was started.",
-                    version
-                );
-                self.record(None, None, text);
-            }
+            UpdateChange::Start { version, source } => self.start_update(version, None, source),
+            UpdateChange::StartSystem {
+                version,
+                architecture,
+                source,
+            } => self.start_update(version, Some(architecture), source),
             UpdateChange::Turn { number, node } => {
                 let found = self.state.node(node).ok_or(Refusal::NoSuchNode(node))?;
                 let name = found.facts.name.clone();
                 if let Some(update) = self.update(number) {
                     update.turn = Some(node);
                     let version = update.version;
-                    let text = message!(
-                        "updates.node-turn",
-                        "{name} is updating to Bramble {version}.",
-                        name,
-                        version
-                    );
+                    let text = match update.system {
+                        Some(_) => message!(
+                            "updates.node-system-turn",
+                            "{name} is updating to system {version}.",
+                            name,
+                            version
+                        ),
+                        None => message!(
+                            "updates.node-turn",
+                            "{name} is updating to Bramble {version}.",
+                            name,
+                            version
+                        ),
+                    };
                     self.record(None, Some(node), text);
                 }
             }
@@ -64,6 +65,32 @@ impl Change<'_> {
             UpdateChange::SetAddress { address } => self.state.updates.address = address,
         }
         Ok(())
+    }
+
+    fn start_update(&mut self, version: Version, system: Option<Architecture>, source: NodeId) {
+        self.state.updates.latest = Some(Update {
+            number: self.revision,
+            version,
+            system,
+            source,
+            turn: None,
+            stopped: None,
+            stopped_i18n: None,
+        });
+        let text = match system {
+            Some(architecture) => message!(
+                "updates.system-started",
+                "An update to system {version} ({architecture}) was started.",
+                version,
+                architecture = architecture.name()
+            ),
+            None => message!(
+                "updates.started",
+                "An update of all Pis to Bramble {version} was started.",
+                version
+            ),
+        };
+        self.record(None, None, text);
     }
 
     /// The latest update, if it has this number.

@@ -5,6 +5,9 @@
 //! functions with several replicas would stay available. The first rollback stops the update. Nodes that are off are
 //! updated when they return.
 //!
+//! A system update applies only to nodes with two slots and the right architecture. Once a node has written the new
+//! system, it gets an ordinary reboot order, so its replicas and its controller move to other nodes first.
+//!
 //! A newer version on a USB stick is only offered, never installed automatically. The controller carries out the
 //! steps, and the agent handles files and restarts.
 
@@ -12,26 +15,28 @@ mod action;
 pub(crate) mod apply;
 #[cfg(test)]
 mod tests;
+mod view;
 
 use std::{collections::BTreeSet, time::Duration};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, message,
-    updates::{UpdateOrder, UpdateReport, Version},
-    v1,
+    FunctionName, Message, MessageId, NodeId, ToMessage as _, message,
+    power::PowerAction,
+    updates::{Architecture, UpdateId, UpdateOrder, UpdateReport, Version},
 };
 use serde::{Deserialize, Serialize};
 
 pub use action::UpdateAction;
+pub use view::view;
 
 use crate::{
     BackupAction,
-    nodes::{Node, NodePhase, autopilot::Membership, reports::Reports},
+    nodes::{Node, NodePhase, autopilot::Membership, power, reports::Reports},
     state::{
         State,
         action::Action,
         message_ids::stored,
-        versions::{Release, controllers_without},
+        versions::{Release, controllers_before, controllers_without},
     },
     time::Moment,
 };
@@ -67,6 +72,11 @@ impl Updates {
         *self == Self::default()
     }
 
+    /// Returns whether the latest update is a system update, which releases before 0.7 would misread.
+    pub(crate) fn has_system(&self) -> bool {
+        self.latest.as_ref().is_some_and(|update| update.system.is_some())
+    }
+
     /// Returns the latest update unless it was stopped. Nodes with an older version receive it.
     fn wanted(&self) -> Option<&Update> {
         self.latest.as_ref().filter(|update| update.stopped.is_none())
@@ -80,6 +90,9 @@ pub struct Update {
     pub number: u64,
     /// The version that nodes get.
     pub version: Version,
+    /// The architecture of a system update, or `None` for a program update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<Architecture>,
     /// The node that the file was uploaded to.
     pub source: NodeId,
     /// The node that is updating, or was the last to do so.
@@ -93,6 +106,26 @@ pub struct Update {
     pub stopped_i18n: Option<MessageId>,
 }
 
+impl Update {
+    /// Returns the id of the update's file.
+    pub fn id(&self) -> UpdateId {
+        UpdateId {
+            version: self.version,
+            system: self.system,
+        }
+    }
+
+    /// Returns whether `node` reports this version or a later one.
+    fn is_done_on(&self, node: &Node) -> bool {
+        installed(node, self.system).is_some_and(|version| version >= self.version)
+    }
+
+    /// Returns whether `node` can install this update, and has not done so yet.
+    fn is_due_on(&self, node: &Node) -> bool {
+        installed(node, self.system).is_some_and(|version| version < self.version) && !is_too_old(node)
+    }
+}
+
 /// A change to the replicated data about updates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -101,6 +134,15 @@ pub enum UpdateChange {
     Start {
         /// The version.
         version: Version,
+        /// The node that has the file.
+        source: NodeId,
+    },
+    /// Start installing a system on all nodes that support it.
+    StartSystem {
+        /// The system's version.
+        version: Version,
+        /// Its architecture.
+        architecture: Architecture,
         /// The node that has the file.
         source: NodeId,
     },
@@ -129,6 +171,19 @@ pub enum UpdateChange {
 }
 
 impl UpdateChange {
+    /// Creates the change that starts the update with this id.
+    pub fn start(id: UpdateId, source: NodeId) -> Self {
+        let version = id.version;
+        match id.system {
+            Some(architecture) => Self::StartSystem {
+                version,
+                architecture,
+                source,
+            },
+            None => Self::Start { version, source },
+        }
+    }
+
     /// Creates a [`Self::Stop`].
     pub fn stop(number: u64, reason: impl Into<Message>) -> Self {
         let (reason, reason_i18n) = stored(reason.into());
@@ -141,12 +196,14 @@ impl UpdateChange {
 }
 
 /// The leader's next step in an update.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum UpdateStep {
     /// Propose this change.
     Propose(UpdateChange),
     /// Transfer leadership to this voter, because the leader is next to update.
     HandOver(NodeId),
+    /// Propose this order to reboot the node that has written the new system.
+    Reboot(Box<Action>),
     /// Wait, for the reason in this sentence.
     Wait(Message),
     /// Do nothing, because no update is in progress or all nodes that are up already run its version.
@@ -156,6 +213,15 @@ pub enum UpdateStep {
 /// Returns the node's version. A node reports a new version only after its trial.
 fn runs(node: &Node) -> Version {
     Version::of(&node.facts.version)
+}
+
+/// Returns the version that an update of this kind would replace on `node`, or `None` if it does not apply to the node.
+fn installed(node: &Node, system: Option<Architecture>) -> Option<Version> {
+    let Some(architecture) = system else {
+        return Some(runs(node));
+    };
+    let facts = node.facts.system.as_ref()?;
+    (facts.architecture == architecture.name()).then(|| Version::of(&facts.version))
 }
 
 fn is_up(state: &State, id: NodeId) -> bool {
@@ -191,9 +257,10 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     let Some(update) = state.updates().wanted() else {
         return UpdateStep::Nothing;
     };
-    let (number, version) = (update.number, update.version);
+    let number = update.number;
     let turn = update.turn.and_then(|id| Some((id, state.node(id)?)));
-    if let Some((id, node)) = turn.filter(|(_, node)| runs(node) < version) {
+    // A faulty system on trial may report no version at all, which must not end its turn.
+    if let Some((id, node)) = turn.filter(|(_, node)| !update.is_done_on(node)) {
         let name = &node.facts.name;
         let report = reports.update_report(id).filter(|report| report.number == number);
         return match report {
@@ -205,6 +272,14 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
             Some(report) if report.failed => {
                 UpdateStep::Propose(UpdateChange::stop(number, progress(name, report)))
             }
+            Some(report) if report.needs_reboot && node.power.is_none() => {
+                wait_for_quorum(state, members, id).unwrap_or_else(|| {
+                    match power::order(state, reports, Some(id), PowerAction::Reboot) {
+                        Ok(order) => UpdateStep::Reboot(Box::new(order)),
+                        Err(error) => UpdateStep::Wait(error.message().sentence()),
+                    }
+                })
+            }
             Some(report) => UpdateStep::Wait(message!(
                 "updates.node-status",
                 "{status}.",
@@ -215,7 +290,7 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     }
     let nodes = state.nodes().iter().map(|(id, node)| (*id, node.as_ref()));
     let next = nodes
-        .filter(|(_, node)| node.phase == NodePhase::Up && runs(node) < version && !is_too_old(node))
+        .filter(|(_, node)| node.phase == NodePhase::Up && update.is_due_on(node))
         .min_by_key(|(id, node)| (*id == members.leader, node.controller, node.facts.name.clone()));
     let Some((id, node)) = next else {
         return UpdateStep::Nothing;
@@ -231,93 +306,124 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
             function
         ));
     }
-    if members.voters.contains(&id) && members.voters.len() > 1 {
-        let others = members.voters.iter().copied();
-        let others: Vec<NodeId> = others
-            .filter(|voter| *voter != id && is_up(state, *voter))
-            .collect();
-        if members.voters_before.is_some() || others.len() * 2 <= members.voters.len() {
-            return UpdateStep::Wait(message!(
-                "updates.waiting-for-controllers",
-                "{name} is waiting until enough other controllers are online, because changes need more than half of them. Plug in or remove the offline controllers.",
-                name = node.facts.name
-            ));
-        }
-        if id == members.leader {
-            let successor = others
-                .into_iter()
-                .find(|successor| members.caught_up.contains(successor));
-            let wait = || {
-                UpdateStep::Wait(message!(
-                    "updates.handing-over",
-                    "Another controller is about to become the leader."
-                ))
-            };
-            return successor.map_or_else(wait, UpdateStep::HandOver);
-        }
+    if let Some(wait) = wait_for_quorum(state, members, id) {
+        return wait;
+    }
+    if id == members.leader && members.voters.contains(&id) && members.voters.len() > 1 {
+        let successor = other_voters(state, members, id).find(|voter| members.caught_up.contains(voter));
+        let wait = || {
+            UpdateStep::Wait(message!(
+                "updates.handing-over",
+                "Another controller is about to become the leader."
+            ))
+        };
+        return successor.map_or_else(wait, UpdateStep::HandOver);
     }
     UpdateStep::Propose(UpdateChange::Turn { number, node: id })
 }
 
-/// Checks whether all nodes can be updated to `version`.
+/// Returns the voters that are up, apart from `id`.
+fn other_voters(state: &State, members: &Membership, id: NodeId) -> impl Iterator<Item = NodeId> {
+    let voters = members.voters.iter().copied();
+    voters.filter(move |voter| *voter != id && is_up(state, *voter))
+}
+
+/// Returns a step that waits, if the bramble would lose its quorum while the node `id` restarts.
+fn wait_for_quorum(state: &State, members: &Membership, id: NodeId) -> Option<UpdateStep> {
+    let is_needed = members.voters_before.is_some()
+        || other_voters(state, members, id).count() * 2 <= members.voters.len();
+    (members.voters.contains(&id) && members.voters.len() > 1 && is_needed).then(|| {
+        UpdateStep::Wait(message!(
+            "updates.waiting-for-controllers",
+            "{name} is waiting until enough other controllers are online, because changes need more than half of them. Plug in or remove the offline controllers.",
+            name = state.node_name(id)
+        ))
+    })
+}
+
+/// Checks that an update can be installed.
 ///
 /// # Errors
-/// A message if no node would be upgraded, or one would be downgraded.
-pub fn check(state: &State, version: Version) -> Result<(), Message> {
+/// A message if no node would be upgraded, one would be downgraded, or a controller is too old for the update.
+pub fn check(state: &State, id: UpdateId) -> Result<(), Message> {
+    let version = id.version;
     let nodes = state.nodes().values();
-    let newest = nodes.max_by_key(|node| runs(node));
-    if let Some(node) = newest.filter(|node| runs(node) > version) {
-        return Err(message!(
+    let nodes = nodes.filter_map(|node| Some((installed(node, id.system)?, &node.facts.name)));
+    let newest = nodes.clone().max();
+    let is_needed = nodes.clone().any(|(installed, _)| installed < version);
+    let outdated = controllers_before(state, Release::V0_7);
+    Err(match (id.system, newest) {
+        (_, Some((newer, name))) if newer > version => message!(
             "updates.file-is-older",
             "this file contains Bramble {version}, but {name} already runs {newer}: choose a newer file",
             version,
-            name = node.facts.name,
-            newer = runs(node)
-        ));
-    }
-    match state.nodes().values().all(|node| runs(node) == version) {
-        true => Err(message!(
+            name,
+            newer
+        ),
+        (Some(architecture), None) => message!(
+            "updates.system-fits-no-node",
+            "no Pi in this bramble supports {architecture} system updates; choose the program update, {file}",
+            architecture = architecture.name(),
+            file = UpdateId::from(version).file_name()
+        ),
+        (Some(_), _) if !is_needed => message!(
+            "updates.system-already-installed",
+            "system {version} is already installed on all Pis that support it; choose a newer file",
+            version
+        ),
+        (Some(_), _) if !outdated.is_empty() => message!(
+            "updates.system-needs-controllers",
+            "system updates need Bramble 0.7 on all controllers; first install {file} to update {names}",
+            file = UpdateId::from(version).file_name(),
+            names = outdated.join(", ")
+        ),
+        (None, _) if !is_needed => message!(
             "updates.already-installed",
             "all Pis already run Bramble {version}: choose a newer file",
             version
-        )),
-        false => Ok(()),
-    }
+        ),
+        _ => return Ok(()),
+    })
 }
 
-/// Whether `version` is newer than both the running versions and any pending update.
-fn is_newer(state: &State, version: Version) -> bool {
+/// Returns whether an update can be installed, and is newer than any pending update of its kind.
+fn is_newer(state: &State, id: UpdateId) -> bool {
     let wanted = state.updates().wanted();
-    check(state, version).is_ok() && wanted.is_none_or(|update| update.version < version)
+    check(state, id).is_ok()
+        && wanted.is_none_or(|update| update.system != id.system || update.version < id.version)
 }
 
-/// Returns the newest update on any USB stick, and the node with that stick.
-pub fn on_stick(state: &State, reports: &Reports) -> Option<(Version, NodeId)> {
+/// Returns the newest useful update on any USB stick, and the node with that stick. A system update takes precedence over
+/// the program update of the same version, which it contains.
+pub fn on_stick(state: &State, reports: &Reports) -> Option<(UpdateId, NodeId)> {
     let up = state.nodes().keys().filter(|id| is_up(state, **id));
-    let found = up.filter_map(|id| Some((reports.update_on_stick(*id)?, *id)));
-    found.filter(|(version, _)| is_newer(state, *version)).max()
+    up.filter_map(|node| Some((newest_on_stick(state, reports, *node)?, *node)))
+        .max()
 }
 
-fn stick_sentence(state: &State, version: Version, node: NodeId) -> Message {
-    let node = state.node_name(node);
+fn newest_on_stick(state: &State, reports: &Reports, node: NodeId) -> Option<UpdateId> {
+    let found = reports.updates_on_stick(node).iter().copied();
+    found.filter(|id| is_newer(state, *id)).max()
+}
+
+fn stick_sentence(state: &State, id: UpdateId, node: NodeId) -> Message {
     message!(
         "updates.on-stick",
         "bramble-{version}.update is on the USB stick in {node}.",
-        version,
-        node
+        version = id,
+        node = state.node_name(node)
     )
 }
 
 /// Returns an event about the USB stick in `node`, if it holds a newer version.
 pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
-    let version = reports.update_on_stick(node)?;
-    let sentence = stick_sentence(state, version, node);
+    let sentence = stick_sentence(state, newest_on_stick(state, reports, node)?, node);
     let hint = message!(
         "updates.install-from-stick",
         "To install it on all Pis, open Settings > Updates."
     );
     let note = BackupAction::note(Message::join(" ", [sentence, hint]), Some(node), false).into();
-    (is_newer(state, version) && controllers_without(state, &note).is_empty()).then_some(note)
+    controllers_without(state, &note).is_empty().then_some(note)
 }
 
 /// The order for the node `to`, if it is its turn.
@@ -326,99 +432,17 @@ pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
         .updates()
         .wanted()
         .filter(|update| update.turn == Some(to))?;
-    state.node(to).filter(|node| runs(node) < update.version)?;
+    state.node(to).filter(|node| !update.is_done_on(node))?;
     let has_it = |(id, node): &(&NodeId, &std::sync::Arc<Node>)| {
-        **id != update.source && node.phase == NodePhase::Up && runs(node) == update.version
+        **id != update.source
+            && node.phase == NodePhase::Up
+            && installed(node, update.system) == Some(update.version)
     };
     let others = state.nodes().iter().filter(has_it).map(|(id, _)| *id);
     let holders = std::iter::once(update.source).chain(others);
     Some(UpdateOrder {
         number: update.number,
-        version: update.version.to_string(),
+        version: update.id().to_string(),
         holders: holders.filter(|id| *id != to).take(MAX_HOLDERS).collect(),
     })
-}
-
-/// Returns the versions of all nodes at `now`, the progress of the latest update, and any update on a USB stick.
-pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment) -> v1::Updates {
-    let updates = state.updates();
-    let next = step(state, reports, members, now);
-    let phase = match &updates.latest {
-        None => v1::UpdatePhase::None,
-        Some(update) if update.stopped.is_some() => v1::UpdatePhase::Stopped,
-        Some(_) if next == UpdateStep::Nothing => v1::UpdatePhase::Done,
-        Some(_) => v1::UpdatePhase::Running,
-    };
-    let mut nodes: Vec<_> = state.nodes().values().collect();
-    nodes.sort_by(|a, b| a.facts.name.cmp(&b.facts.name));
-    let nodes = nodes.into_iter().map(|node| v1::NodeVersion {
-        name: node.facts.name.clone(),
-        version: node.facts.version.clone(),
-    });
-    let latest = updates.latest.as_ref();
-    let on_stick = on_stick(state, reports);
-    let mut sentences = latest.map_or_else(Vec::new, |update| sentences(state, update, &next));
-    sentences.extend(on_stick.map(|(version, node)| stick_sentence(state, version, node)));
-    let (sentences, sentences_i18n) = Message::unzip(sentences);
-    v1::Updates {
-        version: latest.map(|update| update.version.to_string()),
-        phase,
-        sentences,
-        sentences_i18n,
-        nodes: nodes.collect(),
-        on_stick: on_stick.map(|(version, _)| version.to_string()),
-        address: updates.address.clone(),
-    }
-}
-
-/// Describes the progress of `update`, given its `next` step.
-fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> {
-    let older = state
-        .nodes()
-        .iter()
-        .filter(|(_, node)| runs(node) < update.version);
-    let (too_old, older): (Vec<_>, Vec<_>) = older.partition(|(_, node)| is_too_old(node));
-    let all = state.nodes().len();
-    let mut sentences = vec![message!(
-        "updates.progress",
-        [
-            "Bramble {version} or later is running on {updated} of 1 Pi.",
-            "Bramble {version} or later is running on {updated} of {count} Pis."
-        ],
-        version = update.version,
-        updated = all - older.len() - too_old.len(),
-        count = all
-    )];
-    if let UpdateStep::Wait(words) = next {
-        sentences.push(words.clone());
-    }
-    if let Some(reason) = &update.stopped {
-        let reason = Message::from_parts(reason, update.stopped_i18n.clone());
-        sentences.push(message!(
-            "updates.no-further-nodes",
-            "No more Pis will be updated: {reason}.",
-            reason
-        ));
-    } else {
-        let off = older
-            .iter()
-            .filter(|(id, node)| node.phase == NodePhase::Down && update.turn != Some(**id));
-        let off: Vec<&str> = off.map(|(_, node)| node.facts.name.as_str()).collect();
-        if !off.is_empty() {
-            sentences.push(message!(
-                "updates.nodes-offline",
-                [
-                    "{names} is offline and will be updated when it is back.",
-                    "{names} are offline and will be updated when they are back."
-                ],
-                count = off.len(),
-                names = off.join(", ")
-            ));
-        }
-    }
-    if !too_old.is_empty() {
-        let names: Vec<&str> = too_old.iter().map(|(_, node)| node.facts.name.as_str()).collect();
-        sentences.push(message!("updates.nodes-too-old", ["{names} runs a version that is too old to update automatically. Install the package on it, or reflash its SD card.", "{names} run a version that is too old to update automatically. Install the package on them, or reflash their SD cards."], count = names.len(), names = names.join(", ")));
-    }
-    sentences
 }

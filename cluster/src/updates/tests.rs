@@ -1,4 +1,6 @@
-use api::{sync::Phase, updates::UpdateReport};
+mod system;
+
+use api::{sync::Phase, updates::UpdateReport, v1};
 
 use super::*;
 use crate::{
@@ -69,6 +71,7 @@ fn after(world: &World, members: &Membership, number: u128, words: &str, failed:
         words: words.to_owned(),
         words_i18n: None,
         failed,
+        needs_reboot: false,
     });
     receive(&world.state, &mut memory, pi(number), &request, moment(0)).unwrap();
     step(&world.state, &memory.reports, members, moment(0))
@@ -105,6 +108,7 @@ fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
                 members.leader = successor;
             }
             UpdateStep::Wait(words) => panic!("{words}"),
+            UpdateStep::Reboot(order) => panic!("{order}"),
             UpdateStep::Nothing => break,
         }
     }
@@ -198,14 +202,14 @@ fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
 fn an_older_or_identical_version_is_refused() {
     let (world, _) = world(2, 1);
     let world = runs_now(world, 1, "0.7.0");
-    let check = |text| check(&world.state, version(text));
+    let check = |text| check(&world.state, version(text).into());
     assert!(check("0.6.9").unwrap_err().contains("choose a newer file"));
     // One node has not been updated yet.
     assert_eq!(check("0.7.0"), Ok(()));
     assert_eq!(check("0.8.0"), Ok(()));
     let world = runs_now(world, 2, "0.7.0");
     assert!(
-        super::check(&world.state, version("0.7.0"))
+        super::check(&world.state, version("0.7.0").into())
             .unwrap_err()
             .contains("already")
     );
@@ -271,7 +275,7 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_announced_once() {
     assert_eq!(with_stick(&world, &mut next_leader, Some("0.8.0")), []);
     assert_eq!(
         on_stick(&world.state, &next_leader.reports),
-        Some((version("0.8.0"), pi(2)))
+        Some((version("0.8.0").into(), pi(2)))
     );
     with_stick(&world, &mut memory, None);
     assert_eq!(

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 59] = [
+const NEW: [&str; 61] = [
     // `versions::controllers_before`
     "command-admitted",
     "command-change-namespace",
@@ -133,6 +133,7 @@ const NEW: [&str; 59] = [
     "command-take-card-password",
     "command-update-address",
     "command-update-start",
+    "command-update-start-system",
     "command-update-stop",
     "command-update-turn",
     "command-write-keys",
@@ -151,6 +152,7 @@ const NEW: [&str; 59] = [
     "state-sticks",
     "state-triggers",
     "state-update",
+    "state-update-system",
 ];
 
 #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     Message, message,
-    updates::{STICK_UPDATE_PATH, Version},
+    updates::{STICK_UPDATE_PATH, UpdateId},
     v1,
 };
 use axum::{
@@ -79,9 +79,12 @@ pub(super) fn routes() -> Vec<Route<Updates>> {
     ]
 }
 
-fn started(version: Version) -> (StatusCode, Json<v1::StartedUpdate>) {
-    let version = version.to_string();
-    (StatusCode::ACCEPTED, Json(v1::StartedUpdate { version }))
+fn started(id: UpdateId) -> (StatusCode, Json<v1::StartedUpdate>) {
+    let started = v1::StartedUpdate {
+        version: id.version.to_string(),
+        system: id.system.map(|architecture| architecture.name().to_owned()),
+    };
+    (StatusCode::ACCEPTED, Json(started))
 }
 
 fn length(headers: &HeaderMap) -> Option<u64> {
@@ -110,8 +113,8 @@ async fn start(
     body: Body,
 ) -> Started {
     let file = body.into_data_stream().map_err(Into::into);
-    let version = start_update(&bramble, &bulk, &user, length(&headers), file).await?;
-    Ok(started(version))
+    let id = start_update(&bramble, &bulk, &user, length(&headers), file).await?;
+    Ok(started(id))
 }
 
 async fn stop(
@@ -165,8 +168,8 @@ async fn fetch(
     let answer = download(address).await?;
     let length = length(answer.headers());
     let file = BodyDataStream::new(answer.into_body()).map_err(Into::into);
-    let version = start_update(&bramble, &bulk, &user, length, file).await?;
-    Ok(started(version))
+    let id = start_update(&bramble, &bulk, &user, length, file).await?;
+    Ok(started(id))
 }
 
 async fn from_stick(
@@ -175,16 +178,16 @@ async fn from_stick(
     Extension(SignedIn { user }): Extension<SignedIn>,
 ) -> Started {
     let found = updates::on_stick(&bramble.state(), &bramble.memory().reports);
-    let (_, node) = found.ok_or_else(|| {
+    let (id, node) = found.ok_or_else(|| {
         ApiError::conflict(
             message!("updates.none-on-stick", "no newer update was found on a USB stick; plug in a stick with a file such as bramble-0.6.0.update, \
              and wait a few seconds"),
         )
     })?;
-    let request = Request::post(STICK_UPDATE_PATH).body(transport::Body::empty());
-    let request = request.expect("a constant path");
-    let version = start_update_from(&bramble, &bulk, &user, node, request).await?;
-    Ok(started(version))
+    let request = Request::post(format!("{STICK_UPDATE_PATH}?{id}")).body(transport::Body::empty());
+    let request = request.expect("an update's id is a valid query");
+    let id = start_update_from(&bramble, &bulk, &user, node, request).await?;
+    Ok(started(id))
 }
 
 fn url(address: &str) -> Result<Uri, ApiError> {

@@ -31,6 +31,7 @@ impl LeaderTask for Rollout<'_> {
                     .propose_and_log(Action::Update(UpdateAction::ChangeUpdate { change }))
                     .await
             }
+            UpdateStep::Reboot(order) => bramble.propose_and_log(*order).await,
             UpdateStep::HandOver(heir) => {
                 let step = MembershipStep::TransferLeadership(heir);
                 match bramble.raft.take(&step).await {

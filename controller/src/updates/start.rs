@@ -1,31 +1,26 @@
 //! Starts an update: streams the file to a node, which verifies and stores it, and then proposes the new version.
 
-use std::{future::ready, io::Read as _};
+use std::future::ready;
 
 use api::{
     NodeId, message,
-    updates::{Manifest, UPDATE_PATH, Version},
+    updates::{UPDATE_PATH, UpdateId, Version},
+    v1::UpdatePhase,
 };
 use axum::body::Bytes;
 use cluster::{
     UpdateAction,
     updates::{self, UpdateChange},
 };
-use flate2::read::GzDecoder;
 use futures_util::{Stream, StreamExt as _, stream};
 use http::Request;
 use transport::{BoxError, Client};
+use update::file::{HEAD_BYTES, peek};
 
 use crate::{
     http::ApiError,
     leader::{Bramble, ask_node, upload},
 };
-
-/// Enough of the start of an update file to contain its version.
-const HEAD_BYTES: usize = 4096;
-
-/// The length of a tar header.
-const TAR_HEADER_BYTES: usize = 512;
 
 /// Starts updating all nodes to the version in an update file. A version that is not newer than the running one is
 /// refused as soon as the start of the file arrives.
@@ -35,7 +30,7 @@ pub(super) async fn start_update(
     user: &str,
     length: Option<u64>,
     mut file: impl Stream<Item = Result<Bytes, BoxError>> + Send + Unpin + 'static,
-) -> Result<Version, ApiError> {
+) -> Result<UpdateId, ApiError> {
     let mut head = Vec::new();
     while head.len() < HEAD_BYTES
         && let Some(piece) = file.next().await
@@ -48,7 +43,7 @@ pub(super) async fn start_update(
         })?;
         head.extend_from_slice(&piece);
     }
-    version_in(&head).map_or(Ok(()), |version| check_update(bramble, version))?;
+    peek(&head).map_or(Ok(()), |id| check_update(bramble, id))?;
     let file = stream::once(ready(Ok(Bytes::from(head)))).chain(file);
     let request = upload(UPDATE_PATH, length, file);
     start_update_from(bramble, bulk, user, bramble.id, request).await
@@ -61,43 +56,28 @@ pub(super) async fn start_update_from(
     user: &str,
     source: NodeId,
     request: Request<transport::Body>,
-) -> Result<Version, ApiError> {
+) -> Result<UpdateId, ApiError> {
     let kept = ask_node(bramble, bulk, source, request).await?;
-    let version = Version::of(&String::from_utf8_lossy(&kept));
-    check_update(bramble, version)?;
-    let change = UpdateChange::Start { version, source };
+    let id = String::from_utf8_lossy(&kept).parse();
+    let id = id.unwrap_or_else(|_| UpdateId::from(Version::default()));
+    check_update(bramble, id)?;
+    let change = UpdateChange::start(id, source);
     bramble
         .change(user, UpdateAction::ChangeUpdate { change })
         .await?;
-    Ok(version)
+    Ok(id)
 }
 
-fn check_update(bramble: &Bramble, version: Version) -> Result<(), ApiError> {
-    updates::check(&bramble.state(), version).map_err(ApiError::conflict)
-}
-
-/// Returns the unverified version at the start of an update file.
-fn version_in(head: &[u8]) -> Option<Version> {
-    let mut text = Vec::new();
-    // The data ends in the middle of the archive, which causes an error.
-    _ = GzDecoder::new(head)
-        .take(TAR_HEADER_BYTES as u64 * 2)
-        .read_to_end(&mut text);
-    let manifest = str::from_utf8(text.get(TAR_HEADER_BYTES..)?).ok()?;
-    Manifest::version_in(manifest.lines().next()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use fixtures::update::UpdateFile;
-
-    use super::*;
-
-    #[test]
-    fn the_version_of_a_large_file_is_read_from_its_start() {
-        let file = UpdateFile::new("0.6.0", &"a long program ".repeat(10_000)).pack();
-        let version = version_in(&file[..HEAD_BYTES.min(file.len() / 2)]);
-        assert_eq!(version.unwrap().to_string(), "0.6.0");
-        assert_eq!(version_in(b"hello"), None);
+fn check_update(bramble: &Bramble, id: UpdateId) -> Result<(), ApiError> {
+    let (state, members) = (bramble.state(), bramble.raft.members());
+    updates::check(&state, id).map_err(ApiError::conflict)?;
+    let latest = updates::view(&state, &bramble.memory().reports, &members, bramble.clock.now());
+    // Otherwise, a second Pi could start its turn while the first is still rebooting or on trial.
+    if latest.phase == UpdatePhase::Running && (id.system.is_some() || latest.system.is_some()) {
+        return Err(ApiError::conflict(message!(
+            "updates.another-in-progress",
+            "another update is in progress; wait for it to finish, or stop it first"
+        )));
     }
+    Ok(())
 }

@@ -74,4 +74,16 @@ mod tests {
         ];
         assert!(sticks(tree(&card).path()).is_empty());
     }
+
+    #[test]
+    fn the_inactive_slot_of_a_usb_boot_disk_is_not_a_stick() {
+        let mut files = STICK.to_vec();
+        files.extend([
+            ("sys/block/sda/sda3/partition", "3\n"),
+            ("sys/block/sda/sda3/size", "59500000\n"),
+            ("sys/block/sda/sda3/dev", "8:3\n"),
+            ("proc/self/mountinfo", "4 2 8:2 / / ro - squashfs /dev/sda2 ro\n"),
+        ]);
+        assert!(sticks(tree(&files).path()).is_empty());
+    }
 }

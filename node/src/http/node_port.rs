@@ -113,7 +113,11 @@ impl NodePort {
         }
         if path == STICK_UPDATE_PATH {
             return Ok(match self.gateway.routes().controllers.contains(&peer) {
-                true => self.sticks.answer().await,
+                true => {
+                    self.sticks
+                        .answer(request.uri().query().and_then(|id| id.parse().ok()))
+                        .await
+                }
                 false => empty(StatusCode::FORBIDDEN),
             });
         }

@@ -74,6 +74,9 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<End
     let lights = Lights::start(wanted, &node.config.root);
     node.light = lights.light();
     let outcome = node.run().await;
+    if matches!(outcome, Ok(Some(PowerAction::Reboot))) {
+        updates.prepare_reboot().await;
+    }
     lights.go_dark().await;
     outcome.map(|power| match power {
         Some(action) => End::Power(action),
@@ -143,7 +146,10 @@ impl Node {
         let screen_message = ScreenMessage::new(config.screen_message.clone());
         let http_port = config.http.first().map_or(HTTP_PORT, SocketAddr::port);
         info!(name, id = %key.id(), version = %config.program.version, "starts");
-        let updates = Updates::new(home.path(), config.program.clone(), asked_to_end.clone());
+        // A virtual Pi must not update the system of its host.
+        let is_own_machine = config.virtual_board.is_none() || config.root != std::path::Path::new("/");
+        let root = is_own_machine.then_some(config.root.as_path());
+        let updates = Updates::new(home.path(), root, config.program.clone(), asked_to_end.clone());
         Ok(Self {
             config,
             home,

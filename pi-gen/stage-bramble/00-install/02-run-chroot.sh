@@ -26,7 +26,7 @@ fi
 
 # Raspberry Pi OS has one partition for everything; its own first start lets it grow.
 systemctl enable bramble-firstboot.service bramble-hostname.path bramble-status.service bramble.service docker.service ssh.service \
-	systemd-networkd.service systemd-resolved.service systemd-timesyncd.service
+	systemd-networkd.service systemd-resolved.service systemd-timesyncd.service bramble-system.path bramble-trial.service
 
 for user in $(awk -F: '$3 >= 1000 && $3 < 60000 {print $1}' /etc/passwd); do
 	passwd --lock "${user}" >/dev/null

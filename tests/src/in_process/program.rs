@@ -123,7 +123,7 @@ impl Node {
     /// Returns the program that runs the node next, which its card determines at each start.
     fn program(&self) -> Program {
         let first = first_program(&self.folder);
-        let kept = KeptVersions::new(&self.folder, first.key.clone());
+        let kept = KeptVersions::new(&self.folder, first.key.clone()).on_machine(&self.machine());
         while let Some(chosen) = kept.choose(Version::own()) {
             // A broken one ends, and the card decides again.
             if self.broken != Some(chosen.version) {
@@ -138,6 +138,7 @@ impl Node {
     }
 
     pub(super) fn power_on(&mut self) {
+        self.boot_system();
         let machine = self.machine();
         let config = NodeConfig {
             program: self.program(),
@@ -164,6 +165,7 @@ impl Node {
         tracing::dispatcher::with_default(&self.logger, || {
             running.runtime.block_on(async { sleep(STEP).await })
         });
+        self.run_installer();
         if running.ended.is_finished() && !running.stop.is_cancelled() {
             let Running { runtime, ended, .. } = self.running.take().expect("it ran a moment ago");
             let ended = runtime.block_on(ended).unwrap();
@@ -177,6 +179,7 @@ impl Node {
     }
 
     pub(super) fn unplug(&mut self) {
+        self.forget_tryboot();
         if let Some(running) = self.running.take() {
             running.runtime.shutdown_timeout(Duration::from_secs(10));
         }

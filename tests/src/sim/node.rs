@@ -195,6 +195,7 @@ impl Node {
             rejected_peers: Vec::new(),
             update: None,
             update_on_stick: None,
+            systems_on_stick: Vec::new(),
             totals: agent.told.clone(),
         };
         Some((agent.requests, Box::new(request)))

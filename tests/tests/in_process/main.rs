@@ -36,6 +36,7 @@ mod settings;
 mod shares;
 mod sleeping;
 mod standstill;
+mod system_updates;
 mod triggers;
 mod updates;
 mod usage;

@@ -18,9 +18,9 @@ fn node() -> (tempfile::TempDir, KeptVersions) {
 
 /// Installs this version as an update.
 fn bring(kept: &KeptVersions, text: &str, update: u64) {
-    let received = kept.unfinished(Some(0)).unwrap();
+    let received = kept.unfinished(Some(0), false).unwrap();
     fs::write(&received, UpdateFile::new(text, SCRIPT).pack()).unwrap();
-    assert_eq!(kept.keep(&received).unwrap(), version(text));
+    assert_eq!(kept.keep(&received).unwrap(), version(text).into());
     kept.install(version(text), update).unwrap();
 }
 
@@ -130,9 +130,9 @@ fn partial_files_from_a_power_cut_are_ignored() {
     fs::create_dir_all(&half).unwrap();
     fs::write(half.join("functions"), "half of").unwrap();
     fs::create_dir(kept.of(version("0.9.0"))).unwrap();
-    fs::write(kept.unfinished(Some(0)).unwrap(), "half of").unwrap();
+    fs::write(kept.unfinished(Some(0), false).unwrap(), "half of").unwrap();
     assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
-    assert!(!half.exists() && !kept.unfinished(Some(0)).unwrap().exists());
+    assert!(!half.exists() && !kept.unfinished(Some(0), false).unwrap().exists());
     bring(&kept, "0.7.0", 2);
     assert_eq!(starts(&kept), on_trial("0.7.0", "0.5.0"));
 }
@@ -140,7 +140,7 @@ fn partial_files_from_a_power_cut_are_ignored() {
 #[test]
 fn a_program_that_does_not_run_here_is_refused_before_the_node_stops() {
     let (_state, kept) = node();
-    let received = kept.unfinished(Some(0)).unwrap();
+    let received = kept.unfinished(Some(0), false).unwrap();
     let script = "#!/bin/sh\necho 'version GLIBC_2.99 not found' >&2\nexit 1\n";
     fs::write(&received, UpdateFile::new("0.6.0", script).pack()).unwrap();
     kept.keep(&received).unwrap();
@@ -156,17 +156,19 @@ fn a_program_that_does_not_run_here_is_refused_before_the_node_stops() {
 #[test]
 fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
     let mb = |mb: u64| mb << 20;
-    assert!(check_room(Some(mb(60)), mb(120)).is_ok());
-    let refused = check_room(Some(mb(60)), mb(119)).unwrap_err().to_string();
+    assert!(check_room(Some(mb(60)), false, mb(120)).is_ok());
+    let refused = check_room(Some(mb(60)), false, mb(119)).unwrap_err().to_string();
     assert!(
         refused.contains("120 MB are needed, but only 119 MB are free"),
         "{refused}"
     );
     assert!(
-        check_room(None, mb(511)).is_err(),
+        check_room(None, false, mb(511)).is_err(),
         "a file of unknown size may be large"
     );
-    assert!(check_room(None, mb(512)).is_ok());
+    assert!(check_room(None, false, mb(512)).is_ok());
+    assert!(check_room(Some(mb(350)), true, mb(605)).is_err());
+    assert!(check_room(Some(mb(350)), true, mb(606)).is_ok());
 }
 
 #[test]
@@ -176,8 +178,11 @@ fn the_newest_signed_update_on_a_stick_is_found() {
     put("a.update", &UpdateFile::new("0.6.0", SCRIPT));
     put("b.update", &UpdateFile::new("0.10.0", SCRIPT));
     put("c.update", &UpdateFile::new("0.11.0", SCRIPT).signed_by_another());
-    let (found, path) = newest_in(state.path(), &kept.key).unwrap();
-    assert_eq!((found, path), (version("0.10.0"), state.path().join("b.update")));
+    let (found, path) = updates_in(state.path(), &kept.key).pop_last().unwrap();
+    assert_eq!(
+        (found, path),
+        (version("0.10.0").into(), state.path().join("b.update"))
+    );
 }
 
 #[test]
@@ -190,4 +195,37 @@ fn a_program_that_hangs_during_its_check_is_killed() {
     .unwrap();
     let said = says_version(&program, Duration::from_millis(50));
     assert_eq!(said.unwrap_err().kind(), io::ErrorKind::TimedOut);
+}
+
+#[test]
+fn a_card_holds_one_system_update_beside_the_program_update() {
+    let (_state, kept) = node();
+    bring(&kept, "0.6.0", 1);
+    let store = |text: &str| {
+        let received = kept.unfinished(Some(0), true).unwrap();
+        assert_eq!(updates_in(&kept.folder, &kept.key).len(), 1);
+        fs::write(&received, UpdateFile::system(text, "arm64", "root").pack()).unwrap();
+        kept.keep(&received).unwrap()
+    };
+    store("0.7.0");
+    let newest = store("0.8.0");
+    let stored: Vec<_> = updates_in(&kept.folder, &kept.key).into_keys().collect();
+    assert_eq!(stored, [version("0.6.0").into(), newest]);
+}
+
+#[test]
+fn a_system_on_trial_keeps_the_program_that_a_rollback_needs() {
+    let (state, kept) = node();
+    bring(&kept, "0.6.0", 1);
+    kept.prove(version("0.6.0")).unwrap();
+    let status = r#"{"v":1,"body":{"version":"0.5.0","architecture":"arm64","trial":{"version":"0.6.0","program":"0.6.0"}}}"#;
+    fs::create_dir_all(state.path().join("run/bramble-system")).unwrap();
+    fs::write(state.path().join("run/bramble-system/status"), status).unwrap();
+
+    assert_eq!(
+        kept.clone().on_machine(state.path()).choose(version("0.6.0")),
+        None
+    );
+
+    assert_eq!(starts(&kept), good("0.6.0"));
 }

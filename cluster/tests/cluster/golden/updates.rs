@@ -47,3 +47,13 @@ fn updates_match_their_golden_files() {
     }
     matches_golden("state-update", &state);
 }
+
+#[test]
+fn system_updates_match_their_golden_files() {
+    let change = UpdateChange::start("0.8.0-arm64-system".parse().unwrap(), id());
+    let command = Command::by_user("ada", AT, UpdateAction::ChangeUpdate { change });
+    matches_golden("command-update-start-system", &command);
+    let mut state = State::default();
+    assert!(matches!(state.apply(command), Outcome::Applied(_)));
+    matches_golden("state-update-system", &state);
+}

@@ -1,0 +1,112 @@
+//! The commands of `bramble-firstboot` for system updates. `update::system` does the work.
+
+use std::{
+    env, fs, io,
+    path::Path,
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use api::{power::PowerAction, updates::Architecture};
+use update::system::{Installer, KEY_FILE, kernel_option};
+
+use crate::{CARD, make_parent, run, settings::link};
+
+/// The key that came with the system.
+const BUILT_IN_KEY: &str = "/usr/lib/bramble/update.pub";
+
+/// The time that a new system has to become healthy. The kernel option `bramble.trial=SECONDS` overrides it.
+const TRIAL_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// The interval at which a trial is checked.
+const POLL: Duration = Duration::from_secs(5);
+
+/// The time limit for recording a failed trial. The card may be the reason for the failure.
+const RECORD_LIMIT: Duration = Duration::from_secs(30);
+
+/// Provides the key that verifies updates below `root`: `update.pub` from the `card`, or else the system's own.
+pub(crate) fn provide_key(card: &Path, root: &Path) -> io::Result<()> {
+    let key = root.join(KEY_FILE);
+    match fs::read(card.join("update.pub")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => link(&key, BUILT_IN_KEY),
+        // An unreadable key must not make the Pi trust a different one.
+        own => make_parent(&key).and_then(|()| fs::write(&key, own?)),
+    }
+}
+
+fn installer() -> io::Result<Installer> {
+    let architecture = match env::consts::ARCH {
+        "arm" => Architecture::Armhf,
+        _ => Architecture::Arm64,
+    };
+    Installer::open(Path::new("/"), architecture, remount)
+        .ok_or_else(|| io::Error::other("this system did not start from a card with two slots"))
+}
+
+fn remount(writable: bool) -> io::Result<()> {
+    // With `sync`, every block of a kernel would rewrite the allocation table. The installer syncs explicitly.
+    let options = if writable {
+        "remount,rw,async"
+    } else {
+        "remount,ro,sync"
+    };
+    run("mount", &["--options-source", "mtab", "-o", options, CARD])
+}
+
+/// Records the result of the last reboot, and publishes the card's status for the node.
+pub(crate) fn boot() -> io::Result<()> {
+    installer()?.boot().map_err(io::Error::other)
+}
+
+/// Handles a request from the node.
+pub(crate) fn serve() -> io::Result<()> {
+    installer()?.serve().map_err(io::Error::other)
+}
+
+/// Waits until the running system is the default. If that takes too long, exits with the code that makes
+/// `bramble-trial.service` reboot.
+pub(crate) fn watch_trial() -> io::Result<()> {
+    let (installer, started) = (installer()?, Instant::now());
+    let cmdline = fs::read_to_string("/proc/cmdline")?;
+    let limit = kernel_option(&cmdline, "bramble.trial").and_then(|seconds| seconds.parse().ok());
+    let limit = limit.map_or(TRIAL_LIMIT, Duration::from_secs);
+    while installer.is_on_trial() {
+        if started.elapsed() >= limit {
+            eprintln!("this system did not become healthy in time; rebooting into the previous one");
+            let (done, recorded) = mpsc::channel();
+            thread::spawn(move || _ = done.send(installer.time_out()));
+            _ = recorded.recv_timeout(RECORD_LIMIT);
+            std::process::exit(PowerAction::Reboot.exit_code().into());
+        }
+        thread::sleep(POLL);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_on_the_card_replaces_the_built_in_one() {
+        let provided = |prepare: fn(&Path)| {
+            let (card, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            prepare(&card.path().join("update.pub"));
+            _ = provide_key(card.path(), root.path());
+            let key = root.path().join(KEY_FILE);
+            let target = fs::read_link(&key).map(|target| target.display().to_string());
+            target.or_else(|_| fs::read_to_string(key)).ok()
+        };
+        assert_eq!(provided(|_| {}).as_deref(), Some(BUILT_IN_KEY));
+        assert_eq!(
+            provided(|key| fs::write(key, "own").unwrap()).as_deref(),
+            Some("own")
+        );
+        assert_eq!(
+            provided(|key| fs::create_dir(key).unwrap()),
+            None,
+            "an unreadable key"
+        );
+    }
+}

@@ -1,0 +1,165 @@
+use api::{updates::SystemFacts, versioned::Versioned as _};
+
+use super::*;
+
+fn id(text: &str) -> UpdateId {
+    text.parse().unwrap()
+}
+
+/// Changes the system that Pi `number` reports, as a version and an architecture. Its program is already 0.8.0.
+fn with_system(world: World, number: u128, system: Option<(&str, &str)>) -> World {
+    let mut facts = Box::new(world.state.node(pi(number)).unwrap().facts.clone());
+    "0.8.0".clone_into(&mut facts.version);
+    facts.system = system.map(|(version, architecture)| SystemFacts {
+        version: version.to_owned(),
+        architecture: architecture.to_owned(),
+    });
+    world.does(NodeAction::UpdateFacts {
+        id: pi(number),
+        facts,
+    })
+}
+
+/// Creates five Pis: three voters with arm64 systems, one Pi with an armhf system, and one without slots.
+fn mixed() -> (World, Membership) {
+    let (mut world, members) = world(5, 3);
+    for number in 1..=3 {
+        world = with_system(world, number, Some(("0.7.0", "arm64")));
+    }
+    let world = with_system(world, 4, Some(("0.7.0", "armhf")));
+    (with_system(world, 5, None), members)
+}
+
+fn start_system() -> UpdateAction {
+    let change = UpdateChange::start(id("0.8.0-arm64-system"), pi(5));
+    UpdateAction::ChangeUpdate { change }
+}
+
+/// Starts the update, and gives the first Pi its turn.
+fn at_first_turn() -> (World, Membership) {
+    let (world, members) = mixed();
+    let world = world.does(start_system());
+    let UpdateStep::Propose(change) = next(&world, &members) else {
+        panic!("expected a node's turn");
+    };
+    (world.does(UpdateAction::ChangeUpdate { change }), members)
+}
+
+/// Returns the next step after Pi 2 has reported that it needs a reboot.
+fn when_staged(world: &World, members: &Membership) -> UpdateStep {
+    let mut memory = LeaderMemory::new(&world.state, moment(0));
+    let mut request = report(&world.state, 2);
+    request.update = Some(UpdateReport {
+        number: world.state.updates().latest.as_ref().unwrap().number,
+        words: "is about to reboot".to_owned(),
+        words_i18n: None,
+        failed: false,
+        needs_reboot: true,
+    });
+    receive(&world.state, &mut memory, pi(2), &request, moment(0)).unwrap();
+    step(&world.state, &memory.reports, members, moment(0))
+}
+
+#[test]
+fn pis_that_cannot_install_a_system_are_skipped_and_told_which_file_to_use() {
+    let (mut world, members) = at_first_turn();
+    let ordered = order(&world.state, pi(2)).unwrap();
+    assert_eq!(
+        (ordered.version.as_str(), &ordered.holders[..]),
+        ("0.8.0-arm64-system", &[pi(5)][..])
+    );
+    for number in 1..=3 {
+        world = with_system(world, number, Some(("0.8.0", "arm64")));
+    }
+
+    let memory = LeaderMemory::new(&world.state, moment(0));
+    let shown = view(&world.state, &memory.reports, &members, moment(0));
+
+    assert_eq!(
+        (shown.phase, shown.system.as_deref()),
+        (v1::UpdatePhase::Done, Some("arm64"))
+    );
+    assert_eq!(
+        shown.sentences[0],
+        "System 0.8.0 or later is running on 3 of 5 Pis."
+    );
+    assert_eq!(
+        shown.sentences[1],
+        "pi-3b-plus-0005 does not support system updates and is skipped. Update it with bramble-0.8.0.update."
+    );
+    assert!(shown.sentences[2].starts_with("pi-3b-plus-0004 has a different architecture"));
+}
+
+#[test]
+fn a_pi_is_rebooted_once_and_only_if_a_majority_stays_up() {
+    let (world, members) = at_first_turn();
+    let world = world.down(3);
+    assert!(
+        matches!(when_staged(&world, &members), UpdateStep::Wait(words) if words.contains("more than half"))
+    );
+
+    let world = world.up(3);
+    let UpdateStep::Reboot(reboot) = when_staged(&world, &members) else {
+        panic!("expected a reboot");
+    };
+    let world = world.does(*reboot);
+    assert!(world.state.node(pi(2)).unwrap().is_leaving());
+    assert!(matches!(when_staged(&world, &members), UpdateStep::Wait(_)));
+}
+
+#[test]
+fn a_turn_lasts_until_the_pi_reports_the_new_system() {
+    let (world, members) = at_first_turn();
+    let world = with_system(world, 2, None);
+    assert!(matches!(next(&world, &members), UpdateStep::Wait(_)));
+    let world = with_system(world, 2, Some(("0.8.0", "arm64")));
+    assert!(
+        matches!(next(&world, &members), UpdateStep::Propose(UpdateChange::Turn { node, .. }) if node == pi(3))
+    );
+}
+
+#[test]
+fn a_system_is_refused_unless_it_is_newer_and_a_pi_supports_it() {
+    let (world, _) = mixed();
+    let refusal = |world: &World, text| check(&world.state, id(text)).unwrap_err();
+    assert_eq!(check(&world.state, id("0.8.0-arm64-system")), Ok(()));
+    assert!(refusal(&world, "0.7.0-arm64-system").contains("already installed"));
+    assert!(refusal(&world, "0.6.0-arm64-system").contains("already runs 0.7.0"));
+    let world = with_system(world, 4, None);
+    assert!(refusal(&world, "0.8.0-armhf-system").contains("choose the program update"));
+}
+
+#[test]
+fn a_system_update_is_never_written_for_controllers_that_would_misread_it() {
+    let (world, _) = mixed();
+    assert!(world.state.version() < 6);
+    let world = runs_now(world, 3, "0.6.0");
+    assert_eq!(
+        controllers_without(&world.state, &start_system().into()),
+        ["pi-3b-plus-0003"]
+    );
+    assert!(
+        check(&world.state, id("0.8.0-arm64-system"))
+            .unwrap_err()
+            .contains("first install")
+    );
+    assert_eq!(world.does(start_system()).state.version(), 6);
+}
+
+#[test]
+fn a_stick_with_a_whole_release_offers_the_system_and_then_the_program() {
+    let (mut world, _) = mixed();
+    world = runs_now(with_system(world, 4, None), 5, "0.7.0");
+    let offered = |world: &World| {
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        let mut request = report(&world.state, 2);
+        request.update_on_stick = Some("0.8.0".to_owned());
+        request.systems_on_stick = ["0.8.0-arm64-system", "0.8.0-armhf-system"]
+            .map(str::to_owned)
+            .into();
+        receive(&world.state, &mut memory, pi(2), &request, moment(0)).unwrap();
+        on_stick(&world.state, &memory.reports).unwrap().0
+    };
+    assert_eq!(offered(&world), id("0.8.0-arm64-system"));
+    assert_eq!(offered(&world.does(start_system())), id("0.8.0"));
+}

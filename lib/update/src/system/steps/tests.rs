@@ -1,0 +1,185 @@
+use super::*;
+
+/// The behaviour of the firmware and the new system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Healthy,
+    Unhealthy,
+    KernelFails,
+    TrybootIgnored,
+}
+
+/// A model of a Pi whose power fails after a given number of steps.
+struct Pi {
+    card: Card,
+    /// The system in each slot, or `None` while it is incomplete.
+    slots: [Option<Version>; 2],
+    tryboot: Option<Slot>,
+    tryboot_requested: bool,
+    steps_until_cut: Option<usize>,
+    steps_done: usize,
+}
+
+fn request(version: &str) -> Event {
+    Event::Request(Request::Install(Install {
+        update: 7,
+        version: Version::of(version),
+        program: Version::of("0.7.0"),
+        file: "update".into(),
+    }))
+}
+
+impl Pi {
+    fn new(slot: Slot, steps_until_cut: Option<usize>) -> Self {
+        Self {
+            card: Card {
+                running: slot,
+                version: Version::of("0.7.0"),
+                default: Some(slot),
+                attempt: None,
+            },
+            slots: [Some(Version::of("0.7.0")); 2],
+            // Left by an earlier update.
+            tryboot: Some(slot.other()),
+            tryboot_requested: false,
+            steps_until_cut,
+            steps_done: 0,
+        }
+    }
+
+    /// Counts a step, and returns `None` if the power fails after it.
+    fn survive(&mut self) -> Option<()> {
+        self.steps_done += 1;
+        (self.steps_until_cut != Some(self.steps_done)).then_some(())
+    }
+
+    fn handle(&mut self, event: Event) -> Option<()> {
+        for step in plan(&self.card, event) {
+            match step {
+                Step::Record(attempt) => self.card.attempt = Some(attempt),
+                Step::Forget => self.card.attempt = None,
+                Step::Check(_) => {}
+                Step::RemoveTryboot => (self.tryboot, self.tryboot_requested) = (None, false),
+                Step::WriteSlot(slot, install) => {
+                    assert!(slot != self.card.running && Some(slot) != self.card.default);
+                    assert_eq!(self.tryboot, None);
+                    self.slots[slot as usize] = None;
+                    self.survive()?;
+                    self.slots[slot as usize] = Some(install.version);
+                }
+                Step::WriteTryboot(slot) => self.tryboot = Some(slot),
+                Step::RequestTryboot => self.tryboot_requested = true,
+                Step::SetDefault(slot) => self.card.default = Some(slot),
+            }
+            self.survive()?;
+        }
+        Some(())
+    }
+
+    fn boot(&mut self, obeys_tryboot: bool) -> Option<()> {
+        let tries = std::mem::take(&mut self.tryboot_requested) && obeys_tryboot;
+        let slot = if tries { self.tryboot } else { self.card.default };
+        self.card.running = slot.unwrap();
+        self.card.version = self.slots[self.card.running as usize].expect("a complete system");
+        self.handle(Event::Boot)
+    }
+
+    fn problem(&self) -> Option<String> {
+        Some(self.card.attempt.as_ref()?.problem()?.to_string())
+    }
+
+    /// Acts like a node with an order to update, until the update has succeeded or failed.
+    fn update(&mut self, outcome: Outcome) -> Option<()> {
+        if self.card.version == Version::of("0.8.0") || self.problem().is_some() {
+            return Some(());
+        }
+        self.handle(request("0.8.0"))?;
+        self.handle(Event::Request(Request::Try))?;
+        self.boot(matches!(outcome, Outcome::Healthy | Outcome::Unhealthy))?;
+        match outcome {
+            Outcome::Healthy => self.handle(Event::Request(Request::Commit)),
+            Outcome::Unhealthy => self.handle(Event::Timeout).and_then(|()| self.boot(true)),
+            Outcome::KernelFails | Outcome::TrybootIgnored => Some(()),
+        }
+    }
+}
+
+#[test]
+fn a_power_cut_after_any_step_ends_in_the_new_system_or_in_the_old_one_with_a_reason() {
+    for (outcome, reason) in [
+        (Outcome::Healthy, None),
+        (Outcome::Unhealthy, Some("did not become healthy")),
+        (Outcome::KernelFails, Some("never started")),
+        (Outcome::TrybootIgnored, Some("never started")),
+    ] {
+        for old in [Slot::A, Slot::B] {
+            let mut uncut = Pi::new(old, None);
+            uncut.update(outcome).unwrap();
+            assert_eq!(uncut.problem().is_some(), reason.is_some());
+            assert!(
+                uncut
+                    .problem()
+                    .unwrap_or_default()
+                    .contains(reason.unwrap_or_default())
+            );
+
+            let mut updated = Vec::new();
+            for cut in 1..=uncut.steps_done {
+                let mut pi = Pi::new(old, Some(cut));
+                assert_eq!(pi.update(outcome), None);
+                pi.boot(false).unwrap();
+                pi.update(outcome).unwrap();
+
+                assert!(!pi.card.is_on_trial(), "{outcome:?}, step {cut}");
+                assert_eq!(pi.slots[old as usize], Some(Version::of("0.7.0")));
+                assert_eq!(
+                    pi.problem().is_some(),
+                    pi.card.running == old,
+                    "{outcome:?}, step {cut}"
+                );
+                updated.push(pi.card.running != old);
+            }
+            // A good update survives every cut except those between the request to try it and the commit.
+            let failures = updated.iter().filter(|updated| !**updated).count();
+            assert_eq!(
+                failures,
+                if reason.is_none() { 3 } else { updated.len() },
+                "{outcome:?}"
+            );
+        }
+    }
+}
+
+fn on_trial() -> Pi {
+    let mut pi = Pi::new(Slot::A, None);
+    pi.handle(request("0.8.0")).unwrap();
+    pi.handle(Event::Request(Request::Try)).unwrap();
+    pi.boot(true).unwrap();
+    pi
+}
+
+#[test]
+fn the_default_slot_is_never_written_during_a_trial() {
+    let mut pi = on_trial();
+    assert_eq!(plan(&pi.card, request("0.9.0")), []);
+    // The new system may be unable to mount the boot partition.
+    pi.card.default = None;
+    assert!(pi.card.is_on_trial());
+    assert_eq!(plan(&pi.card, request("0.9.0")), []);
+}
+
+#[test]
+fn a_power_cut_during_the_trial_is_reported_as_such() {
+    let mut pi = on_trial();
+    pi.boot(true).unwrap();
+    assert!(pi.problem().unwrap().contains("lost power"));
+}
+
+#[test]
+fn only_a_completely_written_slot_is_tried_and_only_a_running_one_is_committed() {
+    let mut pi = Pi::new(Slot::A, Some(4));
+    assert_eq!(pi.handle(request("0.8.0")), None);
+    for request in [Request::Try, Request::Commit] {
+        assert_eq!(plan(&pi.card, Event::Request(request)), []);
+    }
+}
