@@ -37,6 +37,9 @@ use crate::{
 };
 use place::WriteTarget;
 
+/// The file on the first partition that replaces the system's key for updates.
+const UPDATE_KEY: &str = "update.pub";
+
 /// The time zones of this computer.
 const ZONES: &str = "/usr/share/zoneinfo";
 
@@ -148,19 +151,46 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
         }
     };
     let (text, settings) = changes.to(there, Path::new(ZONES))?;
+    let update_key = update_key(wanted, changes)?;
     let drawing = cutout::draw(&settings)?;
     let card = place.card(&wanted.out, settings.name());
     place::may_draw(&card, &wanted.image, wanted.force)?;
     notes.extend(changes.notes(&settings));
     // Before the image changes, so that a card that cannot be drawn is noticed in time.
     let drawn = place::draw(&card, &drawing)?;
-    notes.extend(place.write(&wanted.image, &wanted.out, |path| put(path, &text))?);
+    notes.extend(place.write(&wanted.image, &wanted.out, |path| {
+        put(path, &text, update_key.as_deref())
+    })?);
     place::show(drawn, &card)?;
     Ok(Done {
         settings,
         card,
         notes,
     })
+}
+
+/// Returns the update key to write: the requested one, or else the one on the image given with `--like`.
+fn update_key(wanted: &Wanted, changes: &Changes) -> Result<Option<Vec<u8>>> {
+    match (&changes.update_key, &wanted.like) {
+        (Some(key), _)
+            if update::UpdateKey::parse(key).is_none() || key.windows(7).any(|it| it == b"PRIVATE") =>
+        {
+            bail!(
+                "--update-key needs a file with only an Ed25519 public key; create one with `openssl pkey -in PRIVATE-KEY -pubout`"
+            )
+        }
+        (None, Some(like)) => {
+            let image = Image::open(like, false)?;
+            let key = image.fat()?.read(UPDATE_KEY);
+            match key {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                key => Ok(Some(key.with_context(|| {
+                    format!("cannot read {UPDATE_KEY} on {}", like.display())
+                })?)),
+            }
+        }
+        (key, _) => Ok(key.clone()),
+    }
 }
 
 /// The settings on an image, and whether a user's comments would be lost with them. Where they are not needed, `--anew`
@@ -218,13 +248,16 @@ fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
 }
 
 /// Writes the settings into the image or card at `path`, instead of those that were valid there.
-fn put(path: &Path, text: &str) -> Result<()> {
+fn put(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<()> {
     let opened = Image::open(path, true)?;
     let fat = opened.fat()?;
     let full = "cannot write the settings to the first partition";
     // Writing would begin by removing the only file that is left.
     fat.finish(api::settings::FILE_NAME).context(full)?;
     let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::FILE_NAME).is_err();
+    if let Some(key) = update_key {
+        fat.write(UPDATE_KEY, key).context(full)?;
+    }
     // The settings last: after a failure before that, they are unchanged.
     fat.write("bramble-example.toml", overlay::settings().as_bytes())
         .context(full)?;

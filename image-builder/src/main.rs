@@ -138,6 +138,9 @@ struct Customise {
     /// File with public keys for SSH access
     #[arg(long, value_name = "FILE")]
     ssh_keys: Option<PathBuf>,
+    /// Public key that verifies updates, instead of the one in the image
+    #[arg(long, value_name = "FILE")]
+    update_key: Option<PathBuf>,
     #[command(flatten)]
     network: NetworkChanges,
 }
@@ -249,6 +252,7 @@ fn customise(wanted: Customise) -> Result<()> {
         no_wifi: wanted.no_wifi,
         country: wanted.country,
         time_zone: wanted.time_zone,
+        update_key: wanted.update_key.as_ref().map(read).transpose()?,
         ssh_keys: wanted.ssh_keys.as_ref().map(read).transpose()?,
         network: wanted.network,
     };

@@ -51,6 +51,8 @@ pub struct Changes {
     pub time_zone: Option<String>,
     /// A file with public keys, as bytes.
     pub ssh_keys: Option<Vec<u8>>,
+    /// The contents of the public key file that verifies updates.
+    pub update_key: Option<Vec<u8>>,
     /// The changes for managed networks.
     pub network: NetworkChanges,
 }

@@ -430,3 +430,34 @@ fn a_name_is_shown_in_lower_case_everywhere() {
     let card = fs::read_to_string(folder.path().join("class.svg")).unwrap();
     assert!(card.contains(">http://class-4b.local/<") && !card.contains("CLASS"));
 }
+
+#[test]
+fn an_update_key_is_written_and_copied_but_a_private_key_is_refused() {
+    let public = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA6kpsY+KcUgq+9VB7Ey7F+ZVHdq6+vnuSQh7qaRRG0iw=\n\
+                  -----END PUBLIC KEY-----\n";
+    let folder = folder();
+    fs::write(folder.path().join("key.pub"), public).unwrap();
+    done(&customise(
+        &folder,
+        "bramble.img --out class.img --update-key key.pub",
+    ));
+    done(&customise(
+        &folder,
+        "bramble.img --out other.img --like class.img",
+    ));
+    for name in ["class.img", "other.img"] {
+        let image = image_builder::inspect::Image::open(&folder.path().join(name), false).unwrap();
+        assert_eq!(
+            image.fat().unwrap().read("update.pub").unwrap(),
+            public.as_bytes()
+        );
+    }
+
+    let private = public.replace("PUBLIC", "PRIVATE");
+    for text in ["hello".to_owned(), format!("{public}{private}"), private] {
+        fs::write(folder.path().join("key.pub"), text).unwrap();
+        let output = customise(&folder, "bramble.img --out wrong.img --update-key key.pub");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("Ed25519 public key"));
+        assert!(!folder.path().join("wrong.img").exists());
+    }
+}
